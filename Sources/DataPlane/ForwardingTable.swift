@@ -23,6 +23,7 @@ final class ForwardingTable: @unchecked Sendable {
         peers.initialize(repeating: PeerEntry(), count: max(slotCount, 1))
         var routes: [(IPPrefix, Int32)] = []
         var exits: [(IPPrefix, Int32)] = []
+        var standbys: [(IPPrefix, Int32)] = []
         var entries: [SessionEntry] = []
         var retained: [TransportSession] = []
         let isRelay = !snapshot.channels.carried.isEmpty
@@ -34,6 +35,7 @@ final class ForwardingTable: @unchecked Sendable {
             }
             routes += peer.prefixes.map { ($0, slot.index) }
             exits += peer.exitBlocks.map { ($0, slot.index) }
+            standbys += peer.standbyPrefixes.map { ($0, slot.index) }
             let all = peer.receiving + (peer.sending.map { [$0] } ?? [])
             retained += all
             entries += all.map { SessionEntry($0, of: peer, slot: slot.index) }
@@ -45,6 +47,7 @@ final class ForwardingTable: @unchecked Sendable {
         view = ForwardingView(
             routes: RouteTable(all),
             routesWithoutExit: hasGuests && !exits.isEmpty ? RouteTable(routes) : nil,
+            standbys: StandbyTable(standbys, routed: routes.map(\.0), slotCount: slotCount),
             peers: peers, peerCount: slotCount, sessions: SessionTable(entries),
             channels: ChannelTable(snapshot.channels, peersAt: slotsByAddress),
             hasGuests: hasGuests)
@@ -53,6 +56,7 @@ final class ForwardingTable: @unchecked Sendable {
     deinit {
         view.routes.deallocate()
         view.routesWithoutExit?.deallocate()
+        view.standbys?.deallocate()
         view.peers.deallocate()
         view.sessions.deallocate()
         view.channels.deallocate()
@@ -71,6 +75,7 @@ struct ForwardingView: BitwiseCopyable {
     let routes: RouteTable
     /// What guests may use; `nil` for all of ``routes``.
     let routesWithoutExit: RouteTable?
+    let standbys: StandbyTable?
     let peers: UnsafeMutablePointer<PeerEntry>
     let peerCount: Int
     let sessions: SessionTable

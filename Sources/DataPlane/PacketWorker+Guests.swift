@@ -15,7 +15,7 @@ extension PacketWorker {
             let (source, target) = slots(of: packet, in: routes)
             // The kernel knows this machine's own networks, and its packet filter keeps guests from the exit.
             guard target == slot else { return false }
-            guard source == current.slot else {
+            guard source == current.slot || isFromStandby(packet) else {
                 drop(.wrongSource)
                 return true
             }

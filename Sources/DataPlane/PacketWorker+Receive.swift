@@ -111,7 +111,7 @@ extension PacketWorker {
             deliverOther(packet, count: count, counter: counter, mark: mark)
             return
         }
-        guard source == current.slot else {
+        guard source == current.slot || isFromStandby(packet) else {
             drop(.wrongSource)
             return
         }
@@ -125,6 +125,12 @@ extension PacketWorker {
             return
         }
         gather(packet, count: length)
+    }
+
+    /// Whether the sender is another router of the network that the packet comes from.
+    @inline(never)
+    func isFromStandby(_ packet: UnsafePointer<UInt8>) -> Bool {
+        view.standbys?.admits(packet, from: current.slot) ?? false
     }
 
     /// Takes what is not IP: control's own, or a piece of a packet.

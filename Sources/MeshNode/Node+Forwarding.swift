@@ -33,7 +33,7 @@ extension Node {
         let endpoint = member.endpoint.flatMap { reachability.paths.route([], to: $0)?.address }
         return ForwardingPeer(
             key: member.certificate.staticKey, endpoint: endpoint, prefixes: prefixes,
-            exitBlocks: exitBlocks(through: node),
+            exitBlocks: exitBlocks(through: node), standbyPrefixes: routes.standbys[node] ?? [],
             // Without an address packets wait, and the node is told.
             sending: endpoint == nil ? nil : member.sending, receiving: member.sessions,
             channel: member.endpoint?.relayChannel ?? 0, address: member.endpoint,

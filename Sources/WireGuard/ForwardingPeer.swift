@@ -21,6 +21,8 @@ package struct ForwardingPeer: Sendable {
     /// The same of an exit node, for everything that no prefix covers; for this machine alone, and not for
     /// its guests.
     package var exitBlocks: [IPPrefix]
+    /// Networks among the `prefixes` of other peers that are accepted from this one, too.
+    package var standbyPrefixes: [IPPrefix]
     /// The session to send with; packets wait while there is none.
     package var sending: TransportSession?
     /// Every session to receive on, `sending` included or not.
@@ -40,7 +42,7 @@ package struct ForwardingPeer: Sendable {
 
     package init(
         key: StaticPublicKey, endpoint: SocketAddress? = nil, endpointSerial: UInt32 = 0,
-        prefixes: [IPPrefix] = [], exitBlocks: [IPPrefix] = [],
+        prefixes: [IPPrefix] = [], exitBlocks: [IPPrefix] = [], standbyPrefixes: [IPPrefix] = [],
         sending: TransportSession? = nil,
         receiving: [TransportSession] = [], channel: UInt32 = 0, address: SocketAddress? = nil,
         pathLimit: Int? = nil, joinsPieces: Bool = false, usesSegmentation: Bool = true,
@@ -53,6 +55,7 @@ package struct ForwardingPeer: Sendable {
         self.endpointSerial = endpointSerial
         self.prefixes = prefixes
         self.exitBlocks = exitBlocks
+        self.standbyPrefixes = standbyPrefixes
         self.sending = sending
         self.receiving = receiving
         self.pathLimit = pathLimit

@@ -66,7 +66,7 @@ import Testing
         var carrier = RouteCarrier.choose(among: candidates, current: bert, at: start)
         #expect(carrier?.machine == now, "\(story)")
         carrier = RouteCarrier.choose(
-            among: candidates, current: carrier, at: start + RouteCarrier.patience)
+            among: candidates, current: carrier, at: start + RouteCarrier.holdDown)
         #expect(carrier?.machine == later, "\(story)")
     }
 

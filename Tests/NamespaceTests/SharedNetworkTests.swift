@@ -12,7 +12,7 @@ extension MeshTests {
         private static let printers = ["192.168.7.9", "fd07::9"]
         private static let offer = ["--route", "192.168.7.0/24", "--route", "fd07::/64"]
 
-        private static let forwardsNothing = """
+        static let forwardsNothing = """
             table inet guard {
                 chain forward {
                     type filter hook forward priority 0; policy drop;

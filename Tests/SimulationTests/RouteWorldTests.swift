@@ -52,6 +52,22 @@ import Testing
         #expect(carrier(world) == other)
     }
 
+    @Test("A machine that stands by for a network may send from it while it is there")
+    func standby() throws {
+        let world = try world(seed: 1)
+        let standbys = { (machine: Int) in
+            world.node(of: machine)?.forwarding.filter { !$0.standbyPrefixes.isEmpty }.map(\.key)
+        }
+        world.run(until: world.now + .seconds(60))
+        let other = 3 - (try #require(carrier(world)))
+        let key = try #require(world.node(of: other)).configuration.identity.staticKey.publicKey
+        #expect(standbys(0) == [key])
+        #expect(standbys(3) == [])
+        world.crash(other, downTime: .seconds(600))
+        world.run(until: world.now + .seconds(60))
+        #expect(standbys(0) == [])
+    }
+
     @Test("A machine that loses its link to a network leaves it to another one")
     func lostLink() throws {
         let network = try #require(IPPrefix(Self.network))

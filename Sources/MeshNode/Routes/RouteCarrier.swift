@@ -38,8 +38,8 @@ package struct RouteCandidate: Hashable, Sendable {
 /// The one of several machines through which a network is reached.
 ///
 /// 1. One that answers beats one in doubt, at once.
-/// 2. Another one that is clearly better takes over after ``patience``. Connections do not survive
-///    that, since each machine translates addresses by itself.
+/// 2. Another one that is clearly better takes over after ``holdDown``. Masqueraded connections
+///    do not survive that, since each machine translates addresses by itself.
 /// 3. Of equals the present one stays, and the first one is the same for every machine.
 package struct RouteCarrier: Hashable, Sendable {
     package let machine: NodeID
@@ -47,7 +47,7 @@ package struct RouteCarrier: Hashable, Sendable {
     private(set) var isBeatenSince: BootInstant?
 
     /// Longer than a path takes to become direct, or than a burst of traffic delays answers.
-    package static let patience = Duration.seconds(30)
+    package static let holdDown = Duration.seconds(30)
 
     private init(_ machine: NodeID, isBeatenSince: BootInstant? = nil) {
         self.machine = machine
@@ -65,7 +65,7 @@ package struct RouteCarrier: Hashable, Sendable {
         else { return RouteCarrier(best.machine) }
         guard best.isClearlyBetter(than: present) else { return RouteCarrier(present.machine) }
         let since = current.isBeatenSince ?? now
-        return now - since >= patience
+        return now - since >= holdDown
             ? RouteCarrier(best.machine) : RouteCarrier(present.machine, isBeatenSince: since)
     }
 }

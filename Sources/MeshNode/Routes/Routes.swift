@@ -33,6 +33,8 @@ struct Routes: Sendable {
     private(set) var carriers: [IPPrefix: RouteCarrier] = [:]
     /// The same by carrier.
     private var networks: [NodeID: [IPPrefix]] = [:]
+    /// The carried networks that others offer as well: their hosts may send through any of them.
+    private(set) var standbys: [NodeID: [IPPrefix]] = [:]
     private(set) var refusals: [IPPrefix: RouteRefusal] = [:]
     /// Who resolves names on the networks that members carry.
     private(set) var resolvers: [ResolverRoute] = []
@@ -93,8 +95,8 @@ struct Routes: Sendable {
         _ context: inout StepContext
     ) {
         let now = context.now.boot
-        let (former, formerRefusals) = (carriers, refusals)
-        (carriers, refusals) = ([:], [:])
+        let (former, formerStandbys, formerRefusals) = (carriers, standbys, refusals)
+        (carriers, standbys, refusals) = ([:], [:], [:])
         deadline = offers.isEmpty ? nil : now.nextMultiple(of: Self.interval)
         for (network, candidates) in offers.sorted(by: { $0.key < $1.key }) {
             let refusal = carriers.count < Self.limit ? rules.refusal(of: network) : .tooMany
@@ -106,10 +108,13 @@ struct Routes: Sendable {
             guard refusal == nil else { continue }
             carriers[network] = RouteCarrier.choose(
                 among: candidates, current: former[network], at: now)
+            for candidate in candidates where candidate.machine != carriers[network]?.machine {
+                standbys[candidate.machine, default: []].append(network)
+            }
         }
         let machines = carriers.mapValues(\.machine)
         let formerMachines = former.mapValues(\.machine)
-        guard machines != formerMachines else { return }
+        guard machines != formerMachines || standbys != formerStandbys else { return }
         for network in Set(machines.keys).union(formerMachines.keys).sorted()
         where machines[network] != formerMachines[network] {
             let way = machines[network].map { "reached through \(name($0))" }

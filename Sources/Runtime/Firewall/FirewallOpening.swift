@@ -8,6 +8,8 @@ package enum FirewallOpening: Hashable, Sendable {
     case forwarded(String)
     /// What goes back by it.
     case answers(String)
+    /// All that others send by it, also what opens a connection or belongs to one of another router.
+    case outbound(String)
     /// DNS questions that come by an interface, over `udp` or `tcp`.
     case names(String, over: String)
 
@@ -15,7 +17,7 @@ package enum FirewallOpening: Hashable, Sendable {
     var isForwarded: Bool {
         switch self {
         case .interface, .port, .names: false
-        case .forwarded, .answers: true
+        case .forwarded, .answers, .outbound: true
         }
     }
 
@@ -23,7 +25,7 @@ package enum FirewallOpening: Hashable, Sendable {
     var isTried: Bool {
         switch self {
         case .interface, .port: true
-        case .forwarded, .answers, .names: false
+        case .forwarded, .answers, .outbound, .names: false
         }
     }
 
@@ -34,6 +36,7 @@ package enum FirewallOpening: Hashable, Sendable {
         case .port(let number): "udp-\(number)"
         case .forwarded(let name): "forwarded-\(name)"
         case .answers(let name): "answers-\(name)"
+        case .outbound(let name): "outbound-\(name)"
         case .names(let name, let transport): "names-\(transport)-\(name)"
         }
     }
@@ -46,6 +49,7 @@ package enum FirewallOpening: Hashable, Sendable {
         case .names(let name, let transport):
             ["iifname", "\"\(name)\"", transport, "dport", "53"]
         case .answers(let name): ["oifname", "\"\(name)\"", "ct", "state", "established"]
+        case .outbound(let name): ["oifname", "\"\(name)\""]
         }
     }
 
@@ -57,6 +61,7 @@ package enum FirewallOpening: Hashable, Sendable {
         case .names(let name, let transport):
             ["-i", name, "-p", transport, "-m", transport, "--dport", "53"]
         case .answers(let name): ["-o", name, "-m", "conntrack", "--ctstate", "ESTABLISHED"]
+        case .outbound(let name): ["-o", name]
         }
     }
 
@@ -66,7 +71,7 @@ package enum FirewallOpening: Hashable, Sendable {
         case .interface(let name): "ufw allow in on \(name)"
         case .port(let number): "ufw allow \(number)/udp"
         case .forwarded(let name): "ufw route allow in on \(name)"
-        case .answers(let name): "ufw route allow out on \(name)"
+        case .answers(let name), .outbound(let name): "ufw route allow out on \(name)"
         case .names(let name, let transport):
             "ufw allow in on \(name) to any port 53 proto \(transport)"
         }
@@ -75,7 +80,8 @@ package enum FirewallOpening: Hashable, Sendable {
     /// For a person.
     var firewalld: String {
         switch self {
-        case .interface(let name), .forwarded(let name), .answers(let name), .names(let name, _):
+        case .interface(let name), .forwarded(let name), .answers(let name), .outbound(let name),
+            .names(let name, _):
             "firewall-cmd --zone=trusted --change-interface=\(name)"
         case .port(let number): "firewall-cmd --add-port=\(number)/udp"
         }
@@ -89,7 +95,7 @@ package enum FirewallOpening: Hashable, Sendable {
     ///   for that, which are a person's.
     func firewalld(_ action: String) -> [String]? {
         switch self {
-        case .forwarded, .answers, .names: nil
+        case .forwarded, .answers, .outbound, .names: nil
         case .interface(let name):
             ["firewall-cmd", "--zone=trusted", "--\(action)-interface=\(name)"]
         case .port(let number):

@@ -88,8 +88,12 @@ package struct RouteSharing: Sendable {
 
     /// Takes back what ``apply()`` did, in this run or in one that ended without that.
     package func restore() {
-        for firewall in firewalls { firewall.restore() }
-        for opening in exitOpenings { MachineFirewall(for: opening).restore() }
+        let passing: [FirewallOpening] = [
+            .forwarded(interface), .answers(interface), .outbound(interface),
+        ]
+        for opening in passing + exitOpenings {
+            MachineFirewall(for: opening).restore()
+        }
         if hasTables {
             let ruleset = RouteRuleset(interface: interface, networks: [], masquerades: false)
             for isIPv4 in [true, false] { _ = load(ruleset.script(ipv4: isIPv4)) }
@@ -162,7 +166,8 @@ package struct RouteSharing: Sendable {
     }
 
     private var firewalls: [MachineFirewall] {
-        var openings = [FirewallOpening.forwarded(interface), .answers(interface)]
+        var openings = [FirewallOpening.forwarded(interface)]
+        openings.append(masquerades ? .answers(interface) : .outbound(interface))
         // Who gets out through this machine asks it for names, too.
         if isExit { openings += exitOpenings }
         return openings.map { MachineFirewall(for: $0) }
