@@ -210,10 +210,10 @@ void cprocess_run(
             {.fd = interrupt, .events = POLLIN},
             {.fd = watch, .events = POLLIN},
         };
-        int patience = (int)((end - now) / 1000000U) + 1;
+        int poll_timeout = (int)((end - now) / 1000000U) + 1;
         // Without a watch (Linux before 5.3) the end is looked for.
-        if (watch < 0 && patience > 50) patience = 50;
-        int ready = poll(set, 4, patience);
+        if (watch < 0 && poll_timeout > 50) poll_timeout = 50;
+        int ready = poll(set, 4, poll_timeout);
         if (ready < 0 && errno != EINTR) break;
         is_over = has_ended(child);
         if (ready <= 0) continue;

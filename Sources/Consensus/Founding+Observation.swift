@@ -51,7 +51,7 @@ extension Founding {
             knowsOutcome: record.outcome.certificate != nil)
     }
 
-    /// A change of company must not turn into a flood of probes.
+    /// A change of who is reachable must not turn into a flood of probes.
     private static let probeSpacing = Duration.milliseconds(200)
 
     mutating func hurryProbe(at now: BootInstant) {

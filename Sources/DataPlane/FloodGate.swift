@@ -3,7 +3,7 @@
 package struct FloodGate: BitwiseCopyable {
     /// One of 2^shift unknown datagrams gets through; 0 is no flood.
     package private(set) var shift = 0
-    /// When ``turn(at:)`` is wanted next, in nanoseconds; never without a reason.
+    /// When ``closeWindow(at:greatest:)`` is wanted next, in nanoseconds; never without a reason.
     package private(set) var dueAt = UInt64.max
     private var arrived = 0
     private var refused = 0
@@ -26,10 +26,10 @@ package struct FloodGate: BitwiseCopyable {
     }
 
     /// How long a thread may sleep, for poll(2).
-    var patience: Int32 { dueAt == .max ? -1 : Int32(FloodGate.window / 1_000_000) }
+    var pollTimeout: Int32 { dueAt == .max ? -1 : Int32(FloodGate.window / 1_000_000) }
 
     /// Ends a window; whether ``shift`` is another one now.
-    package mutating func turn(at now: UInt64, greatest: Int) -> Bool {
+    package mutating func closeWindow(at now: UInt64, greatest: Int) -> Bool {
         let before = shift
         if shift == 0 {
             if refused >= FloodGate.alarm { tighten(to: FloodGate.aim) }

@@ -25,7 +25,7 @@ package struct HandshakeLimiter: ~Copyable {
         package static let handshakes = Limits(
             perNetwork: Rate(perSecond: 1000, burst: 256),
             total: Rate(perSecond: 5000, burst: 512))
-        /// First contact, knocks and the DHT: two or three where a handshake is one.
+        /// First contact, hole punching and the DHT: two or three where a handshake is one.
         package static let envelopes = Limits(
             perNetwork: Rate(perSecond: 2000, burst: 512),
             total: Rate(perSecond: 5000, burst: 2048))

@@ -31,7 +31,7 @@ extension PacketWorker {
             return true
         }
         guard let session = sendingSession(slot), let counter = session.reserve(1) else {
-            hold(packet, count: count, for: slot)
+            enqueue(packet, count: count, for: slot)
             return true
         }
         // Behind the packet lies at least the seal that it came with: room to pad.

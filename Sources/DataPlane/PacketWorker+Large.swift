@@ -34,7 +34,7 @@ extension PacketWorker {
             return
         }
         guard let session = sendingSession(slot), let counter = session.reserve(1) else {
-            hold(packet, count: count, for: slot)
+            enqueue(packet, count: count, for: slot)
             return
         }
         let bytes = seal(
@@ -48,7 +48,7 @@ extension PacketWorker {
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, limit: Int, to slot: Int32
     ) {
         guard let session = sendingSession(slot) else {
-            hold(packet, count: count, for: slot)
+            enqueue(packet, count: count, for: slot)
             return
         }
         let first = count / 2

@@ -43,8 +43,8 @@ extension PacketWorker {
 
     /// Ends a window of the gate. While a flood lasts, the kernel is told anew where peers are.
     @inline(never)
-    mutating func tendGate() {
-        let hasChanged = gate.turn(at: now, greatest: DatagramSampling.greatestShift)
+    mutating func updateFloodFilter() {
+        let hasChanged = gate.closeWindow(at: now, greatest: DatagramSampling.greatestShift)
         guard gate.shift > 0 else {
             if hasChanged { DatagramSampling.detach(from: socket) }
             return

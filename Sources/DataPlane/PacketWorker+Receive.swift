@@ -31,7 +31,7 @@ extension PacketWorker {
             drop(.unrecognized)
             return
         }
-        if RelayHeader.matches(UnsafePointer(received + base), count: total), carryOn(message) {
+        if RelayHeader.matches(UnsafePointer(received + base), count: total), forward(message) {
             return
         }
         var offset = 0
@@ -41,7 +41,7 @@ extension PacketWorker {
             if SessionHandle.isTransport(datagram, count: count) {
                 receivePacket(datagram, count: count, from: message)
             } else if !RelayHeader.matches(datagram, count: count)
-                || !unwrap(datagram, count: count, from: message)
+                || !decapsulate(datagram, count: count, from: message)
             {
                 receiveOther(datagram, count: count, from: message)
             }

@@ -8,7 +8,7 @@ extension PacketWorker {
     /// Takes a whole message of relayed datagrams on one channel that this node carries, and sends
     /// it on from where it lies; `false` if it is something else.
     @inline(never)
-    mutating func carryOn(_ message: UnsafeMutablePointer<clinux_incoming>) -> Bool {
+    mutating func forward(_ message: UnsafeMutablePointer<clinux_incoming>) -> Bool {
         guard let base = UnsafePointer(message.pointee.bytes) else { return false }
         let total = Int(message.pointee.count)
         let channel = RelayHeader.channel(base)
@@ -52,7 +52,7 @@ extension PacketWorker {
 
     /// One relayed datagram for this node; `false` if no channel of ours brings it.
     @inline(never)
-    mutating func unwrap(
+    mutating func decapsulate(
         _ datagram: UnsafeMutablePointer<UInt8>, count: Int,
         from message: UnsafeMutablePointer<clinux_incoming>
     ) -> Bool {

@@ -73,7 +73,7 @@ extension PacketWorker {
             return
         }
         guard let session = sendingSession(slot), let counter = session.reserve(1) else {
-            hold(packet, count: count, for: slot)
+            enqueue(packet, count: count, for: slot)
             return
         }
         let bytes = seal(
@@ -98,7 +98,7 @@ extension PacketWorker {
         else {
             for index in 0..<packets {
                 let (start, length) = segmentation.write(index)
-                hold(start, count: length, for: slot)
+                enqueue(start, count: length, for: slot)
             }
             return
         }
@@ -204,10 +204,10 @@ extension PacketWorker {
     // MARK: - Waiting for a session
 
     @inline(never)
-    mutating func hold(_ packet: UnsafePointer<UInt8>, count: Int, for slot: Int32) {
+    mutating func enqueue(_ packet: UnsafePointer<UInt8>, count: Int, for slot: Int32) {
         let index = Int(slot)
         let queue = queues + index
-        if queue.pointee.count > 0, now &- queue.pointee.since > PacketWorker.patience {
+        if queue.pointee.count > 0, now &- queue.pointee.since > PacketWorker.queueTimeout {
             waiting.removeAll(of: queue, slot: slot)
         }
         if waiting.isFull { evictStalest() }
@@ -252,7 +252,7 @@ extension PacketWorker {
             }
             // Emptying a queue puts another slot at this position.
             let queue = queues + Int(slot)
-            let isStale = now &- queue.pointee.since > PacketWorker.patience
+            let isStale = now &- queue.pointee.since > PacketWorker.queueTimeout
             while let (packet, count) = waiting.popFirst(of: queue, slot: slot) {
                 let limit = view.peers[Int(slot)].innerLimit
                 if !isStale, count > limit {
@@ -271,7 +271,7 @@ extension PacketWorker {
     }
 
     /// REKEY_ATTEMPT_TIME: after 90 s without a session, what waited is no longer wanted.
-    private static var patience: UInt64 { 90_000_000_000 }
+    private static var queueTimeout: UInt64 { 90_000_000_000 }
     /// A lost report is repeated when the next packet comes, a second later.
     private static var reminder: UInt64 { 1_000_000_000 }
 }

@@ -136,7 +136,7 @@ package struct PacketWorker: ~Copyable {
             tableAddress = shared.publishedTable
             adoptTable()
         }
-        if now >= gate.dueAt { tendGate() }
+        if now >= gate.dueAt { updateFloodFilter() }
         let hasSent = hasDevice && drainDevice()
         let hasReceived = receive()
         if hasEvents {
@@ -155,7 +155,7 @@ package struct PacketWorker: ~Copyable {
         )
         withUnsafeMutablePointer(to: &entries) { pointer in
             pointer.withMemoryRebound(to: pollfd.self, capacity: 3) {
-                _ = poll($0, 3, gate.patience)
+                _ = poll($0, 3, gate.pollTimeout)
             }
         }
         if entries.0.revents != 0 { shared.bell.answer() }

@@ -151,7 +151,7 @@ package struct DHTAgent: Sendable {
                     slot, stored: storing.stored, conflicts: storing.conflicts, at: now,
                     random: &random)
             case .foundEarly(let operation, let item):
-                // Whoever is there is worth a knock before the farthest corner has answered.
+                // Whoever is there is worth a hello before the farthest corner has answered.
                 guard let slot = slots[operation] else { continue }
                 var wanted: [RendezvousAction] = []
                 rendezvous?.foundEarly(slot, item: item, at: now, into: &wanted)

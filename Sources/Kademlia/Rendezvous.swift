@@ -7,10 +7,10 @@ import NetAddress
 /// 1. Every hour has eight slots whose names only holders of the token can compute. A member writes
 ///    itself into one of them and reads all.
 /// 2. Reading: a walk to the slot (``RendezvousAction/look``), its outcome by ``read(_:...)``. Records of
-///    others become addresses at which to knock.
+///    others become addresses to send hellos to.
 /// 3. Writing: what was read, merged with our own record, goes where nothing changed since (`cas`).
 ///    Whoever wrote first wins; the other reads again. A later look sees whether our record stayed.
-/// 4. Alone we read often and ever more rarely; in company the hourly change of slots, and a look
+/// 4. Alone we read often and ever more rarely; with members the hourly change of slots, and a look
 ///    every quarter to half hour, keep two halves of a mesh from staying apart.
 package struct Rendezvous: Sendable {
     private let node: NodeID

@@ -41,7 +41,7 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
     }
 
     /// 1, 2, 4 ... 60 s while alone, five minutes after a quarter of an hour; a quarter of an hour
-    /// in company.
+    /// among members.
     static func pause(afterRound round: Int, isAlone: Bool) -> Duration {
         guard isAlone else { return .seconds(15 * 60) }
         return round > 20 ? .seconds(300) : .seconds(min(60, 1 << min(max(round - 1, 0), 6)))
@@ -74,7 +74,7 @@ package struct RendezvousKeys: Sendable {
     }
 }
 
-/// One member in a slot: a hint where to knock. Its certificate proves the rest.
+/// One member in a slot: a hint where to send a hello. Its certificate proves the rest.
 ///
 ///     size  field
 ///     8     the first bytes of the node id

@@ -17,7 +17,7 @@ package final class SystemBus {
         case refused(String, String)
     }
 
-    private static let patience = 2
+    private static let answerTimeout = 2
     /// Answers that this program wants are short.
     private static let maximumMessage = 1 << 20
 
@@ -26,7 +26,7 @@ package final class SystemBus {
         let opened = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard opened >= 0 else { throw .system(SystemCallError("open a socket")) }
         descriptor = opened
-        var limit = timeval(tv_sec: SystemBus.patience, tv_usec: 0)
+        var limit = timeval(tv_sec: SystemBus.answerTimeout, tv_usec: 0)
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
             setsockopt(
                 opened, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))

@@ -135,7 +135,7 @@ extension SwimInstance {
                 into: &actions)
             spread(rumor, at: now)
         case .suspect, .dead:
-            // Own ears beat hearsay, but the subject must get the chance to refute.
+            // A direct answer outweighs a rumour, but the subject must get the chance to refute.
             if let silence, silence <= timing.probeInterval {
                 return tell(rumor, at: now, into: &actions)
             }

@@ -290,7 +290,7 @@ extension Node {
             [{ $0.membership.becomeVoter(&$0.context) }]
         case .datastoreAdvanced:
             [
-                { $0.records.strengthenClaim($0.cluster, &$0.context) },
+                { $0.records.raiseClaimPriority($0.cluster, &$0.context) },
                 { $0.cluster.chooseServiceServer(in: $0.records.plans.current, &$0.context) },
                 { $0.cluster.updateElectorate(among: $0.members, &$0.context) },
                 { $0.records.updateControlPlane($0.mesh, &$0.context) },

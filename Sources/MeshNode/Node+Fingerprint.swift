@@ -18,7 +18,7 @@ extension Node {
         fingerprint.mix(ipv4?.description ?? "-")
         fingerprint.mix(UInt64(records.plans.index))
         for network in records.plans.outside { fingerprint.mix("\(network)") }
-        fingerprint.mix(UInt64(records.address.strength.rawValue))
+        fingerprint.mix(UInt64(records.address.priority.rawValue))
         fingerprint.mix(records.address.provenAt)
         fingerprint.mix(records.address.isSettled)
         for certificate in membership.keyRivals { fingerprint.mix(certificate.nodeID) }

@@ -7,7 +7,7 @@ import NetAddress
 /// Asks the machine's name servers past the exit node, for addresses of members and of the DHT alone.
 enum OutsideLookup {
     /// In milliseconds, for each question.
-    private static let patience: Int32 = 2_000
+    private static let answerTimeout: Int32 = 2_000
 
     /// - Parameter firewallMark: that packets past the exit node bear.
     /// - Returns: none when nobody answers. It blocks for seconds.
@@ -37,7 +37,7 @@ enum OutsideLookup {
         else { return [] }
         socket.send(query.encoded(), to: nil)
         var entry = pollfd(fd: socket.descriptor, events: Int16(POLLIN), revents: 0)
-        guard poll(&entry, 1, patience) == 1, case .datagram(let datagram) = socket.receive(),
+        guard poll(&entry, 1, answerTimeout) == 1, case .datagram(let datagram) = socket.receive(),
             let reply = try? DNSMessage(decoding: datagram.bytes), reply.isResponse,
             reply.id == query.id, reply.questions == query.questions
         else { return [] }

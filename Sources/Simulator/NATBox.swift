@@ -43,8 +43,8 @@ struct NATBox {
     private var inners: [UInt16: SocketAddress] = [:]
     /// When a datagram last went from a port to somebody.
     private var spoken: [UInt16: [SocketAddress: Contact]] = [:]
-    /// When somebody last sent to the router itself, by the port at which he knocked.
-    private var knocks: [Flow: BootInstant] = [:]
+    /// When somebody last sent to the router itself, by the port that it went to.
+    private var inputFlows: [Flow: BootInstant] = [:]
 
     /// What Linux gives a flow that was answered, and one that was not.
     private static let memory = Duration.seconds(120)
@@ -95,7 +95,7 @@ struct NATBox {
                 return inner
             }
         }
-        if acceptsInput { knocks[knock(port, remote)] = now }
+        if acceptsInput { inputFlows[inputFlow(port, remote)] = now }
         return nil
     }
 
@@ -105,10 +105,10 @@ struct NATBox {
         ports = [:]
         inners = [:]
         spoken = [:]
-        knocks = [:]
+        inputFlows = [:]
     }
 
-    private func knock(_ port: UInt16, _ remote: SocketAddress) -> Flow {
+    private func inputFlow(_ port: UInt16, _ remote: SocketAddress) -> Flow {
         Flow(inner: SocketAddress(ip: address, port: port), remote: remote)
     }
 
@@ -130,7 +130,8 @@ struct NATBox {
     ) -> UInt16 {
         if kind == .firewall { return inner.port }
         let owner = inners[inner.port]
-        let isTaken = knocks[knock(inner.port, remote)].map { now - $0 < Self.shortMemory } ?? false
+        let isTaken =
+            inputFlows[inputFlow(inner.port, remote)].map { now - $0 < Self.shortMemory } ?? false
         if !kind.isSymmetric, owner == nil || acceptsInput && owner == inner, !isTaken {
             return inner.port
         }

@@ -92,7 +92,7 @@ package struct TunnelDevice: Sendable {
         // What was sent to another address need not be waited for as long; but a new initiation makes
         // its answer void, and responders refuse one that comes at once.
         if peer.endpoint != endpoint, let attempt = peer.attempt {
-            let earliest = peer.lastInitiationSent.map { $0 + HandshakePolicy.patienceAfterMove }
+            let earliest = peer.lastInitiationSent.map { $0 + HandshakePolicy.retryDelayAfterMove }
             peer.attempt?.nextSend = min(attempt.nextSend, earliest ?? .zero)
         }
         peer.endpoint = endpoint

@@ -17,7 +17,7 @@ struct FloodGateTests {
                 gate.count(isRefused: index >= 10, at: now)
             }
             now += window
-            if now >= gate.dueAt { _ = gate.turn(at: now, greatest: 12) }
+            if now >= gate.dueAt { _ = gate.closeWindow(at: now, greatest: 12) }
             return gate.shift
         }
     }

@@ -11,7 +11,7 @@ struct MachineCodeTests {
         "drainDevice", "transmitSegments", "flushOutgoing", "receive", "beginRun", "join",
         "writeFlow", "writeFlows", "writeAlone",
         "transmitLarge", "transmitPieces", "tellTooLarge", "deliverOther", "deliverJoined",
-        "carryOn", "unwrap", "passOn", "isFromStandby",
+        "forward", "decapsulate", "passOn", "isFromStandby",
     ]
 
     /// What they may call: each other, their system calls, memory copies, and the ways out to

@@ -16,17 +16,17 @@ struct EvolutionTests {
     )
     func machineRecord() throws {
         let record = MachineRecord(
-            hostname: "node-1", ipv4: .v4(0x0A01_0203), strength: .used,
+            hostname: "node-1", ipv4: .v4(0x0A01_0203), priority: .used,
             endpoints: [Self.address, Self.address])
         var bytes = record.encode()
         #expect(try MachineRecord(decoding: bytes + [7, 7]) == record)
         bytes[0] = 2
-        // The strength stands behind the name, the second family 7 bytes before the end.
+        // The priority stands behind the name, the second family 7 bytes before the end.
         bytes[8] = 9
         bytes[bytes.count - 7] = 12
         let read = try MachineRecord(decoding: bytes)
         #expect(read.hostname == "node-1" && read.ipv4 == record.ipv4)
-        #expect(read.strength == .used && read.endpoints == [Self.address])
+        #expect(read.priority == .used && read.endpoints == [Self.address])
     }
 
     @Test("Facts of a later release stay beside those that are known, and a torn one is left out")

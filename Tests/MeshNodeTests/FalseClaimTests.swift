@@ -43,7 +43,7 @@ private struct Liar {
             value: certificate.encode(), at: .zero, random: &random, into: &actions)
         guard let address else { return [certificate] }
         let record = MachineRecord(
-            hostname: "liar", ipv4: address, strength: .used, endpoints: [])
+            hostname: "liar", ipv4: address, priority: .used, endpoints: [])
         return [
             certificate,
             try ledger.put(

@@ -46,16 +46,16 @@ private let endpoints = [
     SocketAddress(ip: .v6(0xFD00_0000_0000_0000, 1), port: 7),
 ]
 
-@Test(arguments: [ClaimStrength.wish, .promised, .used])
-func machineRecordsComeBack(strength: ClaimStrength) throws {
+@Test(arguments: [ClaimPriority.requested, .promised, .used])
+func machineRecordsComeBack(priority: ClaimPriority) throws {
     for ipv4 in [nil, IPAddress.v4(0x0A01_0203)] {
         let record = MachineRecord(
-            hostname: "node-1", ipv4: ipv4, strength: strength, endpoints: endpoints)
+            hostname: "node-1", ipv4: ipv4, priority: priority, endpoints: endpoints)
         let bytes = record.encode()
         let decoded = try MachineRecord(decoding: bytes)
         #expect(decoded == record)
         #expect(decoded.encode() == bytes, "a record has one spelling")
-        #expect(decoded.strength == (ipv4 == nil ? .wish : strength))
+        #expect(decoded.priority == (ipv4 == nil ? .requested : priority))
         for cut in 0..<bytes.count {
             #expect(throws: DecodingFailure.self) {
                 _ = try MachineRecord(decoding: Array(bytes.prefix(cut)))
@@ -66,7 +66,7 @@ func machineRecordsComeBack(strength: ClaimStrength) throws {
 
 @Test func aMachineWithManyAddressesTellsTheFirst() throws {
     let many = (0..<20).map { SocketAddress(ip: .v4(UInt32($0) + 1), port: 1) }
-    let record = MachineRecord(hostname: "a", ipv4: nil, strength: .wish, endpoints: many)
+    let record = MachineRecord(hostname: "a", ipv4: nil, priority: .requested, endpoints: many)
     let decoded = try MachineRecord(decoding: record.encode())
     #expect(decoded.endpoints == Array(many.prefix(MachineRecord.endpointLimit)))
 }
@@ -74,7 +74,7 @@ func machineRecordsComeBack(strength: ClaimStrength) throws {
 /// Everything that decodes at all is written back so that it says the same.
 @Test func hostileRecordsAreRefusedOrHaveOneMeaning() {
     let record = MachineRecord(
-        hostname: "node-1", ipv4: .v4(0x0A01_0203), strength: .used, endpoints: endpoints)
+        hostname: "node-1", ipv4: .v4(0x0A01_0203), priority: .used, endpoints: endpoints)
     let bytes = record.encode()
     var random = SeededGenerator(seed: 4)
     for round in 0..<20_000 {

@@ -77,7 +77,7 @@ import Testing
     }
 
     @Test("A machine that is slow now and then keeps its networks")
-    func patience() {
+    func holdDown() {
         let candidates = { [Self.reached(Self.anna, 10), Self.reached(Self.bert, $0)] }
         var now = BootInstant.zero + .seconds(100)
         var carrier = RouteCarrier.choose(among: [.init(Self.bert)], current: nil, at: now)

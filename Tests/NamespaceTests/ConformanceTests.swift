@@ -277,7 +277,7 @@ private func awaitServer(_ place: SocketAddress) throws {
     var query = DNSMessage(id: 7, flags: .recursionDesired)
     query.questions = [DNSQuestion(DNSName("node-1.\(zone)") ?? .root, .a)]
     for _ in 0..<100 {
-        if let reply = try DNSExchange.udp(query.encoded(), to: place, patience: 100),
+        if let reply = try DNSExchange.udp(query.encoded(), to: place, timeout: 100),
             reply.count > 12
         {
             return

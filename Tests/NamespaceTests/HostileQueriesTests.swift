@@ -19,8 +19,8 @@ extension MeshTests {
                             let bytes = message.bytes
                             let reply =
                                 isStream
-                                ? try DNSExchange.tcp(bytes, to: server, patience: 400)
-                                : try DNSExchange.udp(bytes, to: server, patience: 400)
+                                ? try DNSExchange.tcp(bytes, to: server, timeout: 400)
+                                : try DNSExchange.udp(bytes, to: server, timeout: 400)
                             return try reply.map { try responseCode($0, to: bytes) }
                         }
                     }
@@ -225,7 +225,7 @@ private struct NameServerNode: Sendable {
             let query = goodQuery().encoded()
             // Right behind a flood the kernel may have no room for it.
             for _ in 0..<5 {
-                if let reply = try DNSExchange.udp(query, to: server, patience: 1_000) {
+                if let reply = try DNSExchange.udp(query, to: server, timeout: 1_000) {
                     return try responseCode(reply, to: query) == 0
                 }
             }

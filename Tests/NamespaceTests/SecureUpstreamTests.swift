@@ -97,7 +97,7 @@ private func withSecureUpstream<Value: Sendable>(
             { name in
                 var query = DNSMessage(id: 5, flags: .recursionDesired)
                 query.questions = [DNSQuestion(DNSName(name) ?? .root, .a)]
-                let reply = try DNSExchange.udp(query.encoded(), to: own, patience: 10_000)
+                let reply = try DNSExchange.udp(query.encoded(), to: own, timeout: 10_000)
                 let message = try DNSMessage(decoding: reply ?? [])
                 return message.answers.first?.data.text ?? "code \(message.code.rawValue)"
             })

@@ -38,10 +38,10 @@ import Testing
                 // In the middle of it, one after the other, without a goodbye.
                 if number == 10 { upstreams[0].terminate() }
                 if number == 30 { upstreams[1].terminate() }
-                let first = try ask("n\(number).example", at: own, patience: 2_500)
+                let first = try ask("n\(number).example", at: own, timeout: 2_500)
                 if first?.answers.isEmpty ?? true {
                     story.retried += 1
-                    let second = try ask("n\(number).example", at: own, patience: 5_000)
+                    let second = try ask("n\(number).example", at: own, timeout: 5_000)
                     if second?.answers.isEmpty ?? true { story.lost += 1 }
                 }
             }
@@ -49,8 +49,8 @@ import Testing
             upstreams = []
             // The answers that are there have ended, and nobody has newer ones.
             usleep(1_500_000)
-            story.stale = try ask("n59.example", at: own, patience: 10_000)
-            story.unknown = try ask("never.example", at: own, patience: 10_000)
+            story.stale = try ask("n59.example", at: own, timeout: 10_000)
+            story.unknown = try ask("never.example", at: own, timeout: 10_000)
             return story
         }
         #expect(story.lost == 0)
@@ -116,7 +116,7 @@ import Testing
                     case .moved, .wouldBlock: false
                     }
             }
-            let alive = try ask("a.mesh.internal", at: own, patience: 5_000)
+            let alive = try ask("a.mesh.internal", at: own, timeout: 5_000)
             return (alive?.answers.count == 1, growth, isClosed)
         }
         #expect(isAlive)
@@ -133,17 +133,17 @@ private struct Story: Sendable {
     var unknown: DNSMessage?
 }
 
-private func ask(_ name: String, at place: SocketAddress, patience: Int32) throws -> DNSMessage? {
+private func ask(_ name: String, at place: SocketAddress, timeout: Int32) throws -> DNSMessage? {
     var query = DNSMessage(id: 9, flags: .recursionDesired)
     query.questions = [DNSQuestion(DNSName(name) ?? .root, .a)]
     query.edns = EDNS()
-    let reply = try DNSExchange.udp(query.encoded(), to: place, patience: patience)
+    let reply = try DNSExchange.udp(query.encoded(), to: place, timeout: timeout)
     return try reply.map { try DNSMessage(decoding: $0) }
 }
 
 private func awaitAnswer(_ place: SocketAddress) throws {
     for _ in 0..<100 {
-        if try ask("ready.example", at: place, patience: 100)?.answers.count == 1 { return }
+        if try ask("ready.example", at: place, timeout: 100)?.answers.count == 1 { return }
         usleep(50_000)
     }
     throw SystemCallError("ask \(place)", code: ETIMEDOUT)

@@ -57,7 +57,7 @@ enum ReleasedMessages {
 
     private static var facts: [ReleasedMessage] {
         let machine = MachineRecord(
-            hostname: "alpha", ipv4: .v4(0x0A01_0203), strength: .promised, endpoints: [ipv4, ipv6])
+            hostname: "alpha", ipv4: .v4(0x0A01_0203), priority: .promised, endpoints: [ipv4, ipv6])
         let role = RoleFact(cluster: cluster, role: .agent, isReady: true, name: "alpha-1")
         let members = MemberListFact(
             cluster: cluster,

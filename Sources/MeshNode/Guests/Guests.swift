@@ -46,10 +46,10 @@ struct Guests: Sendable {
 
     /// Whether a machine has to leave an IPv4 address to a guest, whose configuration nobody can change
     /// from here. A datastore's address cannot change either, and earlier releases know no guests.
-    func owns(_ ipv4: IPAddress, against strength: ClaimStrength, of release: ProtocolRelease)
+    func owns(_ ipv4: IPAddress, against priority: ClaimPriority, of release: ProtocolRelease)
         -> Bool
     {
-        book.ipv4s.contains(ipv4) && strength == .wish && release >= .knowsGuests
+        book.ipv4s.contains(ipv4) && priority == .requested && release >= .knowsGuests
     }
 
     // MARK: - The ledger

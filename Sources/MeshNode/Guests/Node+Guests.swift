@@ -36,7 +36,7 @@ extension Node {
         guard !guests.book.guests.isEmpty || !guests.addresses.isEmpty else { return }
         let former = guests.addresses
         var taken = Set(members.values.compactMap(\.ipv4))
-        if let ipv4, !guests.owns(ipv4, against: records.address.strength, of: .current) {
+        if let ipv4, !guests.owns(ipv4, against: records.address.priority, of: .current) {
             taken.insert(ipv4)
         }
         guests.updateAddresses(besides: taken, in: ipv4Plan)

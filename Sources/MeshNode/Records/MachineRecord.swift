@@ -3,15 +3,15 @@ import NetAddress
 
 /// What hangs on a claimed IPv4 address. The stronger of two claims wins, and only between equals
 /// does the order of hashes decide: an address in a datastore's certificates never changes.
-package enum ClaimStrength: UInt8, Comparable, Sendable {
+package enum ClaimPriority: UInt8, Comparable, Sendable {
     /// Nothing yet.
-    case wish = 1
+    case requested = 1
     /// A server was asked to admit the machine under this address.
     case promised = 2
     /// A datastore on the machine uses it.
     case used = 3
 
-    package static func < (first: ClaimStrength, second: ClaimStrength) -> Bool {
+    package static func < (first: ClaimPriority, second: ClaimPriority) -> Bool {
         first.rawValue < second.rawValue
     }
 }
@@ -21,7 +21,7 @@ package enum ClaimStrength: UInt8, Comparable, Sendable {
 ///     size   field
 ///     1      layout version, 1
 ///     1 + n  hostname
-///     1      0 = no IPv4 claim, else the strength of the claim that follows
+///     1      0 = no IPv4 claim, else the priority of the claim that follows
 ///     4      the claimed IPv4 address
 ///     1      count of addresses, at most 8
 ///     7, 19  each address and port at which the machine may be reached
@@ -31,7 +31,7 @@ package struct MachineRecord: Hashable, Sendable {
     package var hostname: String
     package var ipv4: IPAddress?
     /// What hangs on the address; without one it means nothing.
-    package var strength: ClaimStrength
+    package var priority: ClaimPriority
     package var endpoints: [SocketAddress]
 
     package static let bucket = "machines"
@@ -41,11 +41,11 @@ package struct MachineRecord: Hashable, Sendable {
     private static let layoutVersion: UInt8 = 1
 
     package init(
-        hostname: String, ipv4: IPAddress?, strength: ClaimStrength, endpoints: [SocketAddress]
+        hostname: String, ipv4: IPAddress?, priority: ClaimPriority, endpoints: [SocketAddress]
     ) {
         self.hostname = hostname
         self.ipv4 = ipv4
-        self.strength = ipv4 == nil ? .wish : strength
+        self.priority = ipv4 == nil ? .requested : priority
         self.endpoints = Array(endpoints.prefix(Self.endpointLimit))
     }
 
@@ -53,7 +53,7 @@ package struct MachineRecord: Hashable, Sendable {
         var writer = ByteWriter(capacity: 128)
         writer.write(Self.layoutVersion)
         writer.write(shortText: hostname)
-        writer.write(ipv4 == nil ? 0 : strength.rawValue)
+        writer.write(ipv4 == nil ? 0 : priority.rawValue)
         if let ipv4 { writer.write(raw: ipv4.bytes) }
         writer.write(UInt8(endpoints.count))
         for endpoint in endpoints { endpoint.encode(into: &writer) }
@@ -69,7 +69,7 @@ package struct MachineRecord: Hashable, Sendable {
         let claim = try reader.readByte()
         ipv4 = claim == 0 ? nil : IPAddress(bytes: try reader.readBytes(4))
         // What a later release hangs on an address is at least what this one can.
-        strength = claim == 0 ? .wish : ClaimStrength(rawValue: claim) ?? .used
+        priority = claim == 0 ? .requested : ClaimPriority(rawValue: claim) ?? .used
         let count = min(Int(try reader.readByte()), Self.endpointLimit)
         endpoints = []
         while endpoints.count < count {

@@ -11,7 +11,7 @@ struct OwnAddress: Sendable {
     var isChosen = false
     /// Which of this machine's candidates `ipv4` is.
     var candidate = 0
-    var strength = ClaimStrength.wish
+    var priority = ClaimPriority.requested
     /// From when on no newcomer takes it; `nil` before this node met anybody.
     var provenAt: BootInstant?
     /// Whether the trial of `ipv4` is over.
@@ -27,7 +27,7 @@ package struct AssignedAddress: Hashable, Sendable {
 
 /// Why a claim on an IPv4 address wins over others, the best reason first. What a claimant says of
 /// itself comes last: anybody can say it.
-private struct ClaimPriority: Comparable {
+private struct ClaimRank: Comparable {
     /// The datastore lists the claimant as its member at the address, which never changes there.
     var isListed = false
     /// It is there: a machine that was installed anew gets the address of its former self.
@@ -37,11 +37,11 @@ private struct ClaimPriority: Comparable {
     /// It says that it asked a server to admit it under the address, or uses it in a datastore.
     var isPromised = false
 
-    static func < (first: ClaimPriority, second: ClaimPriority) -> Bool {
-        first.rank < second.rank
+    static func < (first: ClaimRank, second: ClaimRank) -> Bool {
+        first.weight < second.weight
     }
 
-    private var rank: Int {
+    private var weight: Int {
         (isListed ? 8 : 0) + (isPresent ? 4 : 0) + (isProven ? 2 : 0) + (isPromised ? 1 : 0)
     }
 }
@@ -64,12 +64,12 @@ extension Records {
             // What is outside the plan leads nowhere from here.
             guard let record = facts.record, let claimed = record.ipv4, claimed != shared,
                 plans.current.contains(claimed),
-                !mesh.guests.owns(claimed, against: record.strength, of: facts.facts.release)
+                !mesh.guests.owns(claimed, against: record.priority, of: facts.facts.release)
             else { continue }
             claims[claimed, default: []].append(member)
         }
         if let ipv4 = address.ipv4,
-            !mesh.guests.owns(ipv4, against: address.strength, of: .current)
+            !mesh.guests.owns(ipv4, against: address.priority, of: .current)
         {
             claims[ipv4, default: []].append(node)
         }
@@ -79,7 +79,7 @@ extension Records {
                 owners[address] = claimants.first
                 continue
             }
-            let ranked = claimants.map { ($0, priority(of: $0, at: address, mesh, now: now)) }
+            let ranked = claimants.map { ($0, rank(of: $0, at: address, mesh, now: now)) }
             let best = ranked.map(\.1).max()
             owners[address] = ContestedClaim.winner(
                 among: ranked.filter { $0.1 == best }.map(\.0), value: address.bytes)
@@ -87,18 +87,18 @@ extension Records {
         return owners
     }
 
-    private func priority(
+    private func rank(
         of claimant: NodeID, at claimed: IPAddress, _ mesh: MeshView, now: BootInstant
-    ) -> ClaimPriority {
+    ) -> ClaimRank {
         let isOwn = claimant == node
         let member = mesh.members[claimant]
         let assigned = member?.address?.ipv4 == claimed ? member?.address : nil
         let provenAt = isOwn ? address.provenAt : assigned?.provenAt
-        let strength = isOwn ? address.strength : member?.record?.strength ?? .wish
-        return ClaimPriority(
+        let priority = isOwn ? address.priority : member?.record?.priority ?? .requested
+        return ClaimRank(
             isListed: mesh.cluster.coordinator.lists(claimant, at: claimed),
             isPresent: isOwn || member.map { $0.isPresent } ?? false,
-            isProven: provenAt.map { $0 <= now } ?? false, isPromised: strength > .wish)
+            isProven: provenAt.map { $0 <= now } ?? false, isPromised: priority > .requested)
     }
 
     /// Gives every address to one claimant; moves on when ours is another's.
@@ -136,7 +136,7 @@ extension Records {
     mutating func chooseAddress(_ mesh: MeshView, _ context: inout StepContext) {
         address.isChosen = true
         let former = formerRecord
-        address.strength = hasClusterData ? .used : min(former?.strength ?? .wish, .promised)
+        address.priority = hasClusterData ? .used : min(former?.priority ?? .requested, .promised)
         guard fixedIPv4 == nil, let kept = former?.ipv4, isUsable(kept) else {
             return claimAddress(mesh, &context)
         }
@@ -151,7 +151,7 @@ extension Records {
 
     /// The address of a datastore never changes, so it stays beside other networks.
     private func isUsable(_ ipv4: IPAddress) -> Bool {
-        plans.current.contains(ipv4) && (plans.conflicts.isEmpty || address.strength > .wish)
+        plans.current.contains(ipv4) && (plans.conflicts.isEmpty || address.priority > .requested)
     }
 
     /// Claims the address that the user insists on, else the first candidate that nobody else claims;
@@ -226,7 +226,7 @@ extension Records {
     private mutating func leaveAddress(_ mesh: MeshView, _ context: inout StepContext) {
         guard let own = address.ipv4, fixedIPv4 == nil else { return }
         context.log(.notice, "address \(own) is another node's; moving on")
-        address.strength = .wish
+        address.priority = .requested
         address.candidate += 1
         renewAddress(mesh, &context)
     }
@@ -259,18 +259,18 @@ extension Records {
 
     /// It grows until the datastore's data is moved away, also while a datastore that was just found on
     /// the disk is looked at.
-    mutating func strengthenClaim(_ cluster: Cluster, _ context: inout StepContext) {
+    mutating func raiseClaimPriority(_ cluster: Cluster, _ context: inout StepContext) {
         let view = cluster.coordinator.view
-        let present: ClaimStrength =
-            view.role != nil ? .used : view.isAddressFixed ? .promised : .wish
-        guard present > address.strength else { return }
-        address.strength = present
+        let present: ClaimPriority =
+            view.role != nil ? .used : view.isAddressFixed ? .promised : .requested
+        guard present > address.priority else { return }
+        address.priority = present
         publishRecord(&context)
     }
 
     /// Nothing rests on the address any more.
     mutating func weakenClaim(_ context: inout StepContext) {
-        address.strength = .wish
+        address.priority = .requested
         publishRecord(&context)
     }
 }

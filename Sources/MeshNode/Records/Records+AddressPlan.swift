@@ -53,7 +53,7 @@ extension Records {
             publishPlan(mesh, &context)
         }
         // What a datastore was started with stays.
-        if let agreed = agreedPlan(mesh), agreed != plans.index, address.strength == .wish {
+        if let agreed = agreedPlan(mesh), agreed != plans.index, address.priority == .requested {
             plans.index = agreed
             context.log(.notice, "the mesh's IPv4 plan is \(plans.current) from now on")
             resolveClaims(mesh, &context)
@@ -72,7 +72,7 @@ extension Records {
         let founding = mesh.cluster.founding
         var present = facts
         present.unusablePlans = unusablePlans
-        if founding.owner == node, address.strength == .wish {
+        if founding.owner == node, address.priority == .requested {
             present.addressPlan = AddressPlanChoice(
                 generation: founding.generation,
                 index: suitablePlan(mesh, at: context.now) ?? plans.index)

@@ -8,7 +8,7 @@ extension Records {
     /// Publishes this machine's name, address claim and endpoints.
     mutating func publishRecord(_ context: inout StepContext) {
         let record = MachineRecord(
-            hostname: hostname, ipv4: address.ipv4, strength: address.strength,
+            hostname: hostname, ipv4: address.ipv4, priority: address.priority,
             endpoints: localEndpoints + [mappedAddress].compactMap { $0 })
         publish(
             bucket: MachineRecord.bucket, key: MachineRecord.key, value: record.encode(), &context)

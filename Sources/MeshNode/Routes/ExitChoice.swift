@@ -62,7 +62,7 @@ struct ExitChoice: Sendable {
 
     private static let interval = Duration.seconds(1)
     /// A member's name and facts come a moment after its first answer.
-    private static let patience = Duration.seconds(5)
+    private static let startupGrace = Duration.seconds(5)
 
     init(_ configuration: NodeConfiguration) {
         name = configuration.exitNode
@@ -89,7 +89,7 @@ struct ExitChoice: Sendable {
         let began = state == former ? since ?? now : now
         (self.state, since) = (state, began)
         let carries = !state.families.isEmpty
-        if state != told, carries || now - began >= Self.patience {
+        if state != told, carries || now - began >= Self.startupGrace {
             told = state
             let end = carries ? "" : "; \(consequence)"
             context.log(carries ? .notice : .warning, state.text(name: label) + end)

@@ -14,7 +14,7 @@ extension Node {
                 "member \(rival.short) claims this machine's address \(ipv4), too: give one "
                     + "of them another one")
         }
-        if let ipv4, guests.owns(ipv4, against: records.address.strength, of: .current) {
+        if let ipv4, guests.owns(ipv4, against: records.address.priority, of: .current) {
             result.append(
                 "a guest has this machine's address \(ipv4) in its configuration: start this node with "
                     + "another `--address`, or remove the guest (`edgevpn-swift guest list`)")

@@ -48,7 +48,7 @@ final class ExposedPortLoop: @unchecked Sendable {
 
     func run() {
         while true {
-            for event in poller.wait(milliseconds: patience()) {
+            for event in poller.wait(milliseconds: pollTimeout()) {
                 if event.token == Self.doorbellToken {
                     guard takeOrders() else { return endpoints.removeAll() }
                 } else {
@@ -62,7 +62,7 @@ final class ExposedPortLoop: @unchecked Sendable {
         }
     }
 
-    private func patience() -> Int32 {
+    private func pollTimeout() -> Int32 {
         let deadline = earlier(earlier(pausedListeners.deadline, retryAt), flowsDue)
         guard let deadline else { return -1 }
         let rest = (deadline - SystemClock.boot()).clampedNanoseconds / 1_000_000 + 1

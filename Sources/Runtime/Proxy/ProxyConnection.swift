@@ -30,7 +30,7 @@ final class ProxyConnection {
     var watched: ReadinessPoller.Interest?
 
     /// Programs speak at once, and members answer within a round trip or a few.
-    private static let patience = Duration.seconds(10)
+    private static let setupTimeout = Duration.seconds(10)
 
     init(
         _ token: UInt64, _ socket: StreamSocket, handshake: ProxyHandshake?, stream: UserStream?,
@@ -41,7 +41,7 @@ final class ProxyConnection {
         self.handshake = handshake
         self.stream = stream
         isSocketConnected = stream == nil
-        deadline = now + ProxyConnection.patience
+        deadline = now + ProxyConnection.setupTimeout
     }
 
     var interest: ReadinessPoller.Interest {
@@ -86,7 +86,7 @@ final class ProxyConnection {
 
     func wait(for stream: UserStream, at now: BootInstant) {
         self.stream = stream
-        deadline = now + ProxyConnection.patience
+        deadline = now + ProxyConnection.setupTimeout
     }
 
     /// Tells the program that it is led nowhere.

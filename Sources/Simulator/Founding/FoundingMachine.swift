@@ -48,7 +48,7 @@ final class FoundingMachine {
     var isAsleep = false
     var ledger = WorldLedger()
     /// Whom it could talk to when it was last told.
-    var company: [Int] = []
+    var reachable: [Int] = []
     var alarm: String?
 
     init(index: Int, part: Part, number: Int, isClone: Bool, seed: UInt64, servers: Int) {
@@ -143,7 +143,7 @@ final class FoundingMachine {
         wakeAt = nil
         isAsleep = false
         reports = [:]
-        company = []
+        reachable = []
         summary = FoundingSummary(phase: .none)
         // Before READY a datastore cannot outlive the daemon; afterwards it does.
         let survives: Bool

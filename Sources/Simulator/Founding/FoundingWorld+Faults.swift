@@ -130,7 +130,7 @@ extension FoundingWorld {
             if let entry = machine.ledger[slot] { notice(slot, entry.value, at: machine) }
         }
         meet([], at: machine)
-        refreshCompany()
+        refreshReachability()
     }
 
     func crash(_ machine: FoundingMachine, _ crash: FoundingCrash) {
@@ -159,7 +159,7 @@ extension FoundingWorld {
             machine.snapshots.removeLast(min(writes, machine.snapshots.count))
             checker.isRolledBack(machine)
         }
-        refreshCompany()
+        refreshReachability()
         guard !isHealing else { return }
         let reboots = crash != .daemon
         add(
@@ -172,7 +172,7 @@ extension FoundingWorld {
         guard machine.isUp, !machine.isAsleep, !isHealing else { return }
         machine.isAsleep = true
         tell("\(machine.name) falls asleep")
-        refreshCompany()
+        refreshReachability()
     }
 
     func wakeUp(_ machine: FoundingMachine) {
@@ -180,7 +180,7 @@ extension FoundingWorld {
         machine.isAsleep = false
         tell("\(machine.name) wakes up")
         timeout(machine)
-        refreshCompany()
+        refreshReachability()
     }
 
     /// The machine's disk runs a second time, elsewhere.
@@ -220,7 +220,7 @@ extension FoundingWorld {
                 wakeUp(machine)
             }
         }
-        refreshCompany()
+        refreshReachability()
         add(.assist, after: .seconds(6))
     }
 

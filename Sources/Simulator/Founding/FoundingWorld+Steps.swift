@@ -239,21 +239,21 @@ extension FoundingWorld {
         }
     }
 
-    func meet(_ company: [Int], at machine: FoundingMachine) {
-        machine.company = company
-        introduce(company, to: machine)
+    func meet(_ reachable: [Int], at machine: FoundingMachine) {
+        machine.reachable = reachable
+        introduce(reachable, to: machine)
         if course.electsVoters, !isFormerRelease(machine) {
-            let peers = machines.filter { company.contains($0.number) && !isFormerRelease($0) }
+            let peers = machines.filter { reachable.contains($0.number) && !isFormerRelease($0) }
             for peer in peers { machine.withFounding { $0.voterNamesVoters(peer.identity) } }
         }
-        let nodes = company.map { FoundingWorld.node($0) }
+        let nodes = reachable.map { FoundingWorld.node($0) }
         step(machine) { (founding: inout Founding, at, random, actions) in
             founding.setReachable(nodes)
             founding.timeout(at: at, random: &random, into: &actions)
         }
         let peers = machines.filter { !$0.isClone }.map { other in
             other.peer(
-                isAlive: other === machine || company.contains(other.number),
+                isAlive: other === machine || reachable.contains(other.number),
                 mayServe: !course.guardsServers || course.policy.mode != .voters
                     || other.part == .voter)
         }

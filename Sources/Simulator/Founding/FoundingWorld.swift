@@ -197,7 +197,7 @@ package final class FoundingWorld {
     private func setLinks(_ links: [UInt64]) {
         self.links = links
         tell("the network changes: \(linkText)")
-        refreshCompany()
+        refreshReachability()
     }
 
     private var linkText: String {
@@ -211,13 +211,13 @@ package final class FoundingWorld {
 
     /// Tells every machine whom it can talk to. A path that is open in one direction counts: a
     /// session outlives the other one for a while.
-    func refreshCompany() {
+    func refreshReachability() {
         for machine in machines where machine.isUp && !machine.isAsleep {
-            let company = machines.filter { other in
+            let reachable = machines.filter { other in
                 other.number != machine.number && other.isUp && !other.isAsleep
                     && (canSend(machine, to: other) || canSend(other, to: machine))
             }.map(\.number)
-            if company != machine.company { meet(company, at: machine) }
+            if reachable != machine.reachable { meet(reachable, at: machine) }
         }
     }
 

@@ -18,7 +18,7 @@ package struct LeaseWorld {
         /// Everybody but this machine starts anew, quickly.
         case dip(survivor: Int)
         case partition([Int])
-        case company
+        case reachability
         case heal
     }
 
@@ -104,7 +104,7 @@ package struct LeaseWorld {
                 .partition([Int](repeating: 0, count: count)), at: start + dice.span(500...20_000))
         }
         for time in stride(from: 500, through: troubled + healing, by: 1_000) {
-            add(.company, at: time)
+            add(.reachability, at: time)
         }
         add(.heal, at: troubled)
     }
@@ -193,8 +193,8 @@ package struct LeaseWorld {
             guard !isHealing else { return }
             self.groups = groups
             tell("sides of the network: \(groups)")
-        case .company:
-            tellCompany()
+        case .reachability:
+            reportReachability()
             for machine in machines.indices where hasFullDisks && dice.chance(0.1) {
                 guard let voters = machines[machine].unsavedVoters else { continue }
                 machines[machine].voters = voters
@@ -209,7 +209,7 @@ package struct LeaseWorld {
         }
     }
 
-    private mutating func tellCompany() {
+    private mutating func reportReachability() {
         for machine in machines.indices {
             let group = machines.indices.filter {
                 groups[$0] == groups[machine] && machines[$0].board != nil

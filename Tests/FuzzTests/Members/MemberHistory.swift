@@ -117,7 +117,8 @@ private struct MemberHistory {
             let record = MachineRecord(
                 hostname: hostname(from: text),
                 ipv4: text.first.map { .v4(0x0A2A_0000 + UInt32($0)) },
-                strength: ClaimStrength(rawValue: (text.last ?? 0) % 4) ?? .wish, endpoints: [])
+                priority: ClaimPriority(rawValue: (text.last ?? 0) % 4) ?? .requested, endpoints: []
+            )
             write(MachineRecord.bucket, MachineRecord.key, record.encode(), by: member)
         case 1:
             let (key, value) = halves(of: text)
@@ -145,7 +146,8 @@ private struct MemberHistory {
             guard let name = node.hostnames[other] else { return }
             write(
                 MachineRecord.bucket, MachineRecord.key,
-                MachineRecord(hostname: name, ipv4: nil, strength: .wish, endpoints: []).encode(),
+                MachineRecord(hostname: name, ipv4: nil, priority: .requested, endpoints: [])
+                    .encode(),
                 by: member)
         default:
             let source = SocketAddress(ip: .v4(0xC0A8_0002), port: UInt16(member) + 1_024)

@@ -56,7 +56,7 @@ package struct Pretenders {
             (
                 MachineRecord.bucket, MachineRecord.key,
                 MachineRecord(
-                    hostname: record.hostname, ipv4: record.ipv4, strength: .used, endpoints: []
+                    hostname: record.hostname, ipv4: record.ipv4, priority: .used, endpoints: []
                 ).encode()
             ),
         ] {
