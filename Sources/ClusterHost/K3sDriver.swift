@@ -139,7 +139,7 @@ final class K3sDriver: DatastoreDriver {
         if files.allSatisfy({ fileExists($0) }) { return }
         try store(
             secret: randomSecret(), agentSecret: randomSecret(),
-            settings: try genesis.configured(routesPods: K3sPlan.routesPods && identity.routesPods))
+            settings: try genesis.configured(routesPods: identity.routesPods))
     }
 
     func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure) {
@@ -288,7 +288,7 @@ final class K3sDriver: DatastoreDriver {
     // MARK: - Others
 
     func refusal(of joiner: HostIdentity) -> RefusalReason? {
-        let needsRoutes = (try? genesis.lines())?.contains(K3sPlan.routingBackend) ?? false
+        let needsRoutes = (try? genesis.inForce())?.contains(K3sPlan.routingBackend) ?? false
         return needsRoutes && !joiner.routesPods ? .withoutPodRoutes : nil
     }
 

@@ -30,10 +30,15 @@ struct K3sGenesisSettings {
 
     /// What the operator configured before the founding; the drop-in is none of it.
     ///
-    /// - Parameter routesPods: whether flannel shall route to pods where the operator leaves it the
-    ///   choice.
+    /// - Parameter routesPods: whether every machine knows routes to pods.
     func configured(routesPods: Bool) throws(HostFailure) -> [String] {
-        K3sPlan.foundingSettings(inFiles: try files(dropIn: nil), routesPods: routesPods)
+        let (earlier, later) = try operatorsFiles()
+        return K3sPlan.foundingSettings(inFiles: earlier + later, routesPods: routesPods)
+    }
+
+    /// What this server runs with.
+    func inForce() throws(HostFailure) -> [String] {
+        K3sPlan.settingsInForce(certified: try lines(), later: try operatorsFiles().later)
     }
 
     /// - Throws: when this server would start with other settings than the certified ones. Records of
@@ -45,31 +50,24 @@ struct K3sGenesisSettings {
                 "\(file) does not hold the settings of the genesis record; put them back as the "
                     + "other servers have them")
         }
-        let lines = try lines()
-        let texts = try files(dropIn: lines.joined(separator: "\n"))
-        if let key = K3sPlan.strayKey(inFiles: texts, certified: lines) {
+        let (earlier, later) = try operatorsFiles()
+        let texts = try earlier + lines() + later
+        if let key = K3sPlan.strayKey(inFiles: texts, certified: try inForce()) {
             throw HostFailure(
                 "\(k3s.configDirectory) says something else of `\(key)` than the genesis record; "
                     + "take it out there: all servers have the founder's")
         }
     }
 
-    /// The texts of all files in K3s' order.
-    ///
-    /// - Parameter dropIn: stands in the place of this program's own, which is written anew before
-    ///   each start; `nil` leaves it out.
-    private func files(dropIn: String?) throws(HostFailure) -> [String] {
-        var texts: [String] = []
-        if fileExists(k3s.mainConfiguration) { texts.append(try readText(k3s.mainConfiguration)) }
-        var names = directoryEntries(k3s.dropInDirectory).filter { $0 != K3sPlan.dropInName }
-        names.append(K3sPlan.dropInName)
+    /// The texts of the files that K3s reads before the drop-in and after it, in its order.
+    private func operatorsFiles() throws(HostFailure) -> (earlier: [String], later: [String]) {
+        var earlier = fileExists(k3s.mainConfiguration) ? [try readText(k3s.mainConfiguration)] : []
+        var later: [String] = []
+        let names = directoryEntries(k3s.dropInDirectory).filter { $0 != K3sPlan.dropInName }
         for name in names.sorted() where name.hasSuffix(".yaml") || name.hasSuffix(".yml") {
-            if name == K3sPlan.dropInName {
-                if let dropIn { texts.append(dropIn) }
-            } else {
-                texts.append(try readText(k3s.dropInDirectory + "/" + name))
-            }
+            let text = try readText(k3s.dropInDirectory + "/" + name)
+            if name < K3sPlan.dropInName { earlier.append(text) } else { later.append(text) }
         }
-        return texts
+        return (earlier, later)
     }
 }

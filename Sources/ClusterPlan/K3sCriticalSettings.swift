@@ -27,9 +27,26 @@ extension K3sPlan {
     /// What a founder has certified: what the operator configured, and flannel's backend where that
     /// was left open.
     ///
-    /// - Parameter routesPods: whether flannel shall write routes to pods then.
+    /// - Parameter routesPods: whether every machine knows routes to pods.
     package static func foundingSettings(inFiles texts: [String], routesPods: Bool) -> [String] {
-        criticalSettings(inFiles: (routesPods ? [routingBackend] : []) + texts)
+        // `host-gw` refuses to start with another address than its interface's.
+        let usesOwnAddress =
+            criticalValues(inFiles: texts)["flannel-external-ip", default: ["false"]] == ["false"]
+        return criticalSettings(
+            inFiles: (routesPods && usesOwnAddress ? [routingBackend] : []) + texts)
+    }
+
+    /// The settings that a server is held to: the certified ones, unless the operator has moved the
+    /// cluster between VXLAN and routes. Pods keep their networks with both.
+    ///
+    /// - Parameter later: the files behind the drop-in, where nothing stands by accident.
+    package static func settingsInForce(certified: [String], later: [String]) -> [String] {
+        let key = "flannel-backend"
+        let founded = criticalValues(inFiles: certified)[key] ?? ["vxlan"]
+        guard let wanted = criticalValues(inFiles: later)[key],
+            [founded, wanted].allSatisfy([["vxlan"], ["host-gw"]].contains)
+        else { return certified }
+        return criticalSettings(inFiles: certified + ["\(key): \(line(of: wanted))"])
     }
 
     /// Names the first key in which what K3s would read differs from what the founder had

@@ -10,10 +10,6 @@ package enum K3sPlan {
     /// The file in `config.yaml.d` that belongs to this program; every other one is the operator's.
     package static let dropInName = "90-edgevpn.yaml"
 
-    /// Whether a new cluster reaches its pods by routes of the mesh and not through VXLAN, when the
-    /// operator says nothing and every machine knows such routes. `run pods` in Benchmarks compares
-    /// the two.
-    package static let routesPods = false
     /// Flannel's backend that writes a route to each machine's pods by that machine's address.
     package static let routingBackend = "flannel-backend: host-gw"
 

@@ -76,7 +76,9 @@ import Testing
     }
 
     /// Pods of a machine that drops their packets would be unreachable, and nobody would know why.
-    @Test(arguments: [("flannel-backend: host-gw\n", true), ("", false)])
+    @Test(arguments: [
+        ("flannel-backend: host-gw\n", true), ("", true), ("flannel-backend: vxlan\n", false),
+    ])
     func aMachineWithoutPodRoutesIsRefusedWhereTheyAreNeeded(main: String, isNeeded: Bool) {
         let machine = Machine()
         run(["/bin/mkdir", "-p", machine.scratch.path + "/etc"])

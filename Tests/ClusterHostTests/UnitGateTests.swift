@@ -115,6 +115,11 @@ import Testing
         write(main, "flannel-backend: host-gw\n")
         #expect(!machine.mayStart())
         write(main, "")
+        // Behind the drop-in it is meant: the cluster moves to routes, and to nothing else.
+        write(late, "flannel-backend: none\n")
+        #expect(!machine.mayStart())
+        write(late, "flannel-backend: host-gw\n")
+        #expect(machine.mayStart())
         write(machine.cluster + "/settings", "cluster-cidr: 10.53.0.0/16\n")
         #expect(!machine.mayStart(), "the settings on this machine are not the certified ones")
 

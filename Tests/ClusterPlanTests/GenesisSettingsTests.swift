@@ -39,6 +39,23 @@ import Testing
             let own = "flannel-backend: \(backend)"
             #expect(K3sPlan.foundingSettings(inFiles: [own], routesPods: true) == [own])
         }
+        let external = ["flannel-external-ip: true"]
+        #expect(K3sPlan.foundingSettings(inFiles: external, routesPods: true) == external)
+    }
+
+    @Test(
+        arguments: [
+            (nil, "host-gw", "host-gw"), ("vxlan", "host-gw", "host-gw"),
+            ("host-gw", "vxlan", "vxlan"),
+            ("host-gw", nil, "host-gw"), (nil, "none", nil), ("none", "host-gw", "none"),
+        ] as [(String?, String?, String?)])
+    func aClusterMovesBetweenVXLANAndRoutesOnly(founded: String?, later: String?, result: String?) {
+        func settings(_ backend: String?, domain: String = "a") -> [String] {
+            ["cluster-domain: \(domain)"] + (backend.map { ["flannel-backend: \($0)"] } ?? [])
+        }
+        let found = K3sPlan.settingsInForce(
+            certified: settings(founded), later: settings(later, domain: "b"))
+        #expect(found == settings(result))
     }
 
     /// K3s reads files one after the other and splits these texts at commas (pkg/configfilearg).

@@ -53,18 +53,19 @@ import Testing
             try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(240))
             for node in cluster.nodes {
                 try await eventually("\(node.name) has the founder's", within: .seconds(30)) {
-                    node.text(of: node.dropIn).hasSuffix(Self.founders)
+                    node.text(of: node.dropIn).hasSuffix(
+                        Self.founders + "flannel-backend: host-gw\n")
                 }
             }
 
             // Years later somebody edits the founder's file: it starts no more until that is undone.
             founder.killEverything()
             try await founder.daemon?.end(within: .seconds(5))
-            try founder.configure("config.yaml", Self.founders + "flannel-backend: host-gw\n")
+            try founder.configure("config.yaml", Self.founders + "cluster-domain: other.local\n")
             let gate = try await founder.mayStart()
-            #expect(gate.status == 3 && gate.output.contains("`flannel-backend`"), "\(gate.output)")
+            #expect(gate.status == 3 && gate.output.contains("`cluster-domain`"), "\(gate.output)")
             try founder.start()
-            try await founder.explains("`flannel-backend`")
+            try await founder.explains("`cluster-domain`")
             #expect(founder.datastore() == nil)
             try founder.configure("config.yaml", Self.founders)
             try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(120))
@@ -74,7 +75,7 @@ import Testing
 
 extension ClusterNode {
     /// Writes one of the operator's files.
-    fileprivate func configure(_ name: String, _ text: String) throws {
+    func configure(_ name: String, _ text: String) throws {
         try FileManager.default.createDirectory(
             atPath: "\(k3sConfiguration)/config.yaml.d", withIntermediateDirectories: true)
         try text.write(

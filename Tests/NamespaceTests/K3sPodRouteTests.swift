@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// K3s with flannel's backend `host-gw`, as an operator chooses it.
+/// K3s that was founded with flannel's VXLAN, and that its operator moves to `host-gw`.
 ///
 ///     n1    n2      172.31.78.1 and .2 on eth0
 ///      +-switch-+
@@ -11,11 +11,21 @@ import Testing
             count: 2, policy: ["--nodes", "2", "--servers", "1"], kind: .k3s
         ) { cluster in
             for node in cluster.nodes {
-                try FileManager.default.createDirectory(
-                    atPath: node.k3sConfiguration, withIntermediateDirectories: true)
-                try "flannel-backend: host-gw\n".write(
-                    toFile: "\(node.k3sConfiguration)/config.yaml", atomically: true,
-                    encoding: .utf8)
+                try node.configure("config.yaml", "flannel-backend: vxlan\n")
+            }
+            try await cluster.start(cluster.nodes)
+            try await cluster.settle(cluster.nodes, servers: 1, agents: 1, within: .seconds(240))
+            for node in cluster.nodes {
+                try await eventually("\(node.name) has VXLAN", within: .seconds(60)) {
+                    try await node.host.ip("link").contains("flannel.1")
+                }
+            }
+            for node in cluster.nodes {
+                try node.configure("config.yaml.d/95-pods.yaml", "flannel-backend: host-gw\n")
+                // What a reboot does.
+                node.killEverything()
+                try await node.daemon?.end(within: .seconds(5))
+                try await node.host.ip("link delete flannel.1")
             }
             try await cluster.start(cluster.nodes)
             try await cluster.settle(cluster.nodes, servers: 1, agents: 1, within: .seconds(240))

@@ -22,6 +22,8 @@ package struct Member: Sendable {
     package var joinsPieces = false
     /// Whether it gives packets the congestion marks of the datagrams that they came in.
     var propagatesMarks = false
+    /// Whether its hello says that it knows routes to pods.
+    var routesPods = false
 
     // Its tunnel
     /// Where datagrams to it go.
@@ -121,6 +123,7 @@ extension Member {
         segmentation.fingerprint(into: &fingerprint)
         fingerprint.mix(joinsPieces)
         fingerprint.mix(propagatesMarks)
+        fingerprint.mix(routesPods)
         fingerprint.mix(ipv4?.description ?? "-")
         fingerprint.mix(address?.provenAt)
         for frame in waiting.elements { fingerprint.mix(frame) }

@@ -251,6 +251,11 @@ extension Members {
             known[member]?.propagatesMarks = propagates
             context.act(.forwardingChanged)
         }
+        let routesPods = capabilities & Members.routesPods != 0
+        if let found = known[member], found.routesPods != routesPods {
+            known[member]?.routesPods = routesPods
+            context.emit(.machinesChanged)
+        }
         let joins = capabilities & Members.joinsPieces != 0
         guard known[member]?.joinsPieces != joins else { return }
         known[member]?.joinsPieces = joins
@@ -263,4 +268,7 @@ extension Members {
     static let joinsPieces: UInt32 = 1
     /// That of a node that gives packets the congestion marks of their datagrams (RFC 6040).
     static let propagatesMarks: UInt32 = 16
+    /// That of a node that knows routes to pods. Its facts say so, too, but a founding may be decided
+    /// before they arrive.
+    static let routesPods: UInt32 = 32
 }

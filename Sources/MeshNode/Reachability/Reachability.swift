@@ -166,7 +166,8 @@ extension PathConfiguration {
             admissionSecret: token.admissionSecret, signingKey: identity.signingKey,
             staticKey: identity.staticKey, credential: configuration.certificate.encode(),
             suites: configuration.suites.rawValue,
-            capabilities: Members.joinsPieces | Members.propagatesMarks | Cluster.namesVoters
+            capabilities: Members.joinsPieces | Members.propagatesMarks | Members.routesPods
+                | Cluster.namesVoters
                 | (configuration.relay == .off ? 0 : PathCapability.relays)
                 | (configuration.guessesPorts ? PathCapability.guessesPorts : 0),
             bootNonce: bootNonce, verifyCredential: token.credentialVerifier())

@@ -160,7 +160,7 @@ extension Records {
                     ipv6: member.certificate.ipv6, hostname: member.record?.hostname ?? id.short,
                     dnsLabel: names[id], isAlive: member.state != .dead && member.state != .left,
                     mayServe: mayServe(member.certificate),
-                    routesPods: member.facts.podNetworks != nil)
+                    routesPods: member.routesPods || member.facts.podNetworks != nil)
             }
         }
         peers.append(
