@@ -12,7 +12,8 @@ import Simulator
 /// that it comes to the layers behind the decoders.
 ///
 /// A step is one byte that names it, one for the member, one for the length of what follows, and that.
-/// Whatever comes, the node goes on, starts again from what it stored, and stays within its bounds.
+/// Whatever comes, the node goes on, starts again from what it stored, stays within its bounds, and leaves
+/// the machines that are there their addresses and tunnel keys.
 package func fuzzHistory(_ input: [UInt8]) {
     var history = MemberHistory(Scene.shared)
     var rest = input[...]
@@ -25,6 +26,7 @@ package func fuzzHistory(_ input: [UInt8]) {
         history.play(step, by: Int(member) % Scene.crowd, text)
         steps += 1
     }
+    history.report()
     history.restart()
 }
 
@@ -43,17 +45,19 @@ private struct Scene {
     /// Whose tunnel carries all frames: the ledger tells who wrote an entry, not who brought it.
     let carrier: StaticPublicKey
     let members: [NodeID]
+    /// Those of the sixteen, and last that of a machine that is there, whose offers are taken.
     let ledgers: [LedgerState]
 
     /// Made once and only copied from.
     nonisolated(unsafe) static let shared = Scene()
 
     private init() {
-        let world = Simulation(
-            options: SimulationOptions(
-                seed: 12, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
+        var options = SimulationOptions(seed: 12, machines: 3, policy: GenesisPolicy(voterLimit: 3))
+        options.acceptedNetworks = [0: ["0.0.0.0/0", "::/0"].compactMap { IPPrefix($0) }]
+        let world = Simulation(options: options)
         guard world.run(until: world.now + .seconds(60), isDone: { $0.complaints.isEmpty }),
-            var node = world.node(of: 0), let carrier = node.forwarding.first?.key
+            var node = world.node(of: 0), let carrier = node.forwarding.first?.key,
+            let neighbour = world.node(of: 1)
         else { preconditionFailure("the world did not become well") }
         let now = world.clock(of: 0)
         var random = SeededGenerator(seed: 12)
@@ -64,7 +68,7 @@ private struct Scene {
                 staticSecret: SecretBytes(random.bytes32()))
         }
         members = identities.map(\.node)
-        ledgers = identities.map { identity in
+        let crowd = identities.map { identity in
             guard let issuer = token.issuer(for: .member, of: identity.signingKey),
                 let certificate = try? MembershipCertificate.issue(
                     nodeID: identity.node, staticKey: identity.staticKey.publicKey, roles: .member,
@@ -84,6 +88,13 @@ private struct Scene {
             }
             return ledger
         }
+        let present = LedgerState(
+            configuration: LedgerConfiguration(
+                meshID: token.meshID, signer: neighbour.configuration.identity.signingKey
+            ) { try? MembershipCertificate(decoding: $0).nodeID },
+            restored: neighbour.durableLedgerEntries.compactMap { try? LedgerEntry(decoding: $0) },
+            at: now.boot)
+        ledgers = crowd + [present]
         precondition(node.members.count == 2 + Scene.crowd, "the members are known")
         self.node = node
         self.now = now
@@ -112,11 +123,11 @@ private struct MemberHistory {
     }
 
     mutating func play(_ step: UInt8, by member: Int, _ text: [UInt8]) {
-        switch step % 8 {
+        switch step % 12 {
         case 0:
             let record = MachineRecord(
                 hostname: hostname(from: text),
-                ipv4: text.first.map { .v4(0x0A2A_0000 + UInt32($0)) },
+                ipv4: text.first.map(address),
                 priority: ClaimPriority(rawValue: (text.last ?? 0) % 4) ?? .requested, endpoints: []
             )
             write(MachineRecord.bucket, MachineRecord.key, record.encode(), by: member)
@@ -149,10 +160,52 @@ private struct MemberHistory {
                 MachineRecord(hostname: name, ipv4: nil, priority: .requested, endpoints: [])
                     .encode(),
                 by: member)
+        case 8:
+            write(
+                MachineFacts.bucket, MachineFacts.key, text, by: member < 8 ? Scene.crowd : member)
+        case 9:
+            // docs/protocols/ledger.md: four guests, or where they are.
+            let number = (text.first ?? 0) % 5
+            let key = number == 0 ? "served" : String(repeating: "0\(number)", count: 32)
+            write("guest", key, Array(text.dropFirst()), by: member < 8 ? Scene.crowd : member)
+        case 10:
+            claimTunnelKey(as: member)
+        case 11:
+            report()
         default:
             let source = SocketAddress(ip: .v4(0xC0A8_0002), port: UInt16(member) + 1_024)
             hear(.datagram(text, from: source))
         }
+    }
+
+    /// Does what the runtime and the API do with a node, and looks at what the others have.
+    func report() {
+        _ = (node.status(at: now.boot), node.guestStatus(at: now.boot), node.warnings)
+        let forwarding = node.forwarding
+        precondition(Set(forwarding.map(\.key)).count == forwarding.count, "a key has two holders")
+        let before = Scene.shared.node
+        precondition(node.ipv4 == before.ipv4, "a server lost its address")
+        for (id, member) in node.members where member.state == .alive {
+            precondition(member.ipv4 == before.members[id]?.ipv4, "a member lost its address")
+        }
+    }
+
+    /// One of those that the three machines have, or another of the plan.
+    private func address(_ choice: UInt8) -> IPAddress {
+        let before = Scene.shared.node
+        let taken = ([before.ipv4] + before.members.values.map(\.ipv4)).compactMap { $0 }.sorted()
+        return choice < 128 ? taken[Int(choice) % taken.count] : .v4(0x0A01_0000 + UInt32(choice))
+    }
+
+    /// Shows a later certificate, which names the tunnel key of another machine.
+    private mutating func claimTunnelKey(as member: Int) {
+        let token = node.configuration.token
+        guard let issuer = token.issuer(for: .member),
+            let certificate = try? MembershipCertificate.issue(
+                nodeID: members[member], staticKey: carrier, roles: .member, serial: 2,
+                meshID: token.meshID, delegation: issuer.delegation, issuerKey: issuer.key)
+        else { preconditionFailure("the token issues certificates") }
+        write(LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode(), by: member)
     }
 
     /// What a machine does at its next start with all that it stored.

@@ -123,8 +123,11 @@ private func fuzzLiveness(_ bytes: [UInt8]) {
     let nodes = (1...20).map { NodeID(Bytes32(word0: $0, word1: 2, word2: 3, word3: 4)) }
     var swim = SwimInstance(local: nodes[0], at: now)
     for node in nodes.dropFirst() { _ = swim.admit(node) }
-    let before = state { swim.fingerprint(into: &$0) }
     var actions: [SwimAction] = []
+    let greeting = SwimMessage(kind: .gossip, incarnation: 0).encode()
+    for node in nodes[2..<10] { swim.receive(greeting, from: node, at: now, into: &actions) }
+    actions = []
+    let before = state { swim.fingerprint(into: &$0) }
     swim.receive(bytes, from: nodes[1], at: now, into: &actions)
     // Whoever says something that is not awaited is alive all the same.
     for case .dropped(.malformed) in actions {
@@ -132,6 +135,9 @@ private func fuzzLiveness(_ bytes: [UInt8]) {
     }
     precondition(actions.count <= 64)
     precondition(swim.table.count == 19, "a member named members")
+    for node in nodes[2..<10] {
+        precondition(swim.state(of: node) == .alive, "a rumour outweighed the member's own word")
+    }
 }
 
 /// What can be read is written so that it says the same; what has a signature over it, as it was.
