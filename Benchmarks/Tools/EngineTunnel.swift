@@ -20,7 +20,9 @@ enum EngineTunnel {
         let suite: PacketSuite = words[1] == "aes-256-gcm" ? .aes256GCM : .chaCha20Poly1305
         let device = try TunDevice(name: words[2])
         let socket = try UDPSocket(port: port)
-        if isNull { useNullCipher() } else { try CipherChoice.make() }
+        // Only BoringSSL hears what is hidden of the processor.
+        let library: CipherLibrary? = getenv("OPENSSL_ia32cap") == nil ? nil : .boringSSL
+        if isNull { useNullCipher() } else { try CipherChoice.make(library) }
         let plane = try PacketPlane(DataPlaneConfiguration(device: device, socket: socket))
         let isFirst = own.number < other.number
         let session = session(suite, isFirst: isFirst)

@@ -9,6 +9,7 @@ import NetAddress
 ///     benchmark-tools send ADDRESS:PORT PER-SECOND SECONDS
 ///     benchmark-tools discard PORT
 ///     benchmark-tools initiations ADDRESS:PORT PER-SECOND SECONDS PUBLIC-KEY
+///     benchmark-tools link INTERFACE MBIT BUFFER-MS DELAY-MS JITTER-MS LOSS-PPM SEED
 ///
 /// They live in Benchmarks/ alone; nothing in Sources/ knows them.
 @main
@@ -35,6 +36,14 @@ enum Tools {
             try InitiationFlood.run(
                 to: address(words[1]), perSecond: number(words[2]), seconds: number(words[3]),
                 key: words[4])
+        case ("link", 8):
+            let numbers = words.dropFirst(2).compactMap { UInt64($0) }
+            guard numbers.count == 6, numbers[0] > 0 else { fallthrough }
+            try LinkEmulator(
+                megabitsPerSecond: numbers[0], buffer: numbers[1] * 1_000_000,
+                delay: numbers[2] * 1_000_000, jitter: numbers[3] * 1_000_000,
+                lossPerMillion: numbers[4], seed: numbers[5]
+            ).run(device: words[1])
         default: throw Misuse(description: "see the first lines of Tools.swift")
         }
     }

@@ -102,7 +102,10 @@ extension Lab {
             try write(text, to: path)
             processes.append(
                 try start(
-                    inside(side, [binary, "tunnel", "--config", path, "--interface", "edge0"]),
+                    inside(
+                        side,
+                        [binary, "tunnel", "--config", path, "--interface", "edge0"]
+                            + Machine.cipherOption),
                     log: "edge-\(side.rawValue)"))
         }
         return Candidate(

@@ -124,6 +124,11 @@ final class Answering {
         held.removeFirst(line.utf8.count + 1)
     }
 
+    func stop() {
+        process.terminate()
+        process.waitUntilExit()
+    }
+
     /// Waits for its end; what it wrote since.
     func end() throws -> Data {
         held += pipe.fileHandleForReading.readDataToEndOfFile()

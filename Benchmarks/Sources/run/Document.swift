@@ -1,13 +1,19 @@
 import Foundation
 
 extension Report {
-    /// Writes the document, and the chart beside it under the same name with the ending svg.
+    /// Writes the page and the chart of this kind of processor into the folder that is named like the
+    /// document, and their column into the document.
     func write(to path: String, arguments: [String]) throws {
-        let document = URL(fileURLWithPath: path)
-        let chart = document.deletingPathExtension().appendingPathExtension("svg")
-        try chartSVG().write(to: chart, atomically: true, encoding: .utf8)
-        let text = try self.document(arguments: arguments, chart: chart.lastPathComponent)
-        try text.write(to: document, atomically: true, encoding: .utf8)
+        let overview = URL(fileURLWithPath: path)
+        let pages = overview.deletingPathExtension()
+        try FileManager.default.createDirectory(at: pages, withIntermediateDirectories: true)
+        let chart = "\(Machine.kind).svg"
+        try chartSVG().write(
+            to: pages.appendingPathComponent(chart), atomically: true, encoding: .utf8)
+        try document(arguments: arguments, chart: chart).write(
+            to: pages.appendingPathComponent("\(Machine.kind).md"), atomically: true,
+            encoding: .utf8)
+        try Overview.update(overview, pages: pages)
     }
 
     private func document(arguments: [String], chart: String) throws -> String {
@@ -22,7 +28,7 @@ extension Report {
         machine.append(("date", date.string(from: Date())))
         let rows = machine.map { "| \($0.0) | \($0.1) |" }.joined(separator: "\n")
         return """
-            # Benchmarks
+            # Benchmarks: \(Machine.kind.rawValue)
 
             One program writes this page; do not edit it. It compares, on one machine and in one
             run, two processes of each candidate that carry packets between two network namespaces.
@@ -109,7 +115,7 @@ extension Report {
             ## Not measured
 
             - More than two cores, and TCP on more than one.
-            - Real networks: loss, long round trips, network cards and their offloads.
+            - Network cards and their offloads.
             - Kernel WireGuard.
             \(missing.map { "- \($0)\n" }.joined())
             """

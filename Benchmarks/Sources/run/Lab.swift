@@ -68,6 +68,12 @@ final class Lab {
 
     func inside(_ side: Side, _ words: [String]) -> [String] { inside(side.rawValue, words) }
 
+    func ip(_ letter: String, _ words: String) throws {
+        try execute(["ip", "-n", space(letter)] + words.components(separatedBy: " "))
+    }
+
+    func ip(_ side: Side, _ words: String) throws { try ip(side.rawValue, words) }
+
     /// Starts a program that keeps running; its process.
     func start(_ words: [String], log: String, environment: [String: String] = [:]) throws -> Int32
     {

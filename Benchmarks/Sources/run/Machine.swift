@@ -25,15 +25,49 @@ enum Machine {
         ]
     }
 
+    /// Processors whose ratios differ: the name of their page, and their title.
+    enum Kind: String, CaseIterable {
+        case avx512 = "AVX-512"
+        case avx2 = "AVX2"
+        case sse = "SSE only"
+        case arm64
+    }
+
+    static var kind: Kind {
+        #if arch(arm64)
+            .arm64
+        #else
+            vectors.lazy.compactMap(Kind.init).first ?? .sse
+        #endif
+    }
+
     /// Its model, and what of it decides how fast packets are encrypted.
     static var processor: String {
-        let information = text("/proc/cpuinfo")
-        let flags = value(of: "flags", in: information, separator: ":").split(separator: " ")
-        let vectors = [("avx512f", "AVX-512"), ("avx2", "AVX2"), ("vaes", "VAES")]
-            .filter { flags.contains($0.0[...]) }.map(\.1)
-        let model = value(of: "model name", in: information, separator: ":")
+        let model = value(of: "model name", in: text("/proc/cpuinfo"), separator: ":")
+        if isAVXHidden { return "\(model), AVX hidden from the ciphers" }
         return vectors.isEmpty ? model : "\(model) with \(vectors.joined(separator: ", "))"
     }
+
+    private static var vectors: [String] {
+        let flags = value(of: "flags", in: text("/proc/cpuinfo"), separator: ":").split(
+            separator: " ")
+        return [("avx512f", "AVX-512"), ("avx2", "AVX2"), ("vaes", "VAES")]
+            .filter { !isAVXHidden && flags.contains($0.0[...]) }.map(\.1)
+    }
+
+    nonisolated(unsafe) private static var isAVXHidden = false
+
+    /// Has Go and BoringSSL, the one of our libraries that can be told, take their code for SSE in all
+    /// programs that start from now on.
+    static func hideAVX() {
+        isAVXHidden = true
+        // CPUID leaf 1: AVX. Leaf 7: everything, AVX2, AVX-512 and VAES among it.
+        setenv("OPENSSL_ia32cap", "~0x1000000000000000:0", 1)
+        setenv("GODEBUG", "cpu.avx=off,cpu.avx2=off", 1)
+    }
+
+    /// What `up` and `tunnel` are told for that.
+    static var cipherOption: [String] { isAVXHidden ? ["--packet-cipher", "boringssl"] : [] }
 
     private static func value(of key: String, in text: String, separator: Character) -> String {
         for line in text.split(separator: "\n") where line.hasPrefix(key) {

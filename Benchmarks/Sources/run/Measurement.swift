@@ -137,20 +137,30 @@ extension Lab {
     /// Gbit/s that iperf3's receiver counted.
     func throughput(_ candidate: Candidate, _ options: [String] = [], seconds: Int) throws -> Double
     {
-        let words = ["iperf3", "-J", "-c", candidate.target, "-t", "\(seconds)"] + options
-        let output = try execute(inside(candidate.from, words)).output
-        let report = try? JSONSerialization.jsonObject(with: Data(output.utf8)) as? [String: Any]
-        guard let end = report?["end"] as? [String: Any],
-            let bytes = (end["sum_received"] as? [String: Any])?["bytes"] as? NSNumber
-        else { throw Failure("\(candidate.name): iperf3: \(output)") }
+        let end = try iperf(candidate, options, seconds: seconds)
+        guard let bytes = (end["sum_received"] as? [String: Any])?["bytes"] as? NSNumber
+        else { throw Failure("\(candidate.name): iperf3: \(end)") }
         return bytes.doubleValue * 8 / Double(seconds) / 1e9
     }
 
-    /// Round trips in microseconds.
+    /// The summary of iperf3's report.
+    func iperf(_ candidate: Candidate, _ options: [String], seconds: Int) throws -> [String: Any] {
+        let words = ["iperf3", "-J", "-c", candidate.target, "-t", "\(seconds)"] + options
+        let output = try execute(inside(candidate.from, words)).output
+        let report = try? JSONSerialization.jsonObject(with: Data(output.utf8)) as? [String: Any]
+        guard let end = report?["end"] as? [String: Any], !end.isEmpty
+        else { throw Failure("\(candidate.name): iperf3: \(output)") }
+        return end
+    }
+
     private func pings(_ candidate: Candidate) throws -> [Double] {
         let words = ["ping", "-n", "-c", "400", "-i", "0.0025", candidate.target]
-        return try execute(inside(candidate.from, words)).output.split(separator: "\n").compactMap {
-            line in
+        return roundTrips(inPing: try execute(inside(candidate.from, words)).output)
+    }
+
+    /// In microseconds.
+    func roundTrips(inPing output: String) -> [Double] {
+        output.split(separator: "\n").compactMap { line in
             guard line.contains("time="), let last = line.split(separator: "=").last else {
                 return nil
             }

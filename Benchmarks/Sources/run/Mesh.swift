@@ -70,7 +70,7 @@ extension Lab {
             binary, "up", "--token-file", token, "--state-dir", "\(directory)/state-\(name)",
             "--hostname", name, "--api", api(name), "--dht", "off", "--no-mdns", "--dns", "off",
             "--role", "none", "--listen", "\(port)", "--interface", interface,
-        ]
+        ] + Machine.cipherOption
     }
 
     func memberStatus(binary: String, _ name: String) throws -> MeshStatus? {

@@ -31,6 +31,23 @@ extension Lab {
         }
     }
 
+    /// With its own MTU. The two find each other by multicast DNS.
+    func edgevpn(binary: String) throws -> Candidate {
+        let version = try execute([binary, "--version"]).output.firstLine
+            .split(separator: " ").last.map(String.init)
+        let path = "\(directory)/edgevpn.yaml"
+        try write(try execute([binary, "-g"]).output, to: path)
+        let processes = try Side.allCases.map { side in
+            // Without the DHT it crashes unless it is told to look for no relays either.
+            let words = [
+                binary, "--config", path, "--address", "10.211.10.\(side.number)/24", "--interface",
+                "edgevpn0", "--dht=false", "--autorelay=false",
+            ]
+            return try start(inside(side, words), log: "edgevpn-\(side.rawValue)")
+        }
+        return other("edgevpn", version ?? "", "libp2p", 10, processes)
+    }
+
     private func nebula() throws -> Candidate {
         let version = try execute(["nebula", "-version"]).output.firstLine
             .split(separator: " ").last.map(String.init)

@@ -67,24 +67,26 @@ struct Report {
     /// Medians and ratios, as Markdown.
     func table() -> String {
         let ratios = columns.prefix(2).map { "ratio, \($0.candidate.suite)" }
-        var lines = header(columns.map(\.title) + ratios)
+        let titles = [""] + columns.map(\.title) + ratios
+        var rows: [[String]] = []
         for metric in Metric.allCases {
             let ratios = columns.prefix(2).map { column in
                 ratio(metric, column).map { String(format: "%.2f", $0) } ?? "-"
             }
-            lines.append(row([metric.label] + cells(metric, columns) + ratios))
+            rows.append([metric.label] + cells(metric, columns) + ratios)
         }
-        return lines.joined(separator: "\n") + "\n"
+        return markdown(titles, rows)
     }
 
     /// What the ciphers leave of the engine's own speed, in percent.
     func limits() -> String {
-        var lines = header([tunnel, mesh].map(\.title))
+        let titles = [""] + [tunnel, mesh].map(\.title)
+        var rows: [[String]] = []
         for metric in Metric.throughput {
             let shares = [tunnel, mesh].map { share(metric, of: $0, in: limit) }
-            lines.append(row([metric.label] + shares))
+            rows.append([metric.label] + shares)
         }
-        return lines.joined(separator: "\n") + "\n"
+        return markdown(titles, rows)
     }
 
     func relay() -> String {
@@ -103,15 +105,15 @@ struct Report {
         let metrics: [Metric] = [
             .forward, .forwardWork, .reverse, .reverseWork, .pingMedian, .pingTail,
         ]
-        var lines = header([mesh.title, other.title, title])
+        let titles = ["", mesh.title, other.title, title]
+        var rows: [[String]] = []
         for metric in metrics {
             let (part, whole) = parts(other)
-            lines.append(
-                row(
-                    [metric.label] + cells(metric, [mesh, other])
-                        + [share(metric, of: part, in: whole)]))
+            rows.append(
+                [metric.label] + cells(metric, [mesh, other])
+                    + [share(metric, of: part, in: whole)])
         }
-        return lines.joined(separator: "\n") + "\n"
+        return markdown(titles, rows)
     }
 
     func otherTunnels() -> String {
@@ -120,14 +122,16 @@ struct Report {
             .forward, .forwardWork, .reverse, .reverseWork, .floodSent, .floodDelivered,
             .steadyLoss, .pingMedian, .pingTail, .idleMemory,
         ]
-        var lines = header(others.map(\.title))
-        for metric in metrics { lines.append(row([metric.label] + cells(metric, others))) }
-        return lines.joined(separator: "\n") + "\n"
+        let titles = [""] + others.map(\.title)
+        var rows: [[String]] = []
+        for metric in metrics { rows.append([metric.label] + cells(metric, others)) }
+        return markdown(titles, rows)
     }
 
     /// The smallest and the largest sample of what was measured in every round.
     func spread() -> String {
-        var lines = header(columns.map(\.title))
+        let titles = [""] + columns.map(\.title)
+        var rows: [[String]] = []
         for metric in Metric.allCases where !columns[0].values(metric).isEmpty {
             let cells = columns.map { column in
                 guard let least = column.values(metric).min(),
@@ -135,9 +139,9 @@ struct Report {
                 else { return "-" }
                 return metric.text(least) + " - " + metric.text(most)
             }
-            lines.append(row([metric.label] + cells))
+            rows.append([metric.label] + cells)
         }
-        return lines.joined(separator: "\n") + "\n"
+        return markdown(titles, rows)
     }
 
     /// How disturbed the machine was.
@@ -170,10 +174,4 @@ struct Report {
         }
         return String(format: "%.0f", part / all * 100)
     }
-
-    private func header(_ titles: [String]) -> [String] {
-        [row([""] + titles), "|---|" + String(repeating: "---:|", count: titles.count)]
-    }
-
-    private func row(_ cells: [String]) -> String { "| " + cells.joined(separator: " | ") + " |" }
 }

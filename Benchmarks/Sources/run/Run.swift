@@ -5,26 +5,27 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run
 ///         [--binary .build/release/edgevpn-swift] [--wireguard-go wireguard-go]
-///         [--rounds 5] [--seconds 2] [--all-cpus] [--write docs/benchmarks.md]
+///         [--edgevpn FILE] [--rounds 5] [--seconds 2] [--all-cpus] [--without-avx]
+///         [--write docs/benchmarks.md]
 ///
 /// The programs benchmark-tools and packet-benchmarks must be beside the binary. Candidates take
 /// turns inside each round, so that a noisy minute falls on all of them. A sample during which the
 /// hypervisor took more than 5 % of the CPU is taken again, three times at most, and the least
 /// disturbed one counts. Ratios are of medians within one run; figures of different runs are not
-/// comparable. `--write` also draws a chart beside the document.
+/// comparable. `--write` makes a page for this kind of processor, and a column in the document.
 ///
-/// ``NamesRun`` compares name servers, ``PodsRun`` the ways between pods.
+/// ``NamesRun`` compares name servers, ``PodsRun`` the ways between pods, ``LinksRun`` TCP on
+/// slow and lossy links.
 @main
 enum Run {
     static func main() {
         do {
             let arguments = Array(CommandLine.arguments.dropFirst())
-            if arguments.first == "names" {
-                try NamesRun.run(Array(arguments.dropFirst()))
-            } else if arguments.first == "pods" {
-                try PodsRun.run(Array(arguments.dropFirst()))
-            } else {
-                try run(arguments)
+            switch arguments.first {
+            case "names": try NamesRun.run(Array(arguments.dropFirst()))
+            case "pods": try PodsRun.run(Array(arguments.dropFirst()))
+            case "links": try LinksRun.run(Array(arguments.dropFirst()))
+            default: try run(arguments)
             }
         } catch {
             FileHandle.standardError.write(Data("error: \(error)\n".utf8))
@@ -33,39 +34,27 @@ enum Run {
     }
 
     private static func run(_ arguments: [String]) throws {
-        var options = [
-            "--binary": ".build/release/edgevpn-swift", "--wireguard-go": "wireguard-go",
-            "--rounds": "5", "--seconds": "2", "--write": "",
-        ]
-        var processor: Int? = 0
-        var words = arguments[...]
-        while let word = words.popFirst() {
-            if word == "--all-cpus" {
-                processor = nil
-            } else if options[word] != nil, let value = words.popFirst() {
-                options[word] = value
-            } else {
-                throw Failure("unknown option \(word)")
-            }
-        }
-        guard let rounds = Int(options["--rounds"] ?? ""), rounds > 0,
-            let seconds = Int(options["--seconds"] ?? ""), seconds > 0,
-            let binary = options["--binary"], let other = options["--wireguard-go"]
-        else { throw Failure("--rounds and --seconds take positive numbers") }
-        guard getuid() == 0 else { throw Failure("namespaces need root") }
-        for tool in ["ip", "iperf3", "ping", "taskset", "wg", other] where !isInstalled(tool) {
-            throw Failure("\(tool) is not installed")
-        }
-        let programs = try Programs(binary: binary)
-        let lab = try Lab(processor: processor, tools: programs.tools)
+        let options = try Options(
+            arguments,
+            defaults: [
+                "--wireguard-go": "wireguard-go", "--edgevpn": "", "--rounds": "5",
+                "--seconds": "2", "--write": "",
+            ], flags: ["--all-cpus", "--without-avx"])
+        let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
+        let (other, edgevpn) = (options["--wireguard-go"], options["--edgevpn"])
+        try prepareRun(
+            needing: ["ip", "iperf3", "ping", "taskset", "wg", other, edgevpn].filter {
+                !$0.isEmpty
+            })
+        if options.has("--without-avx") { Machine.hideAVX() }
+        let programs = try Programs(binary: options["--binary"])
+        let lab = try Lab(processor: options.has("--all-cpus") ? nil : 0, tools: programs.tools)
         defer { lab.remove() }
-        // The run ends at the next step, and removes what it made.
-        for number in [SIGINT, SIGTERM] { signal(number) { _ in isInterrupted = true } }
-        let report = try lab.compare(programs, other: other, rounds: rounds, seconds: seconds)
+        let report = try lab.compare(
+            programs, other: other, edgevpn: edgevpn, rounds: rounds, seconds: seconds)
         print("\n" + report.table())
-        if let document = options["--write"], !document.isEmpty {
-            try report.write(to: document, arguments: arguments)
-        }
+        if !report.others.isEmpty { print(report.otherTunnels()) }
+        if options.has("--write") { try report.write(to: options["--write"], arguments: arguments) }
     }
 }
 
@@ -90,7 +79,7 @@ struct Programs {
 
 extension Lab {
     fileprivate func compare(
-        _ programs: Programs, other: String, rounds: Int, seconds: Int
+        _ programs: Programs, other: String, edgevpn: String, rounds: Int, seconds: Int
     ) throws -> Report {
         let keys = [Side.a: try KeyPair(), .b: try KeyPair()]
         let version = try execute([programs.binary, "--version"]).output.firstLine
@@ -108,6 +97,11 @@ extension Lab {
             } else {
                 missing.append("\(name): not installed.")
             }
+        }
+        if edgevpn.isEmpty {
+            missing.append("edgevpn: `--edgevpn FILE` names it.")
+        } else {
+            others.append(try self.edgevpn(binary: edgevpn))
         }
         let all = candidates + [relayed, try bareEngine()] + others
         for candidate in all { try waitUntilReachable(candidate) }

@@ -10,26 +10,11 @@ import Foundation
 /// that a noisy minute falls on all of them.
 enum NamesRun {
     static func run(_ arguments: [String]) throws {
-        var options = [
-            "--binary": ".build/release/edgevpn-swift", "--rounds": "3", "--seconds": "3",
-            "--write": "",
-        ]
-        var words = arguments[...]
-        while let word = words.popFirst() {
-            guard options[word] != nil, let value = words.popFirst() else {
-                throw Failure("unknown option \(word)")
-            }
-            options[word] = value
-        }
-        guard let rounds = Int(options["--rounds"] ?? ""), rounds > 0,
-            let seconds = Int(options["--seconds"] ?? ""), seconds > 0,
-            let binary = options["--binary"]
-        else { throw Failure("--rounds and --seconds take positive numbers") }
-        guard getuid() == 0 else { throw Failure("namespaces need root") }
-        for tool in ["ip", "dnsperf", "unbound", "dnsmasq", "taskset"] where !isInstalled(tool) {
-            throw Failure("\(tool) is not installed")
-        }
-        let path = URL(fileURLWithPath: binary).path
+        let options = try Options(
+            arguments, defaults: ["--rounds": "3", "--seconds": "3", "--write": ""])
+        let (rounds, seconds) = (try options.count("--rounds"), try options.count("--seconds"))
+        try prepareRun(needing: ["ip", "dnsperf", "unbound", "dnsmasq", "taskset"])
+        let path = URL(fileURLWithPath: options["--binary"]).path
         guard FileManager.default.isExecutableFile(atPath: path) else {
             throw Failure("\(path) is missing; build it with: swift build -c release")
         }
@@ -48,7 +33,7 @@ enum NamesRun {
             }
         }
         print("\n" + report.table())
-        if let document = options["--write"], !document.isEmpty {
+        if case let document = options["--write"], !document.isEmpty {
             try report.write(to: document, arguments: ["names"] + arguments)
         }
     }
