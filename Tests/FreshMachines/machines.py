@@ -38,9 +38,12 @@ pivot_root . .outside
 exec env -i container=lxc PATH="$PATH" /bin/sh -c 'umount -l /.outside; rmdir /.outside; mount --make-rshared /; exec /sbin/init'
 """
 
-# Whether a machine has started everything that it starts at boot.
-SYSTEMD_IS_UP = "systemctl is-system-running | grep -x -e running -e degraded"
-OPENRC_IS_UP = "[ ! -e /run/openrc/rc.starting ] && grep -x default /run/openrc/softlevel"
+# Whether a machine has started everything that it starts at boot, by a file of its init system.
+IS_UP = {
+    "sbin/openrc-run": "[ ! -e /run/openrc/rc.starting ] && grep -x default /run/openrc/softlevel",
+    "bin/systemctl": "systemctl is-system-running | grep -x -e running -e degraded",
+    "bin/busybox": "[ -e /run/booted ]",
+}
 
 
 # The name server of the LAN's router, which knows no name.
@@ -82,8 +85,8 @@ class Site:
         run("ip", "netns", "del", self.lan)
         shutil.rmtree(self.directory)
 
-    def machine(self, name):
-        self.machines.append(Machine(self, name, len(self.machines) + 1))
+    def machine(self, name, root=None):
+        self.machines.append(Machine(self, name, len(self.machines) + 1, root or self.root))
         return self.machines[-1]
 
     def boot(self):
@@ -107,7 +110,7 @@ class Site:
 
 
 class Machine:
-    def __init__(self, site, name, number):
+    def __init__(self, site, name, number, root):
         self.site, self.name, self.number = site, name, number
         self.namespace = "%s-%s" % (site.lan, name)
         self.directory = site.directory / name
@@ -116,16 +119,16 @@ class Machine:
         for directory in (self.files, changes, scratch):
             directory.mkdir(parents=True)
         run("mount", "-t", "overlay", site.lan, str(self.files), "-o",
-            "lowerdir=%s,upperdir=%s,workdir=%s" % (site.root, changes, scratch))
+            "lowerdir=%s,upperdir=%s,workdir=%s" % (root, changes, scratch))
         # A node on an overlay never votes, since those of live systems are gone at a restart.
-        run("cp", "-a", str(site.root / "var"), str(self.directory))
+        run("cp", "-a", str(root / "var"), str(self.directory))
         run("mount", "--bind", str(self.directory / "var"), str(self.files / "var"))
         self.write("/etc/hostname", name + "\n")
         self.write("/etc/resolv.conf", "nameserver 192.168.77.254\n")
         self.write("/etc/machine-id", "%032x\n" % (0x1000 + number))
         self.first_process = None
         self.clock = []
-        self.is_up = OPENRC_IS_UP if (self.files / "sbin/openrc-run").exists() else SYSTEMD_IS_UP
+        self.is_up = next(test for file, test in IS_UP.items() if (self.files / file).exists())
 
     def write(self, path, text):
         place = self.files / path.lstrip("/")
@@ -236,11 +239,11 @@ def make_root(suite, init="systemd", *packages):
     return directory / "root"
 
 
-def check_removal(machine):
+def check_removal(machine, command="apt-get purge -y edgevpn-swift"):
     """Removes the package, and looks for what it leaves."""
-    machine.run("apt-get purge -y edgevpn-swift")
+    machine.run(command)
     left = machine.run("find / /var -xdev -iname '*edgevpn*' -not -path '/root/*' -not -path '/proc/*'; "
-                       "ps -eo args 2>/dev/null | grep '[e]tcd ' || true; ip -o link show type tun").split("\n")
+                       "ps -eo args 2>/dev/null | grep '[e]tcd '; ls /sys/class/net | grep edgevpn; true").split("\n")
     if [line for line in left if line] != ["/var/lib/edgevpn"]:
         raise SystemExit("%s: the package leaves %s" % (machine.name, left))
 

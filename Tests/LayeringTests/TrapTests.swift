@@ -122,6 +122,7 @@ struct TrapTests {
                 Place("Cryptography/AuthenticatedEncryption.swift", lesser, times: 3),
                 Place("Cryptography/BLAKE2s.swift", lesser),
                 Place("DNS/NameTable+Reverse.swift", lesser),
+                Place("DataPlane/StandbyTable.swift", "networks and peers have their limits"),
                 Place("LinuxIO/DatagramBatch.swift", "constants"),
                 Place("LinuxIO/Netlink+Addresses.swift", kernel),
                 Place("MeshBase/ByteCoding.swift", lesser),

@@ -11,6 +11,7 @@ fi
 limit=${1:-600}
 work=$(mktemp -d) || exit 1
 trap 'rm -rf "$work"' EXIT
+trap 'exit 1' INT TERM
 cd "$work" || exit 1
 failed=0
 
