@@ -65,11 +65,12 @@ class VXLAN:
 
 class HostGateway:
     """A route to the pods of every other node by that node's address, and no device. It keeps to the
-    interface as it was at the start, by its number, and adds every few seconds what is gone."""
+    interface as it was at the start, by its number, and puts its routes right every few seconds."""
 
     def __init__(self, interface, address, subnet):
         self.interface, self.mtu, self.mac = interface, mtu(interface), "null"
         self.index = self.number()
+        self.routed = set()
 
     def number(self):
         try:
@@ -81,5 +82,9 @@ class HostGateway:
     def follow(self, nodes):
         if self.number() != self.index:
             return
+        subnets = {subnet for subnet, _, _ in nodes}
+        for subnet in self.routed - subnets:
+            run("ip", "route", "delete", subnet, "dev", self.interface)
+        self.routed = subnets
         for subnet, address, _ in nodes:
-            run("ip", "route", "add", subnet, "via", address, "dev", self.interface)
+            run("ip", "route", "replace", subnet, "via", address, "dev", self.interface)
