@@ -111,6 +111,7 @@ package struct Node {
         case .outsideNetworks(let networks):
             records.outsideNetworksChanged(networks, &context)
             routes.outsideNetworksChanged(networks, at: context.now.boot)
+            if routes.exit.machine != nil { context.act(.forwardingChanged) }
             publishNetworks()
         case .pods(let local):
             podsChanged(local)

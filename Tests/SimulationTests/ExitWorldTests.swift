@@ -60,6 +60,19 @@ import Testing
         #expect(!blocks.contains { $0.overlaps(pods) })
     }
 
+    @Test("The exit node cannot speak for hosts on an IPv6 network of the machine")
+    func ownNetwork() throws {
+        let world = world(.block)
+        #expect(world.run(until: world.now + .seconds(60)) { carries($0, for: 0) })
+        let own = try #require(IPPrefix("2001:db8:60::/64"))
+        let isCarried = {
+            world.node(of: 0)?.forwarding.flatMap(\.exitBlocks).contains(where: own.overlaps)
+        }
+        #expect(isCarried() == true)
+        world.setOutsideNetworks([OutsideNetwork(own, interface: "eth0")], of: 0)
+        #expect(isCarried() == false)
+    }
+
     @Test("Nobody becomes the exit node of a machine that did not name it, or without offering it")
     func uninvited() {
         let world = world(.block)

@@ -35,9 +35,11 @@ extension Node {
 
     /// What a member carries as this machine's exit node. The addresses of the mesh and of pods on it are
     /// left out, so that it cannot speak for members that are away, and gets nothing that is for them.
+    /// So are this machine's own IPv6 networks; the packet filter guards those of IPv4.
     func exitBlocks(through member: NodeID) -> [IPPrefix] {
         guard routes.exit.machine == member else { return [] }
-        let others = meshBlocks + routes.pods.routed
+        let own = routes.outside.map(\.block).filter { !$0.address.isIPv4 }
+        let others = meshBlocks + routes.pods.routed + own
         return others.reduce(routes.exit.state.families.blocks) { blocks, other in
             blocks.flatMap { $0.without(other) }
         }

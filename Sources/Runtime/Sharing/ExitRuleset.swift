@@ -41,10 +41,12 @@ package struct ExitRuleset: Sendable {
             "    iifname \"\(interface)\" oifname \"\(interface)\" "
                 + "\(RouteRuleset.internet(ipv4: $0)) drop\n"
         }.joined()
+        // Sources of IPv6 are checked by the packet threads: there `fib` of some kernels finds the main
+        // table's default route, and would drop every answer.
         let guardian = """
             table inet \(name) {
               chain raw { type filter hook prerouting priority -300
-                iifname "\(interface)" fib saddr oifname != "\(interface)" drop
+                iifname "\(interface)" meta nfproto ipv4 fib saddr oifname != "\(interface)" drop
               }
             \(policy.chains)
               chain members { type filter hook prerouting priority -149
