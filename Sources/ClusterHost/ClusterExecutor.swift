@@ -26,6 +26,9 @@ package final class ClusterExecutor: Sendable {
         /// Where the operator's programs around the first start are; see ``BootstrapHooks``.
         package var hookDirectory = "/etc/edgevpn/hooks"
         package var runner = DatastoreRunner.etcd
+        /// How long the datastore of a driver may take to join; short of the coordinator's limit for a
+        /// command.
+        package var joinTimeout = Duration.seconds(150)
 
         package init(
             directory: String, privateKey: StaticPrivateKey, clusterToken: String,

@@ -31,6 +31,8 @@ protocol DatastoreDriver: AnyObject {
     func lossOfAgent(_ record: HostRecord) -> String?
     /// Whether this machine was seen in the cluster already, as the server or agent that it is.
     func hasJoined(_ record: HostRecord) -> Bool
+    /// Whether nothing rests on this machine's grant yet, and a later one may have replaced it.
+    func mayHoldVoidGrant(_ record: HostRecord) -> Bool
     /// What identifies the cluster on this server, its authority's certificate: the hash of it is
     /// certified. Without a record: of data that is here nevertheless.
     func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8]
@@ -100,6 +102,7 @@ extension DatastoreDriver {
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32 { sha256(authority) }
     func renewedAuthority(_ record: HostRecord) -> Bytes32? { nil }
     func hasJoined(_ record: HostRecord) -> Bool { record.role == .server }
+    func mayHoldVoidGrant(_ record: HostRecord) -> Bool { false }
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {}
     func settingsHash() throws(HostFailure) -> Bytes32? { nil }
     func checkSettings(_ record: HostRecord) throws(HostFailure) {}

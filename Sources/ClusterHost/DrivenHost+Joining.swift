@@ -4,8 +4,6 @@ import MeshBase
 import NetAddress
 
 extension DrivenHost {
-    /// Short of the coordinator's limit for a command.
-    private static let joinLimit = Duration.seconds(150)
     /// A cold start of a whole site needs others for a quorum.
     private static let healthLimit = Duration.seconds(20)
 
@@ -78,14 +76,14 @@ extension DrivenHost {
         driver.followAuthority(record, servers: servers + record.endpoints)
         if !service.adopt(unit: unitName) {
             try driver.configure(record, servers: servers + record.endpoints)
-            try start(record, isBound: isNew, until: bootTime + DrivenHost.joinLimit)
+            try start(record, isBound: isNew, until: bootTime + settings.joinTimeout)
             // A part of the certified cluster may outlive the daemon from its first moment on.
             if !isNew { try service.release() }
         }
         let isMember = !isNew && driver.hasJoined(record)
         do throws(HostFailure) {
             let limit =
-                isNew || record.role == .agent ? DrivenHost.joinLimit : DrivenHost.healthLimit
+                isNew || record.role == .agent ? settings.joinTimeout : DrivenHost.healthLimit
             do throws(HostFailure) {
                 try waitUntilReady(record, until: bootTime + limit)
             } catch {
@@ -106,8 +104,12 @@ extension DrivenHost {
             isExpectedToRun = true
             report(.running(record.cluster, record.role))
         } catch {
+            let hasTimedOut = service.isRunning && !mailbox.isInterrupted(within: 0)
             giveUpStart(ofMember: isMember)
-            throw error
+            guard hasTimedOut, driver.mayHoldVoidGrant(record) else { throw error }
+            // Without a record the machine asks for admission again.
+            removeFile(paths.record)
+            report(.startFailed(.badGrant, reason: error.description))
         }
     }
 

@@ -135,18 +135,26 @@ func answers(_ address: IPAddress, port: UInt16) -> Bool {
 }
 
 /// Renames `path` out of the way; `suffix` gets a number when the name is taken.
-func moveAside(_ path: String, suffix: String) throws(HostFailure) {
-    guard fileExists(path) else { return }
+///
+/// - Returns: its new name; `nil` where there is nothing.
+@discardableResult
+func moveAside(_ path: String, suffix: String) throws(HostFailure) -> String? {
+    guard fileExists(path) else { return nil }
     var target = path + suffix
     var number = 2
     while fileExists(target) {
         target = path + suffix + "-\(number)"
         number += 1
     }
+    try move(path, to: target)
+    return target
+}
+
+func move(_ path: String, to target: String) throws(HostFailure) {
     guard rename(path, target) == 0 else {
         throw HostFailure("rename \(path): \(errnoText(errno))")
     }
-    try syncDirectory(parentDirectory(path))
+    try syncDirectory(parentDirectory(target))
 }
 
 func parentDirectory(_ path: String) -> String {

@@ -103,6 +103,10 @@ final class K3sDriver: DatastoreDriver {
         record.role == .server || fileExists(k3s.agentKubeconfig)
     }
 
+    /// Each grant deletes the agent's former token, also one of a slow server whose answer nobody waits
+    /// for any more.
+    func mayHoldVoidGrant(_ record: HostRecord) -> Bool { !hasJoined(record) }
+
     func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8] {
         try readFile(k3s.authority)
     }
@@ -122,12 +126,16 @@ final class K3sDriver: DatastoreDriver {
         return hash == record.cluster.caHash ? nil : hash
     }
 
-    /// Out of the way of the next start; containers' files stay where they are.
+    /// Out of the way of the next start; containers' files stay where they are, and so do the
+    /// images that the operator brought, which a machine without Internet gets nowhere else.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
         removeFile(dropInFile)
-        for name in ["/server", "/agent"] {
-            try moveAside(k3s.dataDirectory + name, suffix: ".fenced-g\(generation)")
-        }
+        let (agent, suffix) = (k3s.dataDirectory + "/agent", ".fenced-g\(generation)")
+        try moveAside(k3s.dataDirectory + "/server", suffix: suffix)
+        guard let aside = try moveAside(agent, suffix: suffix), fileExists(aside + "/images")
+        else { return }
+        try makeDirectory(agent)
+        try move(aside + "/images", to: agent + "/images")
     }
 
     // MARK: - Configuration

@@ -113,6 +113,8 @@ extension ClusterCoordinator {
                 enter(.inspecting, at: now)
                 for _ in 0..<startFailures { pause *= ClusterTiming.startBackoffFactor }
                 startFailures = min(startFailures + 1, ClusterTiming.startFailureLimit)
+            } else if case .restarting = stage, failure == .badGrant {
+                enter(.inspecting, at: now)
             }
             notBefore = now.boot + min(pause, limit)
         }

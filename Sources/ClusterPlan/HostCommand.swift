@@ -192,7 +192,7 @@ package enum StartFailure: String, Hashable, Sendable {
     case transient
     /// The cluster no longer knows this member: set the data aside and join again.
     case removed
-    /// The grant did not open, or names another cluster or machine.
+    /// The grant did not open, names another cluster or machine, or never let this one in.
     case badGrant
 }
 

@@ -32,6 +32,7 @@ import Testing
                     echo "K10$hash::server:s" >data/server/token
                     exec sleep 600
                     ;;
+                agent*) exec sleep 600 ;;
                 *--raw=/readyz*) echo ok ;;
                 *'get node'*) cat nodes ;;
                 *) exit 1 ;;
@@ -47,6 +48,7 @@ import Testing
                 K3sSettings(
                     program: scratch.path + "/k3s", dataDirectory: scratch.path + "/data",
                     configDirectory: scratch.path + "/etc", interface: "edgevpn0"))
+            settings.joinTimeout = .seconds(2)
             daemon = ClusterExecutor(settings: settings) { [box] in box.put($0) }
         }
 
@@ -128,6 +130,36 @@ import Testing
             again == .startFailed(.removed, reason: "this member was removed from the cluster"))
         #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
         #expect(access(machine.scratch.path + "/data/server", F_OK) != 0)
+    }
+
+    /// Its token may have been deleted by a second grant before it was used.
+    @Test(arguments: [false, true])
+    func anAgentThatNeverGotInAsksForAdmissionAgain(hasJoined: Bool) {
+        let machine = Machine()
+        let path = machine.scratch.path
+        guard case .founded(let cluster, _) = machine.found() else {
+            Issue.record("it did not found")
+            return
+        }
+        machine.daemon.execute(.stop(reason: "its record becomes that of an agent"))
+        _ = machine.ask(.inspect)
+        run(["/bin/sed", "-i", "s/^phase=.*/phase=agent/", path + "/cluster/record"])
+        run(["/bin/mv", path + "/data/server", path + "/data/agent"])
+        if hasJoined { write(path + "/data/agent/kubelet.kubeconfig", "") }
+        write(path + "/nodes", "")
+        _ = machine.ask(.restartExisting())
+        #expect(machine.ask(.inspect) == .inspected(hasJoined ? .agent(cluster) : .none))
+    }
+
+    @Test func imagesStayWhenDataIsSetAside() {
+        let machine = Machine()
+        let agent = machine.scratch.path + "/data/agent"
+        run(["/bin/mkdir", "-p", agent + "/images"])
+        for name in ["/images/airgap.tar", "/kubelet.kubeconfig"] { write(agent + name, "") }
+        #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
+        #expect(access(agent + "/images/airgap.tar", F_OK) == 0)
+        #expect(access(agent + "/kubelet.kubeconfig", F_OK) != 0)
+        #expect(access(agent + ".fenced-g1/kubelet.kubeconfig", F_OK) == 0)
     }
 
     /// A Node that waits for its finalizers is no part of the cluster.

@@ -40,7 +40,7 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    /// The choice holds for every machine that is there, and cannot be changed later.
+    /// The choice holds for every machine that is there.
     @Test(arguments: [([], true), ([0], false), ([2], false)] as [(Set<Int>, Bool)])
     func podsAreRoutedWhereEverybodyKnowsRoutes(without: Set<Int>, expected: Bool) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 3))
@@ -52,6 +52,18 @@ import Testing
             if case .found(let identity, _, _) = entry.command { identity.routesPods } else { nil }
         }
         #expect(chosen == [expected])
+    }
+
+    @Test func anAgentThatRestartsWithAVoidGrantGetsAnotherOne() {
+        var mesh = SimulatedMesh(roles: [.auto, .agent])
+        mesh.foundByNode0()
+        #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 1, agents: 1) })
+        mesh.crash(1, withProcess: true)
+        mesh.hosts[1].hasVoidGrant = true
+        mesh.restart(1)
+        mesh.run(for: .seconds(300)) { _ in false }
+        #expect(mesh.grants.count == 2)
+        #expect(mesh.isComplete(servers: 1, agents: 1), "\(mesh.story)")
     }
 
     @Test func theFounderIsNotNeededAfterReady() {

@@ -36,6 +36,7 @@ struct SimulatedHost {
     var isBroken = false
     /// The same, only for what an agent runs.
     var isBrokenAsAgent = false
+    var hasVoidGrant = false
     /// Generations that were renamed.
     var setAside: [UInt32] = []
     /// Grants this host opened; a second use is a mistake.
@@ -236,6 +237,9 @@ extension SimulatedMesh {
         switch hosts[index].local {
         case .none, .founding, .foreign, .retired:
             return .startFailed(.transient, reason: "nothing to start")
+        case .agent where hosts[index].hasVoidGrant:
+            (hosts[index].local, hosts[index].hasVoidGrant) = (.none, false)
+            return .startFailed(.badGrant, reason: "it is not let in")
         case .agent(let cluster):
             guard store.hasQuorum else { return .startFailed(.transient, reason: "no quorum") }
             let agent = ClusterAgent(name: name(index), node: node(index))
