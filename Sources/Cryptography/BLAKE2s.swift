@@ -43,6 +43,8 @@ package struct BLAKE2s {
         counter += UInt64(filled)
         for index in filled..<64 { block[index] = 0 }
         compress(isLast: true)
+        // Swift 6.2 fails an assertion of its own where a closure captures a consumed `self`.
+        let (low, high, outputCount) = (low, high, outputCount)
         return [UInt8](unsafeUninitializedCapacity: outputCount) { output, count in
             for index in 0..<outputCount {
                 let word = index < 16 ? low[index / 4] : high[index / 4 - 4]
