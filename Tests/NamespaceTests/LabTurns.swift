@@ -59,11 +59,18 @@ actor LabTurns {
 
     func end(_ load: LabLoad) {
         free[load.kind, default: 0] += weight(of: load)
-        while let next = waiting[load.kind]?.first, next.weight <= free[load.kind, default: 0] {
-            free[load.kind, default: 0] -= next.weight
-            waiting[load.kind]?.removeFirst()
-            next.begin.resume()
+        for kind in LabLoad.Kind.allCases {
+            while let next = waiting[kind]?.first, next.weight <= room(for: kind) {
+                free[kind, default: 0] -= next.weight
+                waiting[kind]?.removeFirst()
+                next.begin.resume()
+            }
         }
+    }
+
+    /// Clusters take longest, and get twice the room once the small labs are done.
+    private func room(for kind: LabLoad.Kind) -> Int {
+        free[kind, default: 0] + (kind == .cluster && isFree(.mesh) ? budget[kind, default: 0] : 0)
     }
 
     var waitingCount: Int { waiting.values.reduce(0) { $0 + $1.count } }

@@ -2,7 +2,7 @@ import Testing
 
 @Suite("Turns of labs")
 struct LabTurnsTests {
-    @Test("Two large clusters never run at once, and a small lab runs beside one")
+    @Test("Two large clusters take turns while a small lab runs beside them")
     func turns() async {
         let turns = LabTurns(cores: 2)
         await turns.begin(.cluster(machines: 5))
@@ -19,5 +19,16 @@ struct LabTurnsTests {
         await turns.end(.usual)
         #expect(await turns.isFree(.cluster))
         #expect(await turns.isFree(.mesh))
+    }
+
+    @Test("A second large cluster begins when the small labs are done")
+    func roomOfSmallLabs() async {
+        let turns = LabTurns(cores: 2)
+        await turns.begin(.usual)
+        await turns.begin(.cluster(machines: 5))
+        Task { await turns.begin(.cluster(machines: 5)) }
+        while await turns.waitingCount == 0 { await Task.yield() }
+        await turns.end(.usual)
+        #expect(await turns.waitingCount == 0)
     }
 }
