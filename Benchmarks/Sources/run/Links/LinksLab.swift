@@ -59,9 +59,14 @@ extension Lab {
     func load(_ candidate: Candidate, flows: Int, seconds: Int, congestion: String) throws
         -> LinkSample
     {
+        // A server of its own: the last words to an earlier one may have been lost.
+        let server = try start(inside(.b, ["iperf3", "-s", "-p", "5202"]), log: "iperf3-link")
+        defer { kill(server, SIGKILL) }
+        Thread.sleep(forTimeInterval: 0.2)
         let ping = ["ping", "-n", "-i", "0.05", "-w", "\(seconds)", candidate.target]
         let pings = try Answering(inside(.a, ping))
-        let end = try iperf(candidate, ["-C", congestion, "-P", "\(flows)"], seconds: seconds)
+        let end = try iperf(
+            candidate, ["-p", "5202", "-C", congestion, "-P", "\(flows)"], seconds: seconds)
         let rates = (end["streams"] as? [[String: Any]] ?? []).compactMap {
             ($0["receiver"] as? [String: Any])?["bits_per_second"] as? NSNumber
         }
