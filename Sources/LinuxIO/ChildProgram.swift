@@ -78,7 +78,7 @@ package enum ChildProgram {
             strdup("PATH=\(searchPath.joined(separator: ":"))"), nil,
         ]
         defer { for word in words + environment { free(word) } }
-        let streams = [ends[0], output ?? -1, printsErrors ? output ?? -1 : -1]
+        let streams: [Int32] = [ends[0], output ?? -1, printsErrors ? output ?? -1 : -1]
         let process = clinux_start(&words, &environment, streams, kept ?? -1)
         guard process > 0 else {
             close(ends[1])

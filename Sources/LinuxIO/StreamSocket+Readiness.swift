@@ -67,7 +67,8 @@ package struct ReadinessPoller: ~Copyable {
     /// Waits for at most `milliseconds`, forever when negative; at most 64 events at a time.
     package func wait(milliseconds: Int32) -> [Event] {
         withUnsafeTemporaryAllocation(of: epoll_event.self, capacity: 64) { room in
-            let count = epoll_wait(descriptor, room.baseAddress, 64, milliseconds)
+            guard let events = room.baseAddress else { return [] }
+            let count = epoll_wait(descriptor, events, 64, milliseconds)
             return room.prefix(Int(max(count, 0))).map { event in
                 let flags = event.events
                 return Event(

@@ -129,7 +129,7 @@ package final class RegisterFile {
     private static func slot(_ value: [UInt8]?, kind: FileKind, sequence: UInt64, size: Int)
         -> [UInt8]
     {
-        let payload = value.map { [1] + $0 } ?? [0]
+        let payload: [UInt8] = value.map { [1] + $0 } ?? [0]
         var bytes = Frame.encode(payload, kind: kind, sequence: sequence)
         bytes.append(contentsOf: repeatElement(0, count: size - bytes.count))
         return bytes
