@@ -44,7 +44,7 @@ extension DrivenHost {
                     return .mustConfirm(joiner: joiner, nonce: nonce, memberID: memberID)
                 case .remove(let name):
                     guard let node = nodes.first(where: { $0.name == name }) else { continue }
-                    try driver.remove(node, record)
+                    try remove(node, record)
                 case .reserve:
                     guard try driver.place.take(for: admission.joiner.name) else {
                         return postponed(.anotherJoining)
@@ -106,12 +106,17 @@ extension DrivenHost {
 
     func expel(_ identity: HostIdentity) throws(HostFailure) {
         let record = try loadRecord()
-        // The second time finishes a deletion that does not come to an end by itself.
-        for _ in 0..<2 {
-            let leavers = try driver.nodes(record).filter {
-                identity.isMember(named: $0.name, at: $0.ipv4)
-            }
-            for node in leavers { try driver.remove(node, record) }
+        for node in try driver.nodes(record)
+        where identity.isMember(named: node.name, at: node.ipv4) {
+            try remove(node, record)
+        }
+    }
+
+    /// The second time finishes a deletion that does not come to an end by itself.
+    private func remove(_ node: K3sNode, _ record: HostRecord) throws(HostFailure) {
+        try driver.remove(node, record)
+        for rest in try driver.nodes(record) where rest.id == node.id && rest.isLeaving {
+            try driver.remove(rest, record)
         }
     }
 
@@ -119,7 +124,7 @@ extension DrivenHost {
         if let record = try? loadRecord(), let nodes = try? driver.nodes(record),
             let node = nodes.first(where: { $0.id == memberID })
         {
-            try? driver.remove(node, record)
+            try? remove(node, record)
         }
         report(.evicted(memberID: memberID))
     }

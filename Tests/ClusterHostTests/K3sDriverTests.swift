@@ -34,6 +34,10 @@ import Testing
                     ;;
                 agent*) exec sleep 600 ;;
                 *--raw=/readyz*) echo ok ;;
+                *'get secrets'* | *'delete secret'*) ;;
+                *'delete node'*) sed -i '2s/<none>/2026-12-18T17:00:00Z/' nodes ;;
+                *'patch node'*) sed -i 2d nodes ;;
+                *finalizers*) echo '[wrangler.cattle.io/node]' ;;
                 *'get node'*) cat nodes ;;
                 *) exit 1 ;;
                 esac
@@ -60,6 +64,20 @@ import Testing
         func ask(_ command: HostCommand) -> HostReport? {
             daemon.execute(command)
             return box.next()
+        }
+
+        func admitAgent(to cluster: ClusterIdentity, knowsRoutes: Bool = true) -> HostReport? {
+            var joiner = HostIdentity(
+                name: "n2-222222", node: testNode(2), ipv4: testAddress(2),
+                ipv6: .v6(0xFD00 << 48, 2), dnsName: "n2.mesh.internal")
+            joiner.routesPods = knowsRoutes
+            return ask(
+                .admit(
+                    Admission(
+                        nonce: Array(1...16), joiner: joiner, joinerKey: testKey(2).publicKey,
+                        request: Array("k3s/1".utf8), preference: .agent, serverLimit: 3,
+                        replaces: 0,
+                        cluster: cluster)))
         }
 
         func found() -> HostReport? {
@@ -91,19 +109,9 @@ import Testing
         }
         machine.daemon.execute(.release(cluster))
         for knowsRoutes in [true, false] {
-            var joiner = HostIdentity(
-                name: "n2-222222", node: testNode(2), ipv4: testAddress(2),
-                ipv6: .v6(0xFD00 << 48, 2), dnsName: "n2.mesh.internal")
-            joiner.routesPods = knowsRoutes
-            let report = machine.ask(
-                .admit(
-                    Admission(
-                        nonce: Array(1...16), joiner: joiner, joinerKey: testKey(2).publicKey,
-                        request: Array("k3s/1".utf8), preference: .agent, serverLimit: 3,
-                        replaces: 0,
-                        cluster: cluster)))
+            let report = machine.admitAgent(to: cluster, knowsRoutes: knowsRoutes)
             let refusal = HostReport.refused(
-                joiner: joiner.node, nonce: Array(1...16), .withoutPodRoutes)
+                joiner: testNode(2), nonce: Array(1...16), .withoutPodRoutes)
             let isRefused = report == refusal
             #expect(isRefused == (isNeeded && !knowsRoutes), "\(String(describing: report))")
         }
@@ -180,6 +188,25 @@ import Testing
             return
         }
         #expect(seen.members.map(\.name) == ["n1-111111"])
+    }
+
+    /// Without CoreDNS one finalizer of K3s never ends.
+    @Test func theNodeOfAFormerLifeDoesNotStayInItsDeletion() {
+        let machine = Machine()
+        guard case .founded(let cluster, _) = machine.found() else {
+            Issue.record("it did not found")
+            return
+        }
+        machine.daemon.execute(.release(cluster))
+        let list = machine.scratch.path + "/nodes"
+        let own = run(["/bin/cat", list]).output
+        write(
+            list,
+            own
+                + "n2-333333 6d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.9 true True Unknown <none>\n"
+        )
+        _ = machine.admitAgent(to: cluster)
+        #expect(run(["/bin/cat", list]).output == own)
     }
 
     /// Machines without a battery say 1970 until they have asked a time server.
