@@ -77,6 +77,12 @@ package struct PacketWorker: ~Copyable {
     static let readCapacity = 65_536 + 64
 
     init(_ shared: WorkerShared) {
+        self.init(allocatingFor: shared)
+        adoptTable()
+    }
+
+    // Swift 6.2 lets no mutating method be called here.
+    private init(allocatingFor shared: WorkerShared) {
         self.shared = shared
         queue = shared.device?.queue ?? .absent
         hasDevice = shared.device != nil
@@ -107,7 +113,6 @@ package struct PacketWorker: ~Copyable {
         }
         now = SystemClock.bootNanoseconds()
         CipherThread.start()
-        adoptTable()
     }
 
     deinit {
