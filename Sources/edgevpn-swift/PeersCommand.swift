@@ -44,11 +44,11 @@ enum PeerTable {
             "WHY",
         ]
         let rows = peers.map { peer in
-            summary(peer) + [
-                handshake(peer) ?? "-", peer.rxBytes.map(byteCount) ?? "-",
-                peer.txBytes.map(byteCount) ?? "-",
-                peer.endpoint ?? peer.relay.map { "via \($0)" } ?? "-", peer.pathReason ?? "-",
+            let cells: [String?] = [
+                handshake(peer), peer.rxBytes.map(byteCount), peer.txBytes.map(byteCount),
+                peer.endpoint ?? peer.relay.map { "via \($0)" }, peer.pathReason,
             ]
+            return summary(peer) + cells.map { $0 ?? "-" }
         }
         guard peers.contains(where: { $0.exit != nil }) else { return table(header, rows) }
         return table(header + ["EXIT"], zip(rows, peers).map { $0 + [exitFamilies($1) ?? "-"] })
