@@ -34,7 +34,7 @@ import Testing
                     ;;
                 agent*) exec sleep 600 ;;
                 *--raw=/readyz*) echo ok ;;
-                *'get secrets'* | *'delete secret'*) ;;
+                *'get secrets'* | *'get configmap'* | *'delete secret'*) ;;
                 *'delete node'*) sed -i '2s/<none>/2026-12-18T17:00:00Z/' nodes ;;
                 *'patch node'*) sed -i 2d nodes ;;
                 *finalizers*) echo '[wrangler.cattle.io/node]' ;;
