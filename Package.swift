@@ -156,7 +156,7 @@ let package = Package(
             path: "Benchmarks/Micro", swiftSettings: settings),
         .executableTarget(
             name: "benchmark-tools",
-            dependencies: values + [
+            dependencies: values + x509 + [
                 "DataPlane", "WireGuard", "LinuxIO", "CPacketCipher", "CLinux",
             ],
             path: "Benchmarks/Tools", swiftSettings: settings),
