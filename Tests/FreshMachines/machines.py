@@ -244,7 +244,7 @@ def check_removal(machine, command="apt-get purge -y edgevpn-swift"):
     machine.run(command)
     left = machine.run("find / /var -xdev -iname '*edgevpn*' -not -path '/root/*' -not -path '/proc/*'; "
                        "ps -eo args 2>/dev/null | grep '[e]tcd '; ls /sys/class/net | grep edgevpn; true").split("\n")
-    if [line for line in left if line] != ["/var/lib/edgevpn"]:
+    if {line for line in left if line} != {"/var/lib/edgevpn"}:
         raise SystemExit("%s: the package leaves %s" % (machine.name, left))
 
 
