@@ -31,7 +31,7 @@ extension Lab {
         }
     }
 
-    /// With its own MTU. The two find each other by multicast DNS.
+    /// With its own MTU and network. The two find each other by multicast DNS.
     func edgevpn(binary: String) throws -> Candidate {
         let version = try execute([binary, "--version"]).output.firstLine
             .split(separator: " ").last.map(String.init)
@@ -40,12 +40,14 @@ extension Lab {
         let processes = try Side.allCases.map { side in
             // Without the DHT it crashes unless it is told to look for no relays either.
             let words = [
-                binary, "--config", path, "--address", "10.211.10.\(side.number)/24", "--interface",
+                binary, "--config", path, "--address", "10.1.0.\(side.number)/24", "--interface",
                 "edgevpn0", "--dht=false", "--autorelay=false",
             ]
             return try start(inside(side, words), log: "edgevpn-\(side.rawValue)")
         }
-        return other("edgevpn", version ?? "", "libp2p", 10, processes)
+        return Candidate(
+            name: "edgevpn \(version ?? "")", suite: "libp2p", target: "10.1.0.2",
+            processes: processes, probes: [.datagrams, .pings])
     }
 
     private func nebula() throws -> Candidate {
