@@ -63,10 +63,22 @@ enum Harm: String, CaseIterable, Sendable {
         return [process]
     }
 
-    /// A third of the datagrams has another byte or no end. Frames carry no checksum of UDP, since one
-    /// that was still to be computed when it was recorded is wrong.
+    /// A third of the datagrams has another byte or no end. Paths may be of either family. Lengths and
+    /// checksums are made anew: one that was still to be computed when it was recorded is wrong.
     private static let repeatingProgram = """
         import random, socket, struct, sys, time
+        def checksum(data):
+            return struct.pack(">H", 0xFFFF - int.from_bytes(data + bytes(len(data) % 2), "big") % 0xFFFF)
+        def framed(head, data):
+            head = bytearray(head)
+            head[-4:] = struct.pack(">HH", 8 + len(data), 0)
+            if len(head) == 42:
+                head[16:18] = struct.pack(">H", 28 + len(data))
+                head[24:26] = checksum(head[14:24] + head[26:34])
+            else:
+                head[18:20] = head[58:60]
+                head[60:] = checksum(bytes([0, 17]) + head[18:20] + head[22:] + data)
+            return head + data
         random.seed(7)
         recorded, ports = [], []
         for name in sys.argv[1:]:
@@ -75,28 +87,27 @@ enum Harm: String, CaseIterable, Sendable {
             port.settimeout(0.01)
             ports.append(port)
         end = time.monotonic() + 5
-        while time.monotonic() < end:
+        while time.monotonic() < end or not recorded:
             for port in ports:
                 try:
                     frame, (_, _, direction, _, _) = port.recvfrom(4096)
                 except TimeoutError:
                     continue
-                if (direction == socket.PACKET_OUTGOING and len(frame) > 42
-                        and frame[12:15] == bytes.fromhex("080045") and frame[23] == 17):
-                    recorded.append((port, frame[:40] + bytes(2) + frame[42:]))
+                start = (42 if frame[12:15].hex() == "080045" and frame[23] == 17
+                         else 62 if frame[12:14].hex() == "86dd" and frame[20] == 17 else len(frame))
+                if direction == socket.PACKET_OUTGOING and start < len(frame) <= 1514:
+                    recorded.append((port, frame[:start], frame[start:]))
         for port in ports:
             port.settimeout(None)
         count = 0
         while True:
-            port, frame = random.choice(recorded)
+            port, head, data = random.choice(recorded)
             if random.randrange(3) == 0:
-                frame = bytearray(frame)
-                frame[random.randrange(42, len(frame))] = random.randrange(256)
+                data = bytearray(data)
+                data[random.randrange(len(data))] = random.randrange(256)
                 if random.randrange(2) == 0:
-                    data = frame[42:random.randrange(43, len(frame) + 1)]
-                    frame = frame[:42] + data
-                    frame[38:40] = struct.pack(">H", 8 + len(data))
-            port.send(frame)
+                    del data[random.randrange(len(data)) + 1:]
+            port.send(framed(head, data))
             count += 1
             if count % 1000 == 0:
                 print("repeated", count, flush=True)
