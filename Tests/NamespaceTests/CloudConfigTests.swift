@@ -189,7 +189,7 @@ import Testing
     func otherBoots(_ line: String) async throws {
         let (answers, rest) = try await bootstrap(
             ["#cloud-config\np2p:\n  network_token: \(try await token())\n"], commandLine: line,
-            then: "ls /run /etc | grep -e calls -e edgevpn || true")
+            then: "ls /run /mnt/etc | grep -e calls -e edgevpn || true")
         #expect(answers.count == 1 && answers[0].error.isEmpty)
         #expect(answers.first?.state.contains("nobody votes here") == true && rest.isEmpty)
     }
