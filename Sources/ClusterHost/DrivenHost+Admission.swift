@@ -108,6 +108,7 @@ extension DrivenHost {
         let record = try loadRecord()
         for node in try driver.nodes(record)
         where identity.isMember(named: node.name, at: node.ipv4) {
+            try driver.place.release(from: node.name)
             try remove(node, record)
         }
     }
@@ -124,6 +125,7 @@ extension DrivenHost {
         if let record = try? loadRecord(), let nodes = try? driver.nodes(record),
             let node = nodes.first(where: { $0.id == memberID })
         {
+            try? driver.place.release(from: node.name)
             try? remove(node, record)
         }
         report(.evicted(memberID: memberID))

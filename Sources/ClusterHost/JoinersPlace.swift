@@ -8,6 +8,8 @@ protocol JoinersPlace: AnyObject {
     func holder(_ nodes: [K3sNode]) throws(HostFailure) -> String?
     /// Takes it; whether it was free.
     func take(for name: String) throws(HostFailure) -> Bool
+    /// Frees it if `name` holds it. The last server that joined does until the next one asks.
+    func release(from name: String) throws(HostFailure)
 }
 
 /// A joiner gives up earlier by itself.
@@ -30,6 +32,10 @@ final class OwnPlace: JoinersPlace {
     func take(for name: String) -> Bool {
         held = (name, bootTime())
         return true
+    }
+
+    func release(from name: String) {
+        if held?.name == name { held = nil }
     }
 }
 
@@ -60,5 +66,9 @@ final class KubernetesPlace: JoinersPlace {
 
     func take(for name: String) throws(HostFailure) -> Bool {
         try control.reserve(for: name)
+    }
+
+    func release(from name: String) throws(HostFailure) {
+        if try control.reservation()?.name == name { try control.releaseReservation() }
     }
 }

@@ -47,15 +47,23 @@ import Testing
 
         deinit { executor.shutDown() }
 
-        func admit(_ number: UInt64) -> HostReport? {
-            let joiner = HostIdentity(
+        private func identity(_ number: UInt64) -> HostIdentity {
+            HostIdentity(
                 name: "n\(number)-111111", node: testNode(number),
                 ipv4: .v4(10 << 24 | UInt32(number)), ipv6: .v6(0xFD00 << 48, number),
                 dnsName: "n\(number).mesh.internal")
+        }
+
+        func expel(_ number: UInt64) -> HostReport? {
+            executor.execute(.expel(identity(number), nonce: []))
+            return box.next()
+        }
+
+        func admit(_ number: UInt64) -> HostReport? {
             executor.execute(
                 .admit(
                     Admission(
-                        nonce: Array(repeating: 7, count: 16), joiner: joiner,
+                        nonce: Array(repeating: 7, count: 16), joiner: identity(number),
                         joinerKey: testKey(number).publicKey, request: Array("k0s/1".utf8),
                         preference: .auto, serverLimit: 3, replaces: 0, cluster: cluster)))
             return box.next()
@@ -74,7 +82,7 @@ import Testing
             scratch.path + "/members", "{\"members\":{\(members.joined(separator: ","))}}\n")
     }
 
-    @Test func thePlacesForServersAreGivenOnce() throws {
+    private func clusterOfTwo() -> ScratchDirectory {
         let scratch = ScratchDirectory()
         write(
             scratch.path + "/k0s",
@@ -90,6 +98,7 @@ import Testing
                 echo "${last#*node=}" >place/node
                 ;;
             *" delete configmap "*) rm -rf place ;;
+            *" delete node "* | "etcd leave "*) ;;
             "etcd member-list "*) cat members ;;
             "token create "*) echo secret ;;
             *) echo "what is $*?" >&2; exit 64 ;;
@@ -98,6 +107,26 @@ import Testing
             """)
         run(["/bin/chmod", "755", scratch.path + "/k0s"])
         AdmissionTests.list(2, in: scratch)
+        return scratch
+    }
+
+    @Test func theLastServerThatJoinedHoldsNobodyUpOnceItIsRemoved() {
+        let scratch = clusterOfTwo()
+        let server = Server(1, of: scratch)
+        for number in UInt64(3)...4 {
+            let answer = server.admit(number)
+            guard case .admitted(testNode(number), _, .server, _) = answer else {
+                Issue.record("a place is free for \(number): \(String(describing: answer))")
+                return
+            }
+            AdmissionTests.list(Int(number), in: scratch)
+            #expect(server.expel(number) == .expelled(testNode(number), nonce: []))
+            AdmissionTests.list(2, in: scratch)
+        }
+    }
+
+    @Test func thePlacesForServersAreGivenOnce() throws {
+        let scratch = clusterOfTwo()
         let servers = [Server(1, of: scratch), Server(2, of: scratch)]
 
         let first = servers[0].admit(3)

@@ -99,6 +99,8 @@ extension FaultyWorldsTests {
             #expect(note.words.contains("start another machine"), "\(note.words)")
             try cluster.nodes[1].wipe()
             try cluster.nodes[1].start(Self.options)
+            try await cluster.settle(
+                Array(cluster.nodes[..<2]), servers: 2, agents: 0, within: .seconds(150))
             for one in operators[..<2] { try await one.isWell() }
         }
     }
