@@ -103,7 +103,7 @@ extension Founding {
     func absentMachines(at now: BootInstant) -> Int {
         let recent = presence(at: now)
         func isAbsent(_ node: NodeID, _ heardAt: BootInstant) -> Bool {
-            now - heardAt < timing.absence && (heardAt < recent || !isReachable(node))
+            (heardAt < recent || !isReachable(node)) && now - heardAt < timing.absence
         }
         return electorate.candidates.count {
             isAbsent($0.key, $0.value.heardAt) && !isVoter($0.key)
@@ -128,14 +128,14 @@ extension Founding {
             return .clusterExists
         }
         let recent = presence(at: now)
-        let others = record.voters.filter { $0 != node }
-        let silentVoters = others.count {
-            !isReachable($0) || reports[$0].map { $0.at < recent } ?? true
+        let others = record.voters.count { $0 != node }
+        let silentVoters = record.voters.count {
+            $0 != node && (!isReachable($0) || reports[$0].map { $0.at < recent } ?? true)
         }
-        let present = electorate.candidates.filter {
-            $0.value.heardAt >= recent && !isVoter($0.key) && isReachable($0.key)
+        func isPresent(_ peer: NodeID, _ candidate: Electorate.Candidate) -> Bool {
+            candidate.heardAt >= recent && !isVoter(peer) && isReachable(peer)
         }
-        let heard = 1 + others.count - silentVoters + present.count
+        let heard = 1 + others - silentVoters + electorate.candidates.count(where: isPresent)
         if heard < policy.quorum {
             return .tooFewMachines(heard, of: policy.voterLimit, needed: policy.quorum)
         }
@@ -143,7 +143,9 @@ extension Founding {
         let absent = absentMachines(at: now)
         if absent > policy.diskLosses { return .absentMachines(absent) }
         let own = rendezvousWeight(of: node)
-        let ahead = present.count { $0.value.votes || $0.value.weight < own }
+        let ahead = electorate.candidates.count {
+            ($0.value.votes || $0.value.weight < own) && isPresent($0.key, $0.value)
+        }
         if record.voters.count + ahead >= policy.identityLimit { return .enoughOthers }
         if heard < policy.voterLimit, now < observationEnd {
             return .observing(heard, of: policy.voterLimit)
@@ -155,8 +157,7 @@ extension Founding {
     /// When time alone may remove the obstacle.
     var electorateDue: BootInstant? {
         guard isCandidate else { return nil }
-        return [electorate.newestArrival + timing.settling, observationEnd]
-            .filter { $0 > latest }.min()
+        return earlier(ahead(electorate.newestArrival + timing.settling), ahead(observationEnd))
     }
 
     mutating func becomeVoterIfDue(at now: BootInstant, into actions: inout [FoundingAction]) {

@@ -118,18 +118,18 @@ extension Founding {
             || (status.knowsOutcome && record.outcome.certificate == nil)
     }
 
+    private func isFresh(_ report: PeerReport, at now: BootInstant) -> Bool {
+        report.status.votes && now - report.at <= timing.statusLifetime
+    }
+
     /// Fresh reports of voters, ascending by node.
     func freshReports(at now: BootInstant) -> [(node: NodeID, status: PeerStatus)] {
-        reports.keys.sorted().compactMap { peer in
-            guard let report = reports[peer], now - report.at <= timing.statusLifetime,
-                report.status.votes
-            else { return nil }
-            return (peer, report.status)
-        }
+        reports.compactMap { isFresh($0.value, at: now) ? ($0.key, $0.value.status) : nil }
+            .sorted { $0.node < $1.node }
     }
 
     /// Voters that answer, this node included.
     func answering(at now: BootInstant) -> Int {
-        freshReports(at: now).count + (canVote ? 1 : 0)
+        reports.values.count { isFresh($0, at: now) } + (canVote ? 1 : 0)
     }
 }

@@ -239,12 +239,17 @@ package struct Founding: Sendable {
         next = earlier(next, proposal.map { min($0.resendAt, $0.endsAt) })
         next = earlier(next, proposalDue)
         next = earlier(next, electorateDue)
-        next = earlier(
-            next, [observationEnd, restUntil, resetBarrier ?? .zero].filter { $0 > latest }.min())
-        if let due = takeoverDue, due > latest { next = earlier(next, due) }
-        let lastHold = max(grantedUntil, startBarrier)
-        if operatorWantsTakeover, lastHold > latest { next = earlier(next, lastHold) }
+        next = earlier(next, ahead(observationEnd))
+        next = earlier(next, ahead(restUntil))
+        next = earlier(next, ahead(resetBarrier))
+        next = earlier(next, ahead(takeoverDue))
+        if operatorWantsTakeover { next = earlier(next, ahead(max(grantedUntil, startBarrier))) }
         return next
+    }
+
+    /// `instant` if it is still to come.
+    func ahead(_ instant: BootInstant?) -> BootInstant? {
+        instant.flatMap { $0 > latest ? $0 : nil }
     }
 
     var observationEnd: BootInstant { observingSince + timing.observation }

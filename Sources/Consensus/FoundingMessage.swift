@@ -137,8 +137,14 @@ extension FoundingMessage {
     }
 
     private static func signedBytes(_ fields: [UInt8], meshID: [UInt8]) -> [UInt8] {
-        Array("edgevpn-swift founding message v1".utf8) + [UInt8(meshID.count)] + meshID + fields
+        var writer = ByteWriter(capacity: 256)
+        writer.write(raw: signatureContext)
+        writer.write(short: meshID)
+        writer.write(raw: fields)
+        return writer.bytes
     }
+
+    private static let signatureContext = Array("edgevpn-swift founding message v1".utf8)
 
     private var kind: UInt8 {
         switch body {

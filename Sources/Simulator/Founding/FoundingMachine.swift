@@ -23,6 +23,7 @@ final class FoundingMachine {
     }
 
     let index: Int
+    let hostname: String
     let part: Part
     /// Runs from a copy of another machine's disk; it goes when the faults do.
     let isClone: Bool
@@ -53,6 +54,7 @@ final class FoundingMachine {
 
     init(index: Int, part: Part, number: Int, isClone: Bool, seed: UInt64, servers: Int) {
         self.index = index
+        hostname = "n\(index)"
         self.part = part
         self.number = number
         self.isClone = isClone
@@ -91,12 +93,15 @@ final class FoundingMachine {
         founding?.lend(to: body)
     }
 
+    var foundingDeadline: BootInstant? { founding?.deadlineInPlace() }
+    var clusterDeadline: BootInstant? { cluster.deadlineInPlace() }
+
     /// This machine in the eyes of the planner of another.
     func peer(isAlive: Bool, mayServe: Bool) -> ClusterPeer {
         ClusterPeer(
             id: identity, staticKey: FoundingMachine.key(number),
             ipv4: .v4(0x0A01_0001 + UInt32(number)), ipv6: .v6(0xFD00 << 48, UInt64(number)),
-            hostname: "n\(index)", isAlive: isAlive, mayServe: mayServe)
+            hostname: hostname, isAlive: isAlive, mayServe: mayServe)
     }
 
     /// Whether it had such a word when it decided to release its datastore.
@@ -104,9 +109,9 @@ final class FoundingMachine {
 
     /// Whether another machine's word that it is in the cluster has come here.
     func knowsOthers(in cluster: ClusterIdentity) -> Bool {
-        ledger.slots.contains { slot in
-            guard slot.owner != number, slot.key == ClusterFactKey.role,
-                let value = ledger[slot]?.value, let fact = try? RoleFact(decoding: value)
+        ledger.entries.contains { entry in
+            guard entry.owner != number, entry.key == ClusterFactKey.role,
+                let fact = try? RoleFact(decoding: entry.value)
             else { return false }
             return fact.cluster == cluster
         }
@@ -160,39 +165,11 @@ extension Founding {
     fileprivate mutating func lend<Result>(to body: (inout Founding) -> Result) -> Result {
         body(&self)
     }
+
+    /// Mutating and not inlined, or the whole core is copied to be read.
+    @inline(never) fileprivate mutating func deadlineInPlace() -> BootInstant? { deadline }
 }
 
-/// What a machine holds of the ledger: who said what under which key, the newest word of each.
-struct WorldLedger {
-    struct Slot: Hashable, Sendable {
-        var owner: Int
-        var key: String
-    }
-
-    private(set) var entries: [Slot: (version: Int, value: [UInt8])] = [:]
-    /// Equal for ledgers with equal entries.
-    private(set) var digest: UInt64 = 0
-
-    var slots: [Slot] {
-        entries.keys.sorted { ($0.owner, $0.key) < ($1.owner, $1.key) }
-    }
-
-    subscript(slot: Slot) -> (version: Int, value: [UInt8])? { entries[slot] }
-
-    /// Takes an entry if it is news.
-    mutating func take(_ slot: Slot, version: Int, value: [UInt8]) -> Bool {
-        if let known = entries[slot], known.version >= version { return false }
-        if let known = entries[slot] { digest ^= Self.mark(slot, known.version) }
-        entries[slot] = (version, value)
-        digest ^= Self.mark(slot, version)
-        return true
-    }
-
-    private static func mark(_ slot: Slot, _ version: Int) -> UInt64 {
-        var fingerprint = Fingerprint()
-        fingerprint.mix(slot.owner)
-        fingerprint.mix(slot.key)
-        fingerprint.mix(version)
-        return fingerprint.value
-    }
+extension ClusterCoordinator {
+    @inline(never) fileprivate mutating func deadlineInPlace() -> BootInstant? { deadline }
 }

@@ -126,9 +126,7 @@ extension FoundingWorld {
         tell("\(machine.name) starts\(reboots ? " after a boot" : "")")
         timeout(machine, mishap)
         guard machine.isUp else { return }
-        for slot in machine.ledger.slots {
-            if let entry = machine.ledger[slot] { notice(slot, entry.value, at: machine) }
-        }
+        for entry in machine.ledger.entries { notice(entry, at: machine) }
         meet([], at: machine)
         refreshReachability()
     }
@@ -307,8 +305,7 @@ extension FoundingWorld {
 
     func noteDecision() {
         guard isHealing, decidedAt == nil else { return }
-        let present = machines.filter { !$0.isClone }
-        if present.allSatisfy({ $0.isUp && $0.summary.phase == .ready }) {
+        if machines.allSatisfy({ $0.isClone || $0.isUp && $0.summary.phase == .ready }) {
             decidedAt = now
             tell("every machine knows that the cluster is ready")
         }

@@ -55,11 +55,11 @@ extension FoundingWorld {
         guard machine.isUp else { return }
         var effects: [FoundingEffect] = []
         let boot = clock(of: machine).boot
-        if let due = machine.withFounding({ $0.deadline }) ?? nil, due <= boot {
+        if let due = machine.foundingDeadline, due <= boot {
             let body: FoundingBody = { $0.timeout(at: $1, random: &$2, into: &$3) }
             apply(body, to: machine, into: &effects)
         }
-        if let due = machine.cluster.deadline, due <= boot {
+        if let due = machine.clusterDeadline, due <= boot {
             let body: ClusterBody = { $0.timeout(at: $1, random: &$2, into: &$3) }
             apply(body, to: machine, into: &effects)
         }
@@ -187,7 +187,7 @@ extension FoundingWorld {
     func noteStep(of machine: FoundingMachine) {
         guard machine.isUp, !machine.isAsleep,
             let deadline = earlier(
-                machine.withFounding({ $0.deadline }) ?? nil, machine.cluster.deadline),
+                machine.foundingDeadline, machine.clusterDeadline),
             deadline != .distantFuture
         else { return }
         var time = max(machine.clock.global(deadline), now + .milliseconds(1))
@@ -266,10 +266,9 @@ extension FoundingWorld {
 
     private func publish(_ key: String, _ value: [UInt8], by machine: FoundingMachine) {
         publications += 1
-        let slot = WorldLedger.Slot(owner: machine.number, key: key)
-        if machine.ledger.take(slot, version: publications, value: value) {
-            notice(slot, value, at: machine)
-        }
+        let entry = WorldLedger.Entry(
+            owner: machine.number, key: key, version: publications, value: value)
+        if machine.ledger.take(entry) { notice(entry, at: machine) }
     }
 
     /// Two machines tell each other what is new.
@@ -281,41 +280,39 @@ extension FoundingWorld {
         guard machines.indices.contains(index), machines.indices.contains(partner) else { return }
         let (one, other) = (machines[index], machines[partner])
         guard one.isUp, other.isUp, !one.isAsleep, !other.isAsleep, one !== other,
-            canSend(one, to: other), canSend(other, to: one),
-            one.ledger.digest != other.ledger.digest
+            canSend(one, to: other), canSend(other, to: one)
         else { return }
         copyLedger(of: one, to: other)
         copyLedger(of: other, to: one)
     }
 
     private func copyLedger(of source: FoundingMachine, to target: FoundingMachine) {
-        for slot in source.ledger.slots {
-            guard let (version, value) = source.ledger[slot],
-                target.ledger.take(slot, version: version, value: value)
-            else { continue }
-            notice(slot, value, at: target)
+        for entry in source.ledger.entries where target.ledger.take(entry) {
+            notice(entry, at: target)
         }
     }
 
     /// The entry with which a new voter shows its certificate.
     private static let certificateKey = "certificate"
 
-    func notice(_ slot: WorldLedger.Slot, _ value: [UInt8], at machine: FoundingMachine) {
-        if slot.key == FoundingWorld.certificateKey { return introduce([slot.owner], to: machine) }
-        if slot.key.hasPrefix("decision/") || slot.key.hasPrefix("reset/") {
-            guard slot.owner != machine.number else { return }
+    func notice(_ entry: WorldLedger.Entry, at machine: FoundingMachine) {
+        if entry.key == FoundingWorld.certificateKey {
+            return introduce([entry.owner], to: machine)
+        }
+        if entry.key.hasPrefix("decision/") || entry.key.hasPrefix("reset/") {
+            guard entry.owner != machine.number else { return }
             step(machine) { (founding: inout Founding, at, random, actions) in
-                if slot.key.hasPrefix("reset/") {
-                    founding.resetFound(value, at: at, random: &random, into: &actions)
+                if entry.key.hasPrefix("reset/") {
+                    founding.resetFound(entry.value, at: at, random: &random, into: &actions)
                 } else {
-                    founding.certificateFound(value, at: at, random: &random, into: &actions)
+                    founding.certificateFound(entry.value, at: at, random: &random, into: &actions)
                 }
             }
             return
         }
         step(machine) { (cluster: inout ClusterCoordinator, at, random, actions) in
             cluster.factChanged(
-                owner: FoundingWorld.node(slot.owner), key: slot.key, value: value, at: at,
+                owner: FoundingWorld.node(entry.owner), key: entry.key, value: entry.value, at: at,
                 random: &random, into: &actions)
         }
     }
