@@ -220,16 +220,17 @@ struct HolePunching {
         }
         guard isPredicting else { return result }
         let offsets = Self.portOffsets(step: peers[node]?.portStep ?? 0)
+        // The paths that there are keep some room.
+        let limit = PeerPaths.pathLimit - 8
         for base in paths.candidates where base.ip.isIPv4 && !base.ip.isPrivate {
-            for offset in offsets {
+            for offset in offsets where result.count < limit {
                 let port = Int(base.port) + offset
                 guard (1...65_535).contains(port) else { continue }
                 let address = SocketAddress(ip: base.ip, port: UInt16(port))
                 if !result.contains(address) { result.append(address) }
             }
         }
-        // The paths that there are keep some room.
-        return Array(result.prefix(PeerPaths.pathLimit - 8))
+        return Array(result.prefix(limit))
     }
 
     /// By how much predicted ports differ from one that others saw.
