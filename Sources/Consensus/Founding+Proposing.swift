@@ -182,7 +182,8 @@ extension Founding {
     ) {
         guard var active = proposal else { return }
         let isComplete = active.proposer.promised(
-            by: voter, accepted: accepted, known: known, rules: rules
+            by: voter, accepted: accepted, known: known + record.voters.map(\.shortKey),
+            rules: rules
         ) { quorum(knowing: $0) }
         if isComplete {
             active.resendAt = now + timing.resendInterval

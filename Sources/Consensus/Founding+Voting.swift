@@ -154,8 +154,9 @@ extension Founding {
         case .again: break
         }
         let accepted = self[register].acceptor.accepted
-        let isAskedFor = electorate.namingVoters.contains(ballot.node)
-        let known = isAskedFor ? record.voters.map(\.shortKey) : nil
+        // The former release takes q promises for enough. It cannot read one that names voters.
+        let namesVoters = electorate.namingVoters.contains(ballot.node) || quorum > provingQuorum
+        let known = namesVoters ? record.voters.map(\.shortKey) : nil
         send(
             .promise(register, ballot, accepted: accepted, known: known), to: ballot.node,
             into: &actions)

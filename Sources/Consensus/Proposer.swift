@@ -61,6 +61,8 @@ package struct Proposer: Hashable, Sendable {
     ) -> Bool {
         guard stage == .preparing else { return false }
         promises.insert(voter)
+        // The former release names nobody, and may have come after this attempt began.
+        known.insert(voter.shortKey)
         known.formUnion(voters)
         if let accepted {
             if let newest, newest.ballot >= accepted.ballot {

@@ -89,6 +89,18 @@ import Testing
         #expect(answers == [false, false, false, false, false, true])
     }
 
+    @Test func aVoterThatCameLateAndNamesNobodyRaisesTheQuorum() {
+        var proposer = Proposer(
+            generation: 1, ballot: Ballot(round: 1, node: nodeID(0)),
+            wanted: .claim(Claim(owner: nodeID(0))), voters: (0..<4).map { nodeID($0) })
+        let answers = [0, 4, 1, 2].map { number in
+            proposer.promised(by: nodeID(number), accepted: nil, rules: FoundingRules()) {
+                Self.three.quorum(knowing: $0)
+            }
+        }
+        #expect(answers == [false, false, false, true])
+    }
+
     /// In a policy for one machine the operator's word makes the voter, and only there.
     @Test func whereOneVoteDecidesNobodyTakesItByHimself() throws {
         var mesh = site(3, GenesisPolicy(mode: .single, voterLimit: 1))

@@ -46,6 +46,14 @@ import Testing
         print("\(results.count) crowded worlds; \(decided) decided, \(apart) founded apart")
         #expect(decided * 10 >= results.count * 8)
         #expect(apart * 50 <= results.count)
+        let late = results.count { $0.separateFoundings?.contains("only while") == true }
+        #expect(late * 10_000 <= results.count)
+    }
+
+    /// A machine of the former release starts while a proposer asks for promises.
+    @Test func aLateVoterMakesNoSecondQuorum() {
+        let outcome = SeedCampaign.outcome(of: .crowds, seed: 90_339)
+        #expect(outcome.violation == nil && outcome.separateFoundings == nil)
     }
 
     /// Without the rules for many machines two groups that know each other found two clusters.

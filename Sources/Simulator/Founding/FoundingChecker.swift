@@ -22,10 +22,12 @@ final class FoundingChecker {
     private var released: [ClusterIdentity: Int] = [:]
     /// Groups of voters founded that did not know enough of each other to wait; in words.
     private(set) var separateFoundings: String?
-    /// Of whom each voter had heard when it accepted a value.
-    private var knowledge: [VoteStatement: [NodeID: Set<NodeID>]] = [:]
+    private var knowledge: VoterKnowledge
 
-    init(course: FoundingScenario) { self.course = course }
+    init(course: FoundingScenario) {
+        self.course = course
+        knowledge = VoterKnowledge(quorum: course.policy.quorum)
+    }
 
     var hasHurtDisks: Bool { !hurt.isEmpty }
 
@@ -69,15 +71,13 @@ final class FoundingChecker {
         guard let record = machine.disk.decoded else { return fail("a record does not decode") }
         // The machine may stop before it says so.
         if let reset = record.reset { isReset(to: reset.generation) }
+        if course.electsVoters { knowledge.note(record) }
         for register in [record.claim, record.outcome] {
             guard let accepted = register.acceptor.accepted else { continue }
             let statement = VoteStatement(
                 generation: record.generation, ballot: accepted.ballot, value: accepted.value)
             guard acceptances[statement, default: []].insert(machine.number).inserted else {
                 continue
-            }
-            if course.electsVoters {
-                knowledge[statement, default: [:]][machine.identity] = Set(record.voters)
             }
             // Where more voters are known, more have to agree; only the proposer knows how many.
             guard acceptances[statement]?.count == course.policy.quorum,
@@ -143,23 +143,15 @@ final class FoundingChecker {
     }
 
     /// Whether the groups that decided for `statement` and for `rival` could not know of each other's
-    /// vote: neither had heard of as many as q voters of the other. Then the world ends.
+    /// vote. Then the world ends.
     private func wereStrangers(_ statement: VoteStatement, _ rival: RegisterValue) -> Bool {
         guard course.electsVoters else { return false }
-        let ones = knowledge[statement] ?? [:]
-        let others =
-            knowledge.filter {
-                $0.key.generation == statement.generation && $0.key.value == rival
-            }.max { $0.value.count < $1.value.count }?.value ?? [:]
-        let heardOfOthers = Set(ones.values.joined()).intersection(others.keys).count
-        let heardOfOnes = Set(others.values.joined()).intersection(ones.keys).count
-        guard heardOfOthers < course.policy.quorum, heardOfOnes < course.policy.quorum,
-            Set(ones.keys).isDisjoint(with: others.keys)
-        else { return false }
-        separateFoundings =
-            "\(ones.count) voters that knew \(heardOfOthers) of \(others.count) others, and those "
-            + "\(heardOfOnes) of them, founded apart"
-        return true
+        if let groups = knowledge.strangers(statement, rival) {
+            separateFoundings = groups
+        } else if knowledge.beganAsStrangers(statement, rival) {
+            separateFoundings = "two groups heard of each other only while the second one voted"
+        }
+        return separateFoundings != nil
     }
 
     /// After ready nothing is decided, except in a generation that the mesh root began.

@@ -207,6 +207,8 @@ extension FoundingWorld {
     ) {
         let sender = FoundingWorld.node(number)
         switch wire {
+        // The kind of a promise that names voters.
+        case .founding where isFormerRelease(machine) && bytes.dropFirst().first == 13: break
         case .founding:
             step(machine, mishap) { (founding: inout Founding, at, random, actions) in
                 founding.receive(bytes, from: sender, at: at, random: &random, into: &actions)

@@ -1,0 +1,86 @@
+import Consensus
+import MeshBase
+
+/// Of which voters each voter had heard when it promised and when it accepted. That tells two decisions
+/// which no rule could prevent from those that break one (docs/protocols/founding.md, "More machines
+/// than T").
+struct VoterKnowledge {
+    private struct Round: Hashable {
+        var generation: UInt32
+        var register: RegisterKind
+        var ballot: Ballot
+    }
+
+    private typealias Group = [NodeID: Set<NodeID>]
+
+    private let quorum: Int
+    private var promises: [Round: Group] = [:]
+    private var acceptances: [VoteStatement: Group] = [:]
+
+    init(quorum: Int) { self.quorum = quorum }
+
+    /// Takes what a voter has written to its disk.
+    mutating func note(_ record: FoundingRecord) {
+        func join(_ group: inout Group) {
+            if group[record.node] == nil { group[record.node] = Set(record.voters) }
+        }
+        for register in RegisterKind.allCases {
+            let acceptor = (register == .claim ? record.claim : record.outcome).acceptor
+            guard let ballot = acceptor.promised else { continue }
+            if let accepted = acceptor.accepted, accepted.ballot == ballot {
+                let statement = VoteStatement(
+                    generation: record.generation, ballot: ballot, value: accepted.value)
+                join(&acceptances[statement, default: [:]])
+            } else {
+                let round = Round(generation: record.generation, register: register, ballot: ballot)
+                join(&promises[round, default: [:]])
+            }
+        }
+    }
+
+    /// The groups that decided for `statement` and for `rival` in words, if neither had heard of q voters
+    /// of the other.
+    func strangers(_ statement: VoteStatement, _ rival: RegisterValue) -> String? {
+        let ones = acceptances[statement] ?? [:]
+        let others =
+            acceptances.filter {
+                $0.key.generation == statement.generation && $0.key.value == rival
+            }.max { $0.value.count < $1.value.count }?.value ?? [:]
+        let heardOfOthers = Set(ones.values.joined()).intersection(others.keys).count
+        let heardOfOnes = Set(others.values.joined()).intersection(ones.keys).count
+        guard heardOfOthers < quorum, heardOfOnes < quorum,
+            Set(ones.keys).isDisjoint(with: others.keys)
+        else { return nil }
+        return
+            "\(ones.count) voters that knew \(heardOfOthers) of \(others.count) others, and those "
+            + "\(heardOfOnes) of them, founded apart"
+    }
+
+    /// Whether q voters that had not heard of q of those who accepted one of the two values let a
+    /// higher ballot go on with another. Who knows better and votes afterwards cannot undo that.
+    func beganAsStrangers(_ statement: VoteStatement, _ rival: RegisterValue) -> Bool {
+        let all = acceptances.filter {
+            $0.key.generation == statement.generation && $0.key.value.register == rival.register
+        }
+        return all.contains { first, group in
+            group.count >= quorum && [statement.value, rival].contains(first.value)
+                && all.keys.contains {
+                    $0.ballot > first.ballot && $0.value != first.value
+                        && isPromised($0, byStrangersTo: Set(group.keys))
+                }
+        }
+    }
+
+    private func isPromised(_ statement: VoteStatement, byStrangersTo others: Set<NodeID>) -> Bool {
+        let round = Round(
+            generation: statement.generation, register: statement.value.register,
+            ballot: statement.ballot)
+        var heard = (promises[round] ?? [:]).filter { !others.contains($0.key) }
+            .mapValues { $0.intersection(others) }
+        guard let proposer = heard.removeValue(forKey: round.ballot.node) else { return false }
+        // The promises of those who knew more may have been lost.
+        let rest = heard.sorted { ($0.value.count, $0.key) < ($1.value.count, $1.key) }
+            .prefix(quorum - 1)
+        return rest.count == quorum - 1 && proposer.union(rest.flatMap(\.value)).count < quorum
+    }
+}
