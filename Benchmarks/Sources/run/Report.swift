@@ -2,7 +2,7 @@ import Foundation
 
 /// All that is known of one candidate after a run.
 struct Column {
-    let candidate: Candidate
+    var candidate: Candidate
     /// What is measured once in a run, not in every round.
     var once: [Metric: Double]
     var samples: [Sample] = []
