@@ -165,6 +165,8 @@ extension Founding {
     }
 
     mutating func noteContradiction(_ text: String, into actions: inout [FoundingAction]) {
+        // Every probe brings the other certificate again.
+        guard !record.hasContradiction else { return abortEverything(reason: text, into: &actions) }
         record.hasContradiction = true
         save(into: &actions)
         abortEverything(reason: text, into: &actions)

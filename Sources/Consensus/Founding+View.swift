@@ -117,6 +117,10 @@ extension Founding {
             return "node \(owner.short) has the claim and was not heard for \(seconds) s; "
                 + (takeoverProblem ?? "if it is lost, say `edgevpn-swift cluster takeover`")
         }
+        if quorum > provingQuorum, isReachable(owner), !knowsNamingVoter(owner) {
+            return "node \(owner.short) has the claim, and its release cannot count "
+                + "\(record.voters.count) voters; update edgevpn-swift there"
+        }
         return "node \(owner.short) founds the cluster"
     }
 

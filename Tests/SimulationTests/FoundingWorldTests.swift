@@ -56,6 +56,13 @@ import Testing
         #expect(outcome.violation == nil && outcome.separateFoundings == nil)
     }
 
+    /// A founder of the former release among too many voters, a takeover there, and twice a second
+    /// certificate whose machine died before it told anybody.
+    @Test(arguments: [54_082, 157_141, 348_741, 626_012] as [UInt64])
+    func aRareCrowdBreaksNoRule(seed: UInt64) {
+        #expect(SeedCampaign.outcome(of: .crowds, seed: seed).violation == nil)
+    }
+
     /// Without the rules for many machines two groups that know each other found two clusters.
     @Test func aCrowdThatCountsNobodyIsCaught() {
         for seed in UInt64(0)..<10_000 {

@@ -73,6 +73,9 @@ final class FoundingChecker {
         if let reset = record.reset { isReset(to: reset.generation) }
         if course.electsVoters { knowledge.note(record) }
         for register in [record.claim, record.outcome] {
+            if course.electsVoters, let certificate = register.certificate {
+                chosen(certificate.statement, in: world)
+            }
             guard let accepted = register.acceptor.accepted else { continue }
             let statement = VoteStatement(
                 generation: record.generation, ballot: accepted.ballot, value: accepted.value)
@@ -276,7 +279,9 @@ final class FoundingChecker {
         }
         guard !isBeyondPromise else { return }
         guard world.decidedAt != nil else {
-            if world.canDecide { fail("liveness: no decision within a minute after healing") }
+            if world.canDecide, !world.asksForUpdate {
+                fail("liveness: no decision within a minute after healing")
+            }
             return
         }
         if let decided = world.decidedAt, decided - world.healedAt > FoundingScenario.decisionLimit

@@ -267,7 +267,10 @@ extension FoundingWorld {
         }
         let isThere = able.contains { $0.identity == owner && $0.summary.phase != .refused }
         if !isThere {
-            let voter = able.first { $0.founding?.isCandidate == false } ?? leader
+            // Among too many voters the former release gets no promises.
+            let isCrowded = checker.voters.count > course.policy.identityLimit
+            let voters = able.filter { $0.founding?.isCandidate == false }
+            let voter = voters.first { !isCrowded || !isFormerRelease($0) } ?? leader
             say(voter.founding?.view.takeoverProblem == nil ? .takeover : .reset, on: voter)
         }
     }
@@ -287,6 +290,12 @@ extension FoundingWorld {
     }
 
     // MARK: - The end
+
+    /// Whether the founder has the former release, and another machine says to update it.
+    var asksForUpdate: Bool {
+        machines.contains { isFormerRelease($0) && $0.summary.isOwner }
+            && machines.contains { $0.summary.reason.hasSuffix("update edgevpn-swift there") }
+    }
 
     /// Whether enough voters are left, and those that the policy needs.
     var canDecide: Bool {
