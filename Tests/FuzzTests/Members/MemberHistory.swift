@@ -1,11 +1,10 @@
-import Consensus
 import Cryptography
 import Ledger
 import Membership
 import MeshBase
 import MeshNode
 import NetAddress
-import Simulator
+import PathDiscovery
 
 /// What sixteen members write, claim and say to one node of a founded mesh, in any order, with time that
 /// passes and restarts from its own disk in between. Everything that they write has a valid signature, so
@@ -37,72 +36,7 @@ package func fuzzOneHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int
     return 0
 }
 
-/// A node that knows sixteen members by their certificates. Every history begins with a copy.
-private struct Scene {
-    static let crowd = 16
-    let node: Node
-    let now: Now
-    /// Whose tunnel carries all frames: the ledger tells who wrote an entry, not who brought it.
-    let carrier: StaticPublicKey
-    let members: [NodeID]
-    /// Those of the sixteen, and last that of a machine that is there, whose offers are taken.
-    let ledgers: [LedgerState]
-
-    /// Made once and only copied from.
-    nonisolated(unsafe) static let shared = Scene()
-
-    private init() {
-        var options = SimulationOptions(seed: 12, machines: 3, policy: GenesisPolicy(voterLimit: 3))
-        options.acceptedNetworks = [0: ["0.0.0.0/0", "::/0"].compactMap { IPPrefix($0) }]
-        let world = Simulation(options: options)
-        guard world.run(until: world.now + .seconds(60), isDone: { $0.complaints.isEmpty }),
-            var node = world.node(of: 0), let carrier = node.forwarding.first?.key,
-            let neighbour = world.node(of: 1)
-        else { preconditionFailure("the world did not become well") }
-        let now = world.clock(of: 0)
-        var random = SeededGenerator(seed: 12)
-        let token = node.configuration.token
-        let identities = (0..<Scene.crowd).map { _ in
-            NodeIdentity(
-                signingSeed: SecretBytes(random.bytes32()),
-                staticSecret: SecretBytes(random.bytes32()))
-        }
-        members = identities.map(\.node)
-        let crowd = identities.map { identity in
-            guard let issuer = token.issuer(for: .member, of: identity.signingKey),
-                let certificate = try? MembershipCertificate.issue(
-                    nodeID: identity.node, staticKey: identity.staticKey.publicKey, roles: .member,
-                    serial: 1, meshID: token.meshID, delegation: issuer.delegation,
-                    issuerKey: issuer.key)
-            else { preconditionFailure("the token issues certificates") }
-            var ledger = LedgerState(
-                configuration: LedgerConfiguration(
-                    meshID: token.meshID, signer: identity.signingKey
-                ) { _ in identity.node }, restored: [], at: now.boot)
-            let frames = MemberHistory.write(
-                LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode(),
-                to: &ledger, at: now, &random)
-            for frame in frames {
-                var actions: [NodeAction] = []
-                node.receive(.controlFrame(frame, from: carrier), at: now, into: &actions)
-            }
-            return ledger
-        }
-        let present = LedgerState(
-            configuration: LedgerConfiguration(
-                meshID: token.meshID, signer: neighbour.configuration.identity.signingKey
-            ) { try? MembershipCertificate(decoding: $0).nodeID },
-            restored: neighbour.durableLedgerEntries.compactMap { try? LedgerEntry(decoding: $0) },
-            at: now.boot)
-        ledgers = crowd + [present]
-        precondition(node.members.count == 2 + Scene.crowd, "the members are known")
-        self.node = node
-        self.now = now
-        self.carrier = carrier
-    }
-}
-
-private struct MemberHistory {
+struct MemberHistory {
     /// A signature for most; more steps find nothing that other orders of fewer do not.
     static let stepLimit = 48
     /// One input causes no more than this: a frame to each member, and what is stored and logged of it.
@@ -123,7 +57,7 @@ private struct MemberHistory {
     }
 
     mutating func play(_ step: UInt8, by member: Int, _ text: [UInt8]) {
-        switch step % 12 {
+        switch step % 15 {
         case 0:
             let record = MachineRecord(
                 hostname: hostname(from: text),
@@ -152,14 +86,7 @@ private struct MemberHistory {
         case 5:
             restart()
         case 6:
-            // The name that somebody else has now, which then needs another one.
-            let other = members[Int(text.first ?? 0) % Scene.crowd]
-            guard let name = node.hostnames[other] else { return }
-            write(
-                MachineRecord.bucket, MachineRecord.key,
-                MachineRecord(hostname: name, ipv4: nil, priority: .requested, endpoints: [])
-                    .encode(),
-                by: member)
+            takeName(of: Int(text.first ?? 0) % Scene.crowd, by: member)
         case 8:
             write(
                 MachineFacts.bucket, MachineFacts.key, text, by: member < 8 ? Scene.crowd : member)
@@ -172,6 +99,17 @@ private struct MemberHistory {
             claimTunnelKey(as: member)
         case 11:
             report()
+        case 12:
+            for taker in 0..<Scene.crowd where taker != member {
+                takeName(of: member, by: taker)
+                pass(.milliseconds(200))
+            }
+        case 13:
+            arrive(Scene.shared.impostor)
+        case 14:
+            let latecomer = Scene.shared.latecomer
+            arrive(latecomer)
+            precondition(node.members[latecomer.node] != nil, "a tunnel key is kept from its owner")
         default:
             let source = SocketAddress(ip: .v4(0xC0A8_0002), port: UInt16(member) + 1_024)
             hear(.datagram(text, from: source))
@@ -197,14 +135,44 @@ private struct MemberHistory {
         return choice < 128 ? taken[Int(choice) % taken.count] : .v4(0x0A01_0000 + UInt32(choice))
     }
 
+    /// Takes the name that somebody else has now, which then needs another one.
+    private mutating func takeName(of other: Int, by member: Int) {
+        guard let name = node.hostnames[members[other]] else { return }
+        let record = MachineRecord(hostname: name, ipv4: nil, priority: .requested, endpoints: [])
+        write(MachineRecord.bucket, MachineRecord.key, record.encode(), by: member)
+    }
+
+    /// A machine starts, says hello, and then something under its tunnel key.
+    private mutating func arrive(_ configuration: PathConfiguration) {
+        var configuration = configuration
+        configuration.bootNonce = random.next()
+        var machine = PathFinder(configuration: configuration)
+        let here = SocketAddress(ip: .v4(0xC0A8_0001), port: 7_000)
+        let there = SocketAddress(ip: .v4(0xC0A8_0009), port: 7_000)
+        var said: [PathAction] = []
+        pass(.milliseconds(100))
+        machine.addCandidate(here, source: .configured, at: now.boot)
+        machine.timeout(at: now.boot, random: &random, into: &said)
+        for _ in 0..<3 {
+            var answers: [NodeAction] = []
+            for case .send(let datagram, here) in said {
+                node.receive(.datagram(datagram, from: there), at: now, into: &answers)
+            }
+            carryOut(answers)
+            said = []
+            for case .send(let datagram, there) in answers {
+                machine.receive(datagram, from: here, at: now.boot, random: &random, into: &said)
+            }
+            machine.send(
+                PathMessage.ping(id: 1).encode(), to: node.configuration.identity.node,
+                random: &random, into: &said)
+        }
+    }
+
     /// Shows a later certificate, which names the tunnel key of another machine.
     private mutating func claimTunnelKey(as member: Int) {
-        let token = node.configuration.token
-        guard let issuer = token.issuer(for: .member),
-            let certificate = try? MembershipCertificate.issue(
-                nodeID: members[member], staticKey: carrier, roles: .member, serial: 2,
-                meshID: token.meshID, delegation: issuer.delegation, issuerKey: issuer.key)
-        else { preconditionFailure("the token issues certificates") }
+        let certificate = Scene.certificate(
+            of: members[member], tunnelKey: carrier, isRenewed: true, node.configuration.token)
         write(LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode(), by: member)
     }
 
@@ -233,7 +201,7 @@ private struct MemberHistory {
 
     private mutating func carryOut(_ actions: [NodeAction]) {
         precondition(actions.count <= Self.actionLimit, "\(actions.count) actions for one input")
-        precondition(node.members.count <= 2 + Scene.crowd, "a member named members")
+        precondition(node.members.count <= 3 + Scene.crowd, "a member named members")
         for case .persist(let record) in actions {
             switch record {
             case .founding(let bytes): disk.founding = bytes
@@ -269,7 +237,7 @@ private struct MemberHistory {
     }
 
     /// Signs an entry and wraps it up as it goes from member to member; nothing when it breaks a bound.
-    fileprivate static func write(
+    static func write(
         _ bucket: String, _ key: String, _ value: [UInt8], to ledger: inout LedgerState,
         at now: Now, _ random: inout SeededGenerator
     ) -> [[UInt8]] {

@@ -134,6 +134,17 @@ private func fuzzLiveness(_ bytes: [UInt8]) {
         precondition(state { swim.fingerprint(into: &$0) } == before)
     }
     precondition(actions.count <= 64)
+    // Chance does not hit the 32 bytes of a member's identity.
+    var gossip = SwimMessage(kind: .gossip, incarnation: 0)
+    var reader = ByteReader(bytes.prefix(56))
+    while let choice = try? reader.readBytes(3), let incarnation = try? reader.readUInt32() {
+        let state: MemberState = [.alive, .dead, .left][Int(choice[0]) % 3]
+        gossip.rumors.append(
+            Rumor(
+                state: state, subject: nodes[Int(choice[1]) % nodes.count],
+                incarnation: incarnation, accuser: nodes[Int(choice[2]) % nodes.count]))
+    }
+    swim.receive(gossip.encode(), from: nodes[1], at: now, into: &actions)
     precondition(swim.table.count == 19, "a member named members")
     for node in nodes[2..<10] {
         precondition(swim.state(of: node) == .alive, "a rumour outweighed the member's own word")

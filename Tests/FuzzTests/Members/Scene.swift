@@ -1,0 +1,104 @@
+import Consensus
+import Cryptography
+import Ledger
+import Membership
+import MeshBase
+import MeshNode
+import NetAddress
+import PathDiscovery
+import Simulator
+
+/// A node that knows sixteen members by their certificates. Every history begins with a copy.
+struct Scene {
+    static let crowd = 16
+    let node: Node
+    let now: Now
+    /// Whose tunnel carries all frames: the ledger tells who wrote an entry, not who brought it.
+    let carrier: StaticPublicKey
+    let members: [NodeID]
+    /// Those of the sixteen, and last that of a machine that is there, whose offers are taken.
+    let ledgers: [LedgerState]
+    /// A machine that the node does not know, and another whose certificate names the same tunnel key.
+    let latecomer: PathConfiguration
+    let impostor: PathConfiguration
+
+    /// Made once and only copied from.
+    nonisolated(unsafe) static let shared = Scene()
+
+    private init() {
+        var options = SimulationOptions(seed: 12, machines: 3, policy: GenesisPolicy(voterLimit: 3))
+        options.acceptedNetworks = [0: ["0.0.0.0/0", "::/0"].compactMap { IPPrefix($0) }]
+        let world = Simulation(options: options)
+        guard world.run(until: world.now + .seconds(60), isDone: { $0.complaints.isEmpty }),
+            var node = world.node(of: 0), let carrier = node.forwarding.first?.key,
+            let neighbour = world.node(of: 1)
+        else { preconditionFailure("the world did not become well") }
+        let now = world.clock(of: 0)
+        var random = SeededGenerator(seed: 12)
+        let token = node.configuration.token
+        let everybody = (0..<Scene.crowd + 2).map { _ in
+            NodeIdentity(
+                signingSeed: SecretBytes(random.bytes32()),
+                staticSecret: SecretBytes(random.bytes32()))
+        }
+        let identities = everybody.prefix(Scene.crowd)
+        let contested = everybody[Scene.crowd].staticKey.publicKey
+        latecomer = Scene.paths(of: everybody[Scene.crowd], claiming: contested, token)
+        impostor = Scene.paths(of: everybody[Scene.crowd + 1], claiming: contested, token)
+        members = identities.map(\.node)
+        let crowd = identities.map { identity in
+            let certificate = Scene.certificate(
+                of: identity.node, tunnelKey: identity.staticKey.publicKey, token)
+            var ledger = LedgerState(
+                configuration: LedgerConfiguration(
+                    meshID: token.meshID, signer: identity.signingKey
+                ) { _ in identity.node }, restored: [], at: now.boot)
+            let frames = MemberHistory.write(
+                LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode(),
+                to: &ledger, at: now, &random)
+            for frame in frames {
+                var actions: [NodeAction] = []
+                node.receive(.controlFrame(frame, from: carrier), at: now, into: &actions)
+            }
+            return ledger
+        }
+        let present = LedgerState(
+            configuration: LedgerConfiguration(
+                meshID: token.meshID, signer: neighbour.configuration.identity.signingKey
+            ) { try? MembershipCertificate(decoding: $0).nodeID },
+            restored: neighbour.durableLedgerEntries.compactMap { try? LedgerEntry(decoding: $0) },
+            at: now.boot)
+        ledgers = crowd + [present]
+        precondition(node.members.count == 2 + Scene.crowd, "the members are known")
+        self.node = node
+        self.now = now
+        self.carrier = carrier
+    }
+
+    static func certificate(
+        of node: NodeID, tunnelKey: StaticPublicKey, isRenewed: Bool = false, _ token: NetworkToken
+    ) -> MembershipCertificate {
+        guard let issuer = token.issuer(for: .member),
+            let certificate = try? MembershipCertificate.issue(
+                nodeID: node, staticKey: tunnelKey, roles: .member, serial: isRenewed ? 2 : 1,
+                meshID: token.meshID, delegation: issuer.delegation, issuerKey: issuer.key)
+        else { preconditionFailure("the token issues certificates") }
+        return certificate
+    }
+
+    private static func paths(
+        of identity: NodeIdentity, claiming tunnelKey: StaticPublicKey, _ token: NetworkToken
+    ) -> PathConfiguration {
+        PathConfiguration(
+            meshID: token.meshID, discoverySecret: token.discoverySecret,
+            admissionSecret: token.admissionSecret, signingKey: identity.signingKey,
+            staticKey: identity.staticKey,
+            credential: certificate(of: identity.node, tunnelKey: tunnelKey, token).encode(),
+            suites: 1, capabilities: 0, bootNonce: 1
+        ) { bytes in
+            (try? MembershipCertificate(decoding: bytes)).map {
+                PeerCredential(node: $0.nodeID, staticKey: $0.staticKey)
+            }
+        }
+    }
+}
