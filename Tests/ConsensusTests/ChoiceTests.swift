@@ -42,6 +42,12 @@ import Testing
         mesh.run(seconds: 5)
     }
 
+    @Test func aContradictionIsToldOnce() {
+        var mesh = twoFoundings()
+        showProofs(&mesh)
+        #expect(mesh.nodes.map { mesh.members[$0]?.alarms.count } == [1, 1, 1, 1, 1, 1])
+    }
+
     @Test func onlyTheOtherClustersMachinesFollow() throws {
         var mesh = twoFoundings()
         let owners = [0, 3].compactMap { mesh.view($0)?.owner }
