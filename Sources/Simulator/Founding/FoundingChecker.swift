@@ -71,7 +71,7 @@ final class FoundingChecker {
         guard let record = machine.disk.decoded else { return fail("a record does not decode") }
         // The machine may stop before it says so.
         if let reset = record.reset { isReset(to: reset.generation) }
-        if course.electsVoters { knowledge.note(record) }
+        if course.electsVoters { knowledge.note(record, of: machine.identity) }
         for register in [record.claim, record.outcome] {
             if course.electsVoters, let certificate = register.certificate {
                 chosen(certificate.statement, in: world)

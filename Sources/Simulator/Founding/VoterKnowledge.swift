@@ -20,9 +20,9 @@ struct VoterKnowledge {
     init(quorum: Int) { self.quorum = quorum }
 
     /// Takes what a voter has written to its disk.
-    mutating func note(_ record: FoundingRecord) {
+    mutating func note(_ record: FoundingRecord, of voter: NodeID) {
         func join(_ group: inout Group) {
-            if group[record.node] == nil { group[record.node] = Set(record.voters) }
+            if group[voter] == nil { group[voter] = Set(record.voters) }
         }
         for register in RegisterKind.allCases {
             let acceptor = (register == .claim ? record.claim : record.outcome).acceptor
