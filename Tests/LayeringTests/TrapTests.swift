@@ -110,7 +110,6 @@ struct TrapTests {
                 Place("LinuxIO/TrapRecord.swift", "constants"),
                 Place("LinuxIO/WireGuardPeers.swift", kernel),
                 Place("MeshNode/Token/NetworkToken.swift", "constants"),
-                Place("PathDiscovery/HolePunching.swift", "constants"),
                 Place("PathDiscovery/PeerPaths.swift", lesser),
                 Place("Storage/LinuxFileSystem.swift", lesser),
                 Place("edgevpn-swift/Demo/DemoProbes.swift", "four bits are no negative number"),
