@@ -85,7 +85,7 @@ private struct ContactHistory {
             let named = ContactNetwork.address(98)
             copy.node.addCandidate(named, source: .configured, at: copy.now)
             copy.pass(.milliseconds(1))
-            precondition(copy.sent[named] != nil, "hearsay keeps out what the user named")
+            precondition(copy.sent[named] != nil, "a configured endpoint gets no hello")
         default:
             for round in 0..<150 {
                 let request = PathMessage.PunchRequest(
