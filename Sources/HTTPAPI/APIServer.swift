@@ -48,6 +48,7 @@ package struct APIServer: Sendable {
         let connections = APIConnections()
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { $0.pipeline.addHandler(AcceptPause()) }
             .childChannelInitializer { APIServer.configure($0, in: connections) }
         switch address {
         case .unix(let path):
