@@ -23,6 +23,13 @@ func tests(
         swiftSettings: settings + (isOptimized ? [] : [.unsafeFlags(["-Onone"])]))
 }
 
+/// Entry points for `.scripts/fuzz`, in a folder of Tests/FuzzTests.
+func fuzzing(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
+    .target(
+        name: "\(folder)Fuzzing", dependencies: dependencies + ["FuzzInput"],
+        path: "Tests/FuzzTests/\(folder)", swiftSettings: settings)
+}
+
 let values: [Target.Dependency] = ["MeshBase", "NetAddress", "Cryptography"]
 let nio: [Target.Dependency] = [
     .product(name: "NIOCore", package: "swift-nio"),
@@ -169,26 +176,34 @@ let package = Package(
         tests("WireGuardTests", values + ["WireGuard"]),
         tests("VectorTests", values + ["WireGuard"]),
         tests("DNSTests", ["DNS", "MeshBase", "NetAddress", "CAllocationCounter"]),
-        .target(
-            name: "NamesFuzzing", dependencies: ["DNS", "MeshBase", "NetAddress"],
-            path: "Tests/FuzzTests/Names", swiftSettings: settings),
         tests("TransportTests", ["Transport", "NetAddress"]),
         .target(
-            name: "DHTFuzzing", dependencies: values + ["Kademlia", "PathDiscovery", "MeshNode"],
-            path: "Tests/FuzzTests/DHT", swiftSettings: settings),
-        .target(
-            name: "PathsFuzzing", dependencies: values + ["PathDiscovery"],
-            path: "Tests/FuzzTests/Paths", swiftSettings: settings),
-        .target(
-            name: "MembersFuzzing", dependencies: values + cores + ["MeshNode", "Simulator"],
-            path: "Tests/FuzzTests/Members", swiftSettings: settings),
-        .target(
-            name: "PairingFuzzing", dependencies: values + ["Pairing"],
-            path: "Tests/FuzzTests/Pairing", swiftSettings: settings),
+            name: "FuzzInput", dependencies: ["MeshBase"], path: "Tests/FuzzTests/Input",
+            swiftSettings: settings),
+        fuzzing("Names", ["DNS", "MeshBase", "NetAddress"]),
+        fuzzing("DHT", values + ["Kademlia", "PathDiscovery", "MeshNode"]),
+        fuzzing("Paths", values + ["PathDiscovery"]),
+        fuzzing("Members", values + cores + ["MeshNode", "Simulator"]),
+        fuzzing("Pairing", values + ["Pairing"]),
+        fuzzing("Packets", values + ["DataPlane", "WireGuard", "LinuxIO"]),
+        fuzzing(
+            "Daemon",
+            values + cores + [
+                "MeshNode", "LinuxIO", "Runtime", "Configuration", "HTTPAPI", "Operations", logging,
+            ]),
+        .executableTarget(
+            name: "DaemonReplay", dependencies: ["DaemonFuzzing"], path: "Tests/FuzzTests/Replay",
+            swiftSettings: settings),
         tests(
             "FuzzTests",
-            ["NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing"],
-            exclude: ["Names", "DHT", "Paths", "Members", "Pairing", "Corpus"]),
+            [
+                "NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing",
+                "PacketsFuzzing",
+            ],
+            exclude: [
+                "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
+                "Replay", "Corpus", "isolated",
+            ]),
         tests("MembershipTests", values + ["Membership"]),
         tests("PairingTests", values + ["Pairing"]),
         tests("ProxyTests", ["Proxy", "MeshBase", "NetAddress"]),
@@ -257,7 +272,7 @@ let package = Package(
             "NamespaceTests",
             values + [
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
-                "Configuration", "HostileMember", logging,
+                "Configuration", "HostileMember", "DaemonReplay", logging,
             ], exclude: ["HostileMember"]),
         tests("LayeringTests", []),
     ]

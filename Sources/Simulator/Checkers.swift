@@ -236,6 +236,9 @@ extension Simulation {
     /// The node of a machine, `nil` while it is down.
     package func node(of index: Int) -> Node? { machines[index].node }
 
+    /// What a machine would find on its disk if it started now.
+    package func storedState(of index: Int) -> RestoredState { machines[index].disk.restored }
+
     /// What the clocks of a machine say.
     package func clock(of index: Int) -> Now { machines[index].clock.now(now) }
 

@@ -42,6 +42,8 @@ package final class Simulation {
     /// Keeps a copy of every datagram that arrives, for tests that replay them.
     package var recordsDatagrams = false
     private var recorded: [(machine: Int, bytes: [UInt8], source: SocketAddress)] = []
+    /// Sees every input of every machine before its node does.
+    package var observer: ((_ machine: Int, NodeInput) -> Void)?
     private var queue = EventQueue<SimulatedEvent>()
     /// Where machines were found last, by their outer address.
     var places: [IPAddress: Int] = [:]
@@ -213,6 +215,7 @@ package final class Simulation {
 
     func step(_ machine: SimulatedMachine, _ input: NodeInput) {
         guard machine.isUp else { return }
+        observer?(machine.index, input)
         var actions: [NodeAction] = []
         machine.withNode { $0.receive(input, at: machine.clock.now(now), into: &actions) }
         carryOut(actions, of: machine)

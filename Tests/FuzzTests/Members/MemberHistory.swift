@@ -26,7 +26,7 @@ package func fuzzHistory(_ input: [UInt8]) {
         steps += 1
     }
     history.report()
-    history.restart()
+    history.machine.restart()
 }
 
 /// What `.scripts/fuzz` links as the entry point of libFuzzer.
@@ -39,21 +39,20 @@ package func fuzzOneHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int
 struct MemberHistory {
     /// A signature for most; more steps find nothing that other orders of fewer do not.
     static let stepLimit = 48
-    /// One input causes no more than this: a frame to each member, and what is stored and logged of it.
-    private static let actionLimit = 2_000
 
-    private var node: Node
-    private var now: Now
+    var machine: Machine
     private let carrier: StaticPublicKey
     private let members: [NodeID]
     private var ledgers: [LedgerState]
     private var random = SeededGenerator(seed: 1)
-    private var disk: RestoredState
+
+    private var node: Node { machine.node }
+    private var now: Now { machine.now }
 
     init(_ scene: Scene) {
-        (node, now, carrier) = (scene.node, scene.now, scene.carrier)
-        (members, ledgers) = (scene.members, scene.ledgers)
-        disk = RestoredState(ledgerEntries: node.durableLedgerEntries)
+        (carrier, members, ledgers) = (scene.carrier, scene.members, scene.ledgers)
+        let disk = RestoredState(ledgerEntries: scene.node.durableLedgerEntries)
+        machine = Machine(scene.node, disk: disk, at: scene.now)
     }
 
     mutating func play(_ step: UInt8, by member: Int, _ text: [UInt8]) {
@@ -82,9 +81,9 @@ struct MemberHistory {
             let kind = kinds[Int(text.first ?? 0) % kinds.count]
             hear(ControlFrame(kind: kind, body: Array(text.dropFirst())).encode())
         case 4:
-            pass(.milliseconds(Int64(text.first ?? 1) * 200))
+            machine.pass(.milliseconds(Int64(text.first ?? 1) * 200))
         case 5:
-            restart()
+            machine.restart()
         case 6:
             takeName(of: Int(text.first ?? 0) % Scene.crowd, by: member)
         case 8:
@@ -102,7 +101,7 @@ struct MemberHistory {
         case 12:
             for taker in 0..<Scene.crowd where taker != member {
                 takeName(of: member, by: taker)
-                pass(.milliseconds(200))
+                machine.pass(.milliseconds(200))
             }
         case 13:
             arrive(Scene.shared.impostor)
@@ -112,13 +111,14 @@ struct MemberHistory {
             precondition(node.members[latecomer.node] != nil, "a tunnel key is kept from its owner")
         default:
             let source = SocketAddress(ip: .v4(0xC0A8_0002), port: UInt16(member) + 1_024)
-            hear(.datagram(text, from: source))
+            machine.hear(.datagram(text, from: source))
         }
+        precondition(node.members.count <= 3 + Scene.crowd, "a member named members")
     }
 
     /// Does what the runtime and the API do with a node, and looks at what the others have.
     func report() {
-        _ = (node.status(at: now.boot), node.guestStatus(at: now.boot), node.warnings)
+        machine.report()
         let forwarding = node.forwarding
         precondition(Set(forwarding.map(\.key)).count == forwarding.count, "a key has two holders")
         let before = Scene.shared.node
@@ -146,24 +146,23 @@ struct MemberHistory {
     private mutating func arrive(_ configuration: PathConfiguration) {
         var configuration = configuration
         configuration.bootNonce = random.next()
-        var machine = PathFinder(configuration: configuration)
+        var paths = PathFinder(configuration: configuration)
         let here = SocketAddress(ip: .v4(0xC0A8_0001), port: 7_000)
         let there = SocketAddress(ip: .v4(0xC0A8_0009), port: 7_000)
         var said: [PathAction] = []
-        pass(.milliseconds(100))
-        machine.addCandidate(here, source: .configured, at: now.boot)
-        machine.timeout(at: now.boot, random: &random, into: &said)
+        machine.pass(.milliseconds(100))
+        paths.addCandidate(here, source: .configured, at: now.boot)
+        paths.timeout(at: now.boot, random: &random, into: &said)
         for _ in 0..<3 {
             var answers: [NodeAction] = []
             for case .send(let datagram, here) in said {
-                node.receive(.datagram(datagram, from: there), at: now, into: &answers)
+                answers += machine.hear(.datagram(datagram, from: there))
             }
-            carryOut(answers)
             said = []
             for case .send(let datagram, there) in answers {
-                machine.receive(datagram, from: here, at: now.boot, random: &random, into: &said)
+                paths.receive(datagram, from: here, at: now.boot, random: &random, into: &said)
             }
-            machine.send(
+            paths.send(
                 PathMessage.ping(id: 1).encode(), to: node.configuration.identity.node,
                 random: &random, into: &said)
         }
@@ -176,44 +175,8 @@ struct MemberHistory {
         write(LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode(), by: member)
     }
 
-    /// What a machine does at its next start with all that it stored.
-    mutating func restart() {
-        var actions: [NodeAction] = []
-        node = Node(
-            configuration: node.configuration, restored: disk, seed: random.bytes32(), at: now,
-            into: &actions)
-        carryOut(actions)
-        pass(.milliseconds(100))
-    }
-
-    private mutating func pass(_ time: Duration) {
-        now.boot = now.boot + time
-        hear(.timeout)
-    }
-
-    private mutating func hear(_ frame: [UInt8]) { hear(.controlFrame(frame, from: carrier)) }
-
-    private mutating func hear(_ input: NodeInput) {
-        var actions: [NodeAction] = []
-        node.receive(input, at: now, into: &actions)
-        carryOut(actions)
-    }
-
-    private mutating func carryOut(_ actions: [NodeAction]) {
-        precondition(actions.count <= Self.actionLimit, "\(actions.count) actions for one input")
-        precondition(node.members.count <= 3 + Scene.crowd, "a member named members")
-        for case .persist(let record) in actions {
-            switch record {
-            case .founding(let bytes): disk.founding = bytes
-            case .leases(let bytes): disk.leases = bytes
-            case .leaseVoters(let bytes): disk.leaseVoters = bytes
-            case .ledgerEntry(let bytes): disk.ledgerEntries.append(bytes)
-            case .ledgerShrank: disk.ledgerEntries = node.durableLedgerEntries
-            case .peerCache(let bytes): disk.peerCache = bytes
-            case .dhtContacts(let bytes): disk.dhtContacts = bytes
-            case .certificate, .timestamp: break
-            }
-        }
+    private mutating func hear(_ frame: [UInt8]) {
+        machine.hear(.controlFrame(frame, from: carrier))
     }
 
     // MARK: - The ledger
@@ -232,6 +195,7 @@ struct MemberHistory {
     private mutating func write(
         _ bucket: String, _ key: String, _ value: [UInt8], by member: Int
     ) {
+        let now = now
         let frames = Self.write(bucket, key, value, to: &ledgers[member], at: now, &random)
         for frame in frames { hear(frame) }
     }

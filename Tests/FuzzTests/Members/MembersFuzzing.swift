@@ -168,6 +168,14 @@ private func fuzzFacts(_ bytes: [UInt8]) {
     if let list = try? RevocationList(decoding: bytes) {
         precondition((try? RevocationList(decoding: list.encode())) == list)
     }
+    if let order = try? RestoreOrder(decoding: bytes) {
+        precondition((try? RestoreOrder(decoding: order.encoded)) == order)
+    }
+    if let order = try? UpgradeOrder(decoding: bytes) {
+        precondition((try? UpgradeOrder(decoding: order.encoded)) == order)
+    }
+    _ = (try? RestoreAnswer(decoding: bytes), try? UpgradeAnswer(decoding: bytes))
+    _ = try? UpkeepReport(decoding: bytes).findings(at: 1_800_000_000, host: "a")
     if let entry = try? LedgerEntry(decoding: bytes) { precondition(entry.encode() == bytes) }
     if let certificate = try? MembershipCertificate(decoding: bytes) {
         precondition(certificate.encode() == bytes)

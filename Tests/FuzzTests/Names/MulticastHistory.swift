@@ -1,19 +1,14 @@
 import DNS
+import FuzzInput
 import MeshBase
 import NetAddress
 
 /// What a stranger on the local network says by multicast DNS, in any order and with time that passes,
 /// before a member starts there. Whatever it was, the member is found.
-///
-/// A step is one byte that names it, one of its own, one for the length of what follows, and that.
 package func fuzzMulticast(_ input: [UInt8]) {
     var history = MulticastHistory()
-    var reader = ByteReader(input)
-    for _ in 0..<MulticastHistory.stepLimit {
-        guard let step = try? reader.readByte(), let number = try? reader.readByte(),
-            let count = try? reader.readByte()
-        else { break }
-        history.play(step, number, (try? reader.readBytes(Int(count) % 128)) ?? [])
+    for step in Step.all(in: input, shorterThan: 128) {
+        history.play(step.kind, step.number, step.bytes)
     }
     history.meetMember()
 }
@@ -26,7 +21,6 @@ package func fuzzOneMulticast(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> I
 }
 
 private struct MulticastHistory {
-    static let stepLimit = 24
     private static let service = DNSName("_edgevpn._udp.local") ?? .root
     private static let start = BootInstant(nanoseconds: 5_000_000_000)
     private static let member = announcements(of: 2)

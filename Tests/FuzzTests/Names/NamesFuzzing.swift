@@ -7,6 +7,7 @@ import NetAddress
 package func fuzzNames(_ input: [UInt8]) {
     guard let choice = input.first else { return }
     let bytes = Array(input.dropFirst())
+    guard choice < 255 else { return fuzzStream(bytes) }
     switch choice % 5 {
     case 0: fuzzMessage(bytes)
     case 1: fuzzQuery(bytes)
@@ -21,6 +22,17 @@ package func fuzzNames(_ input: [UInt8]) {
 package func fuzzOneMessage(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzNames(Array(UnsafeBufferPointer(start: bytes, count: count)))
     return 0
+}
+
+/// The bytes over TCP, as often as the first two say: no byte is lost, and the work is not quadratic.
+private func fuzzStream(_ bytes: [UInt8]) {
+    let repeats = bytes.prefix(2).reduce(0) { $0 << 8 | Int($1) }
+    let piece = bytes.dropFirst(2).prefix(64)
+    var stream = MessageStream()
+    stream.fill { for _ in 0..<repeats { $0 += piece } }
+    var count = 0
+    while let message = stream.next() { count += 2 + message.count }
+    precondition(count + stream.unreadCount == repeats * piece.count)
 }
 
 /// What was read once is written and read again as the same.

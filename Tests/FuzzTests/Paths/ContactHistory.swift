@@ -1,3 +1,4 @@
+import FuzzInput
 import MeshBase
 import NetAddress
 import PathDiscovery
@@ -5,16 +6,11 @@ import PathDiscovery
 /// What a lying member says about paths, and what a stranger repeats, to a node that has an honest
 /// peer, in any order, with time that passes and restarts in between. Every datagram is authentic.
 ///
-/// A step is one byte that names it, one of its own, one for the length of what follows, and that.
 /// Whatever comes, the honest peer is heard, nobody else is flooded, and nothing is kept for ever.
 package func fuzzContacts(_ input: [UInt8]) {
     var history = ContactHistory.start
-    var reader = ByteReader(input)
-    for _ in 0..<ContactHistory.stepLimit {
-        guard let step = try? reader.readByte(), let number = try? reader.readByte(),
-            let count = try? reader.readByte()
-        else { break }
-        history.play(step, number, (try? reader.readBytes(Int(count) % 64)) ?? [])
+    for step in Step.all(in: input, shorterThan: 64) {
+        history.play(step.kind, step.number, step.bytes)
     }
     history.finish()
 }
@@ -27,7 +23,6 @@ package func fuzzOneContact(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int
 }
 
 private struct ContactHistory {
-    static let stepLimit = 24
     /// Made once and only copied from.
     static let start = ContactHistory()
 

@@ -1,0 +1,130 @@
+import FuzzInput
+import Ledger
+import LinuxIO
+import MeshBase
+import MeshNode
+import PathDiscovery
+import Runtime
+
+/// What clients do to a running node: requests of the API, bytes at each listener, connections that
+/// stay silent, and writes, while its disk fills and its descriptors run out. For the main thread.
+///
+/// Whatever comes, the node goes on, answers the operator and a query, stores what it holds, and
+/// neither spins nor writes its ledger anew for little.
+package func fuzzDaemon(_ input: [UInt8]) {
+    var history = DaemonHistory()
+    for step in Step.all(in: input, shorterThan: 256) { history.play(step) }
+    history.finish()
+}
+
+/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+@_cdecl("fuzz_daemon")
+package func fuzzOneDaemon(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
+    fuzzDaemon(Array(UnsafeBufferPointer(start: bytes, count: count)))
+    return 0
+}
+
+private struct DaemonHistory {
+    private let daemon = Daemon.shared
+    private let rewritesBefore = Daemon.shared.ledgerRewrites
+    private var clients: [Client] = []
+    /// These steps take long, and a second one of a kind shows nothing new.
+    private var strains: Set<UInt8> = []
+
+    /// `a.` of type A, behind its length.
+    private static let query: [UInt8] = [
+        0, 19, 0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 97, 0, 0, 1, 0, 1,
+    ]
+
+    mutating func play(_ step: Step) {
+        let listener = step.choice(of: Daemon.Listener.allCases)
+        switch step.kind {
+        case ..<128: _ = request(step.choice(of: ["GET", "POST", "PUT", "DELETE"]), step.bytes)
+        case ..<192:
+            clients.append(Client(listener))
+            clients.last?.send(step.bytes)
+        case ..<224: clients.last?.send(step.bytes)
+        case ..<240: _ = clients.popLast()
+        case ..<251: write(step.bytes, count: Int(step.number) * 32)
+        case _ where !strains.insert(step.kind).inserted: break
+        case 251: daemon.fillDisk()
+        case 252: churn()
+        case 253: floodStream()
+        case 254: clients += (0..<70).map { _ in Client(listener) }
+        default:
+            precondition(daemon.restsWithoutDescriptors(at: listener), "a thread spins")
+        }
+    }
+
+    func finish() {
+        precondition(
+            request("GET", Array("names/counters".utf8)).starts(with: "HTTP/1.1 200".utf8),
+            "the operator gets no answer")
+        precondition(!Client(.names).ask(Self.query).isEmpty, "a query gets no answer")
+        // One input writes less than what makes the file due.
+        precondition(daemon.ledgerRewrites <= rewritesBefore + 1, "the ledger is written anew")
+        daemon.makeRoom()
+        let runtime = daemon.runtime
+        precondition(wait { await runtime.saveWaiting() } == nil, "the disk has room in vain")
+        // The next input shall find room in the ledger.
+        perform { node, now, actions throws(LedgerProblem) in
+            for entry in node.ledgerEntries(bucket: nil)
+            where entry.bucket == "guest" || BucketPolicy.of(entry.bucket).writer == .user {
+                try node.delete(bucket: entry.bucket, key: entry.key, at: now, into: &actions)
+            }
+        }
+    }
+
+    /// - Parameter text: the path behind `/v1/`, a space, and the body.
+    private func request(_ method: String, _ text: [UInt8]) -> [UInt8] {
+        let path = text.prefix { $0 > 32 }
+        let body = text.dropFirst(path.count + 1)
+        let headers =
+            " HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer \(Daemon.bearer)\r\n"
+            + "Content-Length: \(body.count)\r\n\r\n"
+        return Client(.api).ask(Array("\(method) /v1/".utf8) + path + Array(headers.utf8) + body)
+    }
+
+    /// Two entries in one request, of which the second may be refused. Like those of members, they do
+    /// not ask for room on the disk.
+    private func write(_ value: [UInt8], count: Int) {
+        perform { node, now, actions throws(LedgerProblem) in
+            try node.put(bucket: "first", key: "a", value: value, at: now, into: &actions)
+            let filler = [UInt8](repeating: 0, count: count)
+            try node.put(bucket: "second", key: "a", value: filler, at: now, into: &actions)
+        }
+        let runtime = daemon.runtime
+        guard wait(for: { await runtime.saveWaiting() }) == nil else { return }
+        for entry in wait(for: { await runtime.ledgerEntries(bucket: "first") }) {
+            precondition(daemon.ledgerFileHolds(entry.encode()), "an entry is not on the disk")
+        }
+    }
+
+    /// Makes entries leave the ledger: an owner keeps 64, withdrawn ones included.
+    private func churn() {
+        perform { node, now, actions throws(LedgerProblem) in
+            for key in (0..<70).map(String.init) {
+                try node.put(bucket: "users", key: key, value: [], at: now, into: &actions)
+                try node.delete(bucket: "users", key: key, at: now, into: &actions)
+            }
+        }
+    }
+
+    /// Each envelope that passes is a datagram to the packet threads.
+    private func floodStream() {
+        let frame = StreamFraming.frame(EnvelopeFormat.magic + [0, 0])
+        let before = daemon.sentDatagrams
+        let client = Client(.streams)
+        client.send(Array(repeatElement(frame, count: 2_000).joined()))
+        client.finish()
+        precondition(daemon.sentDatagrams - before < 1_000, "a stranger's flood passes")
+    }
+
+    private func perform(
+        _ request:
+            @escaping @Sendable (inout Node, Now, inout [NodeAction]) throws(LedgerProblem) -> Void
+    ) {
+        let runtime = daemon.runtime
+        wait { _ = try? await runtime.perform(request) }
+    }
+}

@@ -1,0 +1,77 @@
+import Consensus
+import Cryptography
+import Ledger
+import MeshBase
+import MeshNode
+import Simulator
+
+/// Everything that four simulated machines heard while they founded a cluster, joined it, competed
+/// for a lease, and one of them left.
+struct ClusterRecording {
+    /// A node just before it heard a frame.
+    struct Start {
+        let node: Node
+        let disk: RestoredState
+        let machine: Int
+        /// Of that frame in ``inputs``.
+        let position: Int
+    }
+
+    private(set) var inputs: [[(input: NodeInput, now: Now)]] = [[], [], [], []]
+    private(set) var starts: [Start] = []
+    /// One of each kind and length.
+    private(set) var frames: [ControlFrame] = []
+    private(set) var entries: [LedgerEntry] = []
+    private(set) var identities: [NodeIdentity] = []
+
+    /// Made once and only copied from.
+    nonisolated(unsafe) static let shared = make()
+
+    private static func make() -> ClusterRecording {
+        var options = SimulationOptions(seed: 14, machines: 4, policy: GenesisPolicy(voterLimit: 3))
+        options.growth = 1
+        options.grantBytes = 2_000
+        let world = Simulation(options: options)
+        var recording = ClusterRecording()
+        world.observer = { [unowned world] in recording.record($1, at: $0, of: world) }
+        let isWell = world.run(until: world.now + .seconds(60)) { $0.complaints.isEmpty }
+        precondition(isWell, "the world did not become well")
+        for second in 0..<70 {
+            for machine in [0, 3] {
+                _ = world.perform(on: machine) {
+                    $0.lease("a", session: 1, isOver: second == 60, at: $1, into: &$2)
+                }
+            }
+            world.run(until: world.now + .seconds(1))
+        }
+        try? world.perform(on: 1) { try $0.leaveCluster(at: $1, into: &$2) }
+        world.run(until: world.now + .seconds(20))
+        recording.identities = (0..<4).compactMap { world.node(of: $0)?.configuration.identity }
+        recording.entries = world.node(of: 0)?.ledgerEntries(bucket: nil) ?? []
+        return recording
+    }
+
+    private var counts: [[UInt8]: Int] = [:]
+
+    private mutating func record(_ input: NodeInput, at machine: Int, of world: Simulation) {
+        defer { inputs[machine].append((input, world.clock(of: machine))) }
+        guard case .controlFrame(let bytes, _) = input, let node = world.node(of: machine),
+            let frame = try? ControlFrame(decoding: bytes),
+            [.ledger, .founding, .cluster, .lease].contains(frame.kind)
+        else { return }
+        // The ledger's messages begin with their kind, the others with a version before it.
+        let kind =
+            frame.kind == .ledger
+            ? frame.body.prefix(1)
+            : frame.body.prefix(2) + [frame.kind.rawValue, UInt8(frame.body.count % 256)]
+        let count = counts[Array(kind), default: 0] + 1
+        counts[Array(kind)] = count
+        if count == 1 { frames.append(frame) }
+        // Rare messages get as many starts as frequent ones.
+        guard count.nonzeroBitCount == 1 else { return }
+        starts.append(
+            Start(
+                node: node, disk: world.storedState(of: machine), machine: machine,
+                position: inputs[machine].count))
+    }
+}

@@ -1,0 +1,100 @@
+import Cryptography
+import DataPlane
+import Glibc
+import LinuxIO
+import MeshBase
+import NetAddress
+import WireGuard
+
+/// A data plane at 10.0.0.1 with a member at .2 and a guest at .3, both behind narrow paths. A socket
+/// pair stands for the device, and one socket on loopback for everybody else.
+final class FuzzedTunnel {
+    private let plane: PacketPlane
+    private var worker: PacketWorker
+    private let kernel: Int32
+    private let network: DatagramSocket
+    private var remoteSessions: [TransportSession] = []
+    private var lastIndex: UInt32 = 0
+    private var buffer = [UInt8](repeating: 0, count: 70_000)
+
+    /// For one thread at a time.
+    nonisolated(unsafe) static let shared: FuzzedTunnel = {
+        do { return try FuzzedTunnel() } catch { preconditionFailure("\(error)") }
+    }()
+
+    private init() throws {
+        var pair: [Int32] = [-1, -1]
+        socketpair(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_NONBLOCK.rawValue), 0, &pair)
+        kernel = pair[1]
+        let socket = try UDPSocket(port: 0)
+        let plane = try PacketPlane(
+            DataPlaneConfiguration(
+                device: TunDevice(adopting: pair[0], name: "pair", offloadsUDP: true),
+                socket: socket, mtu: 1_420, ringCapacity: 256, peerCapacity: 8))
+        network = try DatagramSocket(boundTo: SocketAddress(ip: .v4(0x7F00_0001), port: 0))
+        try network.connect(to: SocketAddress(ip: .v4(0x7F00_0001), port: socket.port))
+        self.plane = plane
+        worker = plane.makeWorker()
+    }
+
+    /// Sessions end after three minutes, and no input shall depend on the counters of another.
+    func renewSessions() {
+        remoteSessions = []
+        let address = network.localAddress
+        let peers = [2, 3].map { host in
+            lastIndex += 1
+            remoteSessions.append(session())
+            let local = session()
+            var peer = ForwardingPeer(
+                key: StaticPublicKey(Bytes32(word0: UInt64(host), word1: 0, word2: 0, word3: 0)),
+                endpoint: address,
+                prefixes: ["10.0.0.\(host)/32", "fd00::\(host)/128"].compactMap { IPPrefix($0) },
+                sending: local, receiving: [local], isGuest: host == 3)
+            peer.pathLimit = 1_200
+            peer.joinsPieces = host == 2
+            return peer
+        }
+        let channels = ForwardingChannels(
+            carried: [.init(channel: 1, first: address, second: address)],
+            ended: [.init(channel: 2, relay: address, address: address)])
+        plane.publish(ForwardingSnapshot(peers: peers, channels: channels))
+    }
+
+    private func session() -> TransportSession {
+        TransportSession(
+            localIndex: lastIndex, remoteIndex: lastIndex, suite: .chaCha20Poly1305,
+            sendKey: SecretBytes(.zero), receiveKey: SecretBytes(.zero), isInitiator: true,
+            createdAt: SystemClock.boot())
+    }
+
+    func seal(_ payload: [UInt8], as peer: Int) -> [UInt8] {
+        remoteSessions[peer].seal(payload, at: SystemClock.boot()) ?? []
+    }
+
+    func send(_ datagram: [UInt8]) { network.send(datagram, to: nil) }
+
+    /// Hands a packet with its virtio header to the device.
+    func submit(_ packet: [UInt8]) { _ = Glibc.send(kernel, packet, packet.count, 0) }
+
+    /// Works until nothing waits.
+    ///
+    /// - Returns: the packets that the kernel got.
+    func run() -> [[UInt8]] {
+        while worker.round() {}
+        plane.drainEvents { _ in }
+        var packets: [[UInt8]] = []
+        while case let count = recv(kernel, &buffer, buffer.count, 0), count > 0 {
+            packets.append(Array(buffer[10..<count]))
+        }
+        return packets
+    }
+
+    /// Waits up to 5 s, since loopback may hand a datagram over later than it took it.
+    func delivers(_ packet: [UInt8]) -> Bool {
+        for _ in 0..<5_000 {
+            if run().contains(packet) { return true }
+            usleep(1_000)
+        }
+        return false
+    }
+}
