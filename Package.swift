@@ -192,17 +192,18 @@ let package = Package(
                 "MeshNode", "LinuxIO", "Runtime", "Configuration", "HTTPAPI", "Operations", logging,
             ]),
         .executableTarget(
-            name: "DaemonReplay", dependencies: ["DaemonFuzzing"], path: "Tests/FuzzTests/Replay",
+            name: "DaemonReplay", dependencies: ["DaemonFuzzing", "FuzzInput"],
+            path: "Tests/FuzzTests/Replay",
             swiftSettings: settings),
         tests(
             "FuzzTests",
             [
                 "NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing",
-                "PacketsFuzzing",
+                "PacketsFuzzing", "FuzzInput",
             ],
             exclude: [
                 "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
-                "Replay", "Corpus", "isolated",
+                "Replay", "Corpus", "Found", "isolated",
             ]),
         tests("MembershipTests", values + ["Membership"]),
         tests("PairingTests", values + ["Pairing"]),

@@ -1,19 +1,14 @@
 import DHTFuzzing
-import Foundation
+import FuzzInput
 import Testing
 
 /// Datagrams of other programs and what fuzzing found, tried at every run; a failure traps and ends
 /// the run.
 @Suite struct DHTCorpusTests {
-    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "Corpus/dht")
-
     @Test func theCorpusKeepsAllPromises() throws {
-        let files = try FileManager.default.contentsOfDirectory(
-            at: DHTCorpusTests.directory, includingPropertiesForKeys: nil)
-        #expect(files.count >= 20)
-        for file in files {
-            let bytes = Array(try Data(contentsOf: file))
+        let seeds = try Corpus.seeds(of: "dht")
+        #expect(seeds.count >= 20)
+        for bytes in seeds {
             // Every part takes every input.
             for choice: UInt8 in 0..<6 { fuzzDHT([choice] + bytes.dropFirst()) }
             for count in 0..<min(bytes.count, 64) { fuzzDHT(Array(bytes[..<count])) }

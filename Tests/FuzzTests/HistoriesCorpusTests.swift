@@ -1,18 +1,13 @@
-import Foundation
+import FuzzInput
 import MembersFuzzing
 import Testing
 
 /// What fuzzing found worth keeping is played at every run; a failure traps and ends the run.
 @Suite struct HistoriesCorpusTests {
-    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "Corpus/histories")
-
     @Test func noHistoryOfMembersEndsANode() throws {
-        let files = try FileManager.default.contentsOfDirectory(
-            at: HistoriesCorpusTests.directory, includingPropertiesForKeys: nil)
-        #expect(files.count >= 10)
-        for file in files {
-            let bytes = Array(try Data(contentsOf: file))
+        let seeds = try Corpus.seeds(of: "histories")
+        #expect(seeds.count >= 10)
+        for bytes in seeds {
             fuzzHistory(bytes)
             fuzzHistory(bytes.reversed())
             for index in bytes.indices.prefix(16) {

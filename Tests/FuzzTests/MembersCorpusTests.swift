@@ -1,18 +1,13 @@
-import Foundation
+import FuzzInput
 import MembersFuzzing
 import Testing
 
 /// What fuzzing found worth keeping is tried at every run; a failure traps and ends the run.
 @Suite struct MembersCorpusTests {
-    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "Corpus/members")
-
     @Test func theCorpusKeepsAllPromises() throws {
-        let files = try FileManager.default.contentsOfDirectory(
-            at: MembersCorpusTests.directory, includingPropertiesForKeys: nil)
-        #expect(files.count >= 20)
-        for file in files {
-            let bytes = Array(try Data(contentsOf: file))
+        let seeds = try Corpus.seeds(of: "members")
+        #expect(seeds.count >= 20)
+        for bytes in seeds {
             // Every part takes every input.
             for choice: UInt8 in 0..<5 { fuzzMembers([choice] + bytes.dropFirst()) }
             for count in 0..<min(bytes.count, 32) { fuzzMembers(Array(bytes[..<count])) }

@@ -1,18 +1,13 @@
-import Foundation
+import FuzzInput
 import NamesFuzzing
 import Testing
 
 /// What fuzzing found worth keeping is tried at every run; a failure traps and ends the run.
 @Suite struct NamesCorpusTests {
-    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "Corpus/names")
-
     @Test func theCorpusKeepsAllPromises() throws {
-        let files = try FileManager.default.contentsOfDirectory(
-            at: NamesCorpusTests.directory, includingPropertiesForKeys: nil)
-        #expect(files.count >= 20)
-        for file in files {
-            let bytes = Array(try Data(contentsOf: file))
+        let seeds = try Corpus.seeds(of: "names")
+        #expect(seeds.count >= 20)
+        for bytes in seeds {
             fuzzNames(bytes)
             // And everything near to it: each length, each byte changed.
             for count in 0..<min(bytes.count, 64) { fuzzNames(Array(bytes[..<count])) }

@@ -1,18 +1,13 @@
-import Foundation
+import FuzzInput
 import PairingFuzzing
 import Testing
 
 /// What fuzzing found worth keeping is tried at every run; a failure traps and ends the run.
 @Suite struct PairingCorpusTests {
-    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "Corpus/pairing")
-
     @Test func theCorpusKeepsAllPromises() throws {
-        let files = try FileManager.default.contentsOfDirectory(
-            at: PairingCorpusTests.directory, includingPropertiesForKeys: nil)
-        #expect(files.count >= 15)
-        for file in files {
-            let bytes = Array(try Data(contentsOf: file))
+        let seeds = try Corpus.seeds(of: "pairing")
+        #expect(seeds.count >= 15)
+        for bytes in seeds {
             // Every part takes every input.
             for choice: UInt8 in 0..<6 { fuzzPairing([choice] + bytes.dropFirst()) }
             for count in 0..<min(bytes.count, 32) { fuzzPairing(Array(bytes[..<count])) }

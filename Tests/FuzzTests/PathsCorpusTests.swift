@@ -1,18 +1,13 @@
-import Foundation
+import FuzzInput
 import PathsFuzzing
 import Testing
 
 /// What fuzzing found worth keeping is tried at every run; a failure traps and ends the run.
 @Suite struct PathsCorpusTests {
-    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "Corpus/paths")
-
     @Test func theCorpusKeepsAllPromises() throws {
-        let files = try FileManager.default.contentsOfDirectory(
-            at: PathsCorpusTests.directory, includingPropertiesForKeys: nil)
-        #expect(files.count >= 15)
-        for file in files {
-            let bytes = Array(try Data(contentsOf: file))
+        let seeds = try Corpus.seeds(of: "paths")
+        #expect(seeds.count >= 15)
+        for bytes in seeds {
             // Every part takes every input.
             for choice: UInt8 in 0..<5 { fuzzPaths([choice] + bytes.dropFirst()) }
             // And everything near to it: each length, each byte changed.

@@ -46,7 +46,7 @@ enum Harm: String, CaseIterable, Sendable {
         let own = "192.168.60.\(machines.count + 1):\(port)"
         let process = try harmful.host.start(
             ["env"] + environment
-                + [try HostileMember.program(), harmful.tokenPath, "harm\(port)", own]
+                + [try Lab.helper("HostileMember"), harmful.tokenPath, "harm\(port)", own]
                 + (1...machines.count).map { "192.168.60.\($0):7777" })
         try await process.prints(" \(machines.count) members")
         return process

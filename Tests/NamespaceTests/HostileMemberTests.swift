@@ -19,7 +19,7 @@ import Testing
             let theirs = try cluster.lab.file("token.hostile", cluster.token)
             try await cluster.nameVoters(honest)
             let liar = try cluster.nodes[4].host.start(
-                [try HostileMember.program(), theirs, "n5", "172.31.78.5:41641"]
+                [try Lab.helper("HostileMember"), theirs, "n5", "172.31.78.5:41641"]
                     + (1...4).map { "172.31.78.\($0):41641" })
             for node in honest.shuffled() { try node.start(["--listen", "41641"]) }
             let before = try await cluster.settle(
@@ -74,15 +74,6 @@ import Testing
 
 /// The program beside this file.
 enum HostileMember {
-    /// It is built beside the executable of these tests.
-    static func program() throws -> String {
-        let tests = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
-        let path = URL(filePath: tests).deletingLastPathComponent()
-            .appending(path: "HostileMember").path
-        try #require(FileManager.default.isExecutableFile(atPath: path), "\(path) is missing")
-        return path
-    }
-
     /// Waits until it has said so many frames more, some of them forged and some replayed, to all
     /// four.
     static func goesOn(_ liar: LabProcess, by count: Int) async throws {

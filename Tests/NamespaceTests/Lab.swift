@@ -4,6 +4,7 @@
 // Names carry the process id and its start time. A lab of a process that is gone, killed half-way
 // for example, is removed when the next lab is made. Everything in a namespace of ours is ours.
 
+import Foundation
 import Glibc
 import Testing
 
@@ -103,6 +104,14 @@ final class Lab: Sendable {
         guard let real = realpath(path, nil) else { throw LabFailure("\(path) has no real path") }
         defer { free(real) }
         return String(cString: real)
+    }
+
+    /// The path of a program that is built beside the executable of these tests.
+    static func helper(_ name: String) throws -> String {
+        let tests = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
+        let path = URL(filePath: tests).deletingLastPathComponent().appending(path: name).path
+        guard access(path, X_OK) == 0 else { throw LabFailure("\(path) is missing") }
+        return path
     }
 
     /// Fails the test, rather than skip it, when a program is missing.

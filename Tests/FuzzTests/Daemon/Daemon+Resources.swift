@@ -35,18 +35,24 @@ extension Daemon {
         return count
     }
 
-    /// Connects with the last descriptor of the process, so that the listener cannot accept.
+    /// Takes all descriptors of the process and connects, so that the listener cannot accept.
     ///
     /// - Returns: whether all threads of the daemon sleep nevertheless, within 10 s.
     func restsWithoutDescriptors(at listener: Listener) -> Bool {
         let states = otherThreads.map { open("/proc/self/task/\($0)/stat", O_RDONLY) }
-        var taken: [Int32] = []
+        let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0)
+        var taken = [client]
         defer { for descriptor in taken + states { close(descriptor) } }
-        // Connections of earlier steps would take the last descriptor.
+        // Connections of earlier steps would give descriptors back.
         guard allSleep(states) else { return false }
         while case let descriptor = dup(STDERR_FILENO), descriptor >= 0 { taken.append(descriptor) }
-        close(taken.removeLast())
-        return withExtendedLifetime(Client(listener)) { allSleep(states) }
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_port = listener.rawValue.bigEndian
+        address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
+        var target = unsafeBitCast(address, to: sockaddr.self)
+        _ = connect(client, &target, socklen_t(MemoryLayout<sockaddr>.size))
+        return allSleep(states)
     }
 
     private var otherThreads: [Int32] {

@@ -43,15 +43,17 @@ private struct DaemonHistory {
         case ..<192:
             clients.append(Client(listener))
             clients.last?.send(step.bytes)
-        case ..<224: clients.last?.send(step.bytes)
-        case ..<240: _ = clients.popLast()
-        case ..<251: write(step.bytes, count: Int(step.number) * 32)
+        case ..<208: clients.last?.send(step.bytes)
+        case ..<216: _ = clients.popLast()
+        case ..<240: write(step.bytes, count: Int(step.number) * 32)
+        case ..<252: daemon.fillDisk()
         case _ where !strains.insert(step.kind).inserted: break
-        case 251: daemon.fillDisk()
         case 252: churn()
         case 253: floodStream()
         case 254: clients += (0..<70).map { _ in Client(listener) }
         default:
+            // The listener then pauses for a second: most of a run would be spent waiting.
+            guard step.number < 16, step.bytes.isEmpty else { break }
             precondition(daemon.restsWithoutDescriptors(at: listener), "a thread spins")
         }
     }

@@ -1,0 +1,25 @@
+import FoundationEssentials
+
+/// The inputs that are kept for each part of `.scripts/fuzz`.
+package enum Corpus {
+    private static let root = URL(filePath: #filePath).deletingLastPathComponent()
+        .deletingLastPathComponent()
+
+    /// What a search begins with, and what once showed a fault: the files in Corpus/PART.
+    package static func seeds(of part: String) throws -> [[UInt8]] {
+        let directory = root.appending(path: "Corpus/\(part)")
+        return try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted().map {
+            Array(try Data(contentsOf: directory.appending(path: $0)))
+        }
+    }
+
+    /// What reaches all code that the long runs reached: the lines of base64 in Found/PART.
+    package static func found(for part: String) throws -> [[UInt8]] {
+        try Data(contentsOf: root.appending(path: "Found/\(part)")).split(separator: 10).map {
+            guard let input = Data(base64Encoded: $0) else {
+                throw CocoaError(.fileReadCorruptFile)
+            }
+            return Array(input)
+        }
+    }
+}
