@@ -21,15 +21,14 @@ import Testing
     @Test func everyDeclarationIsUsed() throws {
         // The simulator's users are the simulations in Tests.
         let users = ["Sources", "Benchmarks", "Tests/SimulationTests", "Tests/ScaleTests"]
-        var uses: [String: Int] = [:]
-        for path in users.flatMap({ SourceTree.files(in: $0, suffixes: [".swift"]) }) {
-            for line in try Self.lines(path) {
-                for word in Self.words(line) { uses[word, default: 0] += 1 }
-            }
-        }
+        let usesOfProduct = try Self.wordCounts(in: users)
+        // So are the fuzz targets, which keep nothing of the product alive.
+        let usesOfSimulator = try usesOfProduct.merging(
+            Self.wordCounts(in: ["Tests/FuzzTests"]), uniquingKeysWith: +)
         let declaration = try Regex(
             #"\b(func|var|let|struct|class|enum|protocol|typealias) (\w+)"#)
         for path in SourceTree.files(in: "Sources", suffixes: [".swift"]) {
+            let uses = path.hasPrefix("Sources/Simulator/") ? usesOfSimulator : usesOfProduct
             for (number, line) in try Self.lines(path).enumerated() {
                 // Matching is slow; most lines declare nothing that is rare.
                 guard Self.words(line).contains(where: { uses[$0] == 1 }) else { continue }
@@ -41,6 +40,14 @@ import Testing
                 }
             }
         }
+    }
+
+    private static func wordCounts(in folders: [String]) throws -> [String: Int] {
+        var counts: [String: Int] = [:]
+        for path in folders.flatMap({ SourceTree.files(in: $0, suffixes: [".swift"]) }) {
+            for word in try lines(path).flatMap(words) { counts[word, default: 0] += 1 }
+        }
+        return counts
     }
 
     /// Without comments; literals stay, since they use names in interpolations.
