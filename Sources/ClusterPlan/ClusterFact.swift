@@ -80,7 +80,7 @@ package struct MemberListFact: Hashable, Sendable {
             let flags = (member.isStarted ? 1 : 0) | (member.isLearner ? 2 : 0)
             writer.write(UInt8(flags))
             writer.write(short: member.ipv4?.bytes ?? [])
-            writer.write(short: member.name.utf8.prefix(EtcdPlan.nameLimit))
+            writer.write(shortText: member.name, limit: EtcdPlan.nameLimit)
         }
         return writer.bytes
     }

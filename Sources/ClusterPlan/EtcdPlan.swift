@@ -57,7 +57,7 @@ package enum EtcdPlan {
     /// The address in `https://a.b.c.d:port`; `nil` for anything but a literal IPv4 URL.
     package static func address(inURL url: some StringProtocol) -> IPAddress? {
         guard url.hasPrefix("https://") else { return nil }
-        return SocketAddress(String(url.dropFirst(8))).map { $0.ip }
+        return SocketAddress(String(url.dropFirst(8))).flatMap { $0.ip.isIPv4 ? $0.ip : nil }
     }
 
     /// What etcd's configuration file is made of.

@@ -112,9 +112,7 @@ package struct UpgradeAnswer: Hashable, Sendable {
         writer.write(number)
         writer.write(phase.rawValue)
         writer.write(state.rawValue)
-        var short = text.prefix(UpgradeAnswer.textLimit)
-        while short.utf8.count > UpgradeAnswer.textLimit { short.removeLast() }
-        writer.write(short: Array(short.utf8))
+        writer.write(shortText: text, limit: UpgradeAnswer.textLimit)
         return writer.bytes
     }
 

@@ -43,7 +43,7 @@ package struct UpkeepReport: Hashable, Sendable {
         for time in [newestSnapshot, since, certificatesEnd, authorityEnds] {
             writer.write(time ?? 0)
         }
-        writer.write(short: version.utf8.prefix(UpkeepReport.versionLimit))
+        writer.write(shortText: version, limit: UpkeepReport.versionLimit)
         return writer.bytes
     }
 

@@ -176,6 +176,13 @@ package struct ByteWriter {
         write(short: Array(value.utf8))
     }
 
+    /// Writes as much of a text as fits `limit` bytes, at most 255, without cutting a code point.
+    package mutating func write(shortText value: String, limit: Int) {
+        var bytes = Array(value.utf8.prefix(limit))
+        while String(validating: bytes, as: UTF8.self) == nil { bytes.removeLast() }
+        write(short: bytes)
+    }
+
     package mutating func pad(to count: Int) {
         if bytes.count < count {
             bytes.append(contentsOf: repeatElement(0, count: count - bytes.count))

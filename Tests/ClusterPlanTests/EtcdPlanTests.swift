@@ -49,6 +49,17 @@ import Testing
         #expect(EtcdPlan.members(inList: String(repeating: line, count: 65)) == nil)
     }
 
+    /// Whoever has a certificate of etcd can change a member.
+    @Test func aMemberWithAStrangeNameAndAddressLeavesTheListReadable() throws {
+        let name = "a" + String(repeating: "ä", count: 100)
+        let members = try #require(
+            EtcdPlan.members(inList: "9b, started, \(name), https://[fd00::1]:2380, , false\n"))
+        #expect(members.map(\.ipv4) == [nil])
+        let cluster = ClusterIdentity(generation: 1, caHash: .zero)
+        let list = MemberListFact(cluster: cluster, members: members)
+        #expect(try MemberListFact(decoding: list.encoded).members.map(\.id) == [0x9B])
+    }
+
     @Test func anAdditionNamesTheMembershipAfterIt() throws {
         let text = """
             Member 8992d2ad98f95e77 added to cluster d02c4456d28c2a0c

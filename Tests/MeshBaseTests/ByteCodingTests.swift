@@ -112,3 +112,11 @@ private let reads: [(count: Int, read: @Sendable (inout ByteReader) throws -> Vo
         #expect(value.bytes == bytes)
     }
 }
+
+@Test(arguments: [(0, ""), (1, "a"), (2, "a"), (3, "aä"), (5, "aä"), (6, "aä€"), (9, "aä€")])
+func aTextIsCutBetweenCodePoints(limit: Int, expected: String) throws {
+    var writer = ByteWriter()
+    writer.write(shortText: "aä€", limit: limit)
+    var reader = ByteReader(writer.bytes)
+    #expect(try reader.readShortText() == expected)
+}
