@@ -47,7 +47,7 @@ package final class RegisterFile {
         }
         if isMissing {
             guard mayCreate else { throw .corrupt(path: path, detail: "it is missing") }
-            let empty = RegisterFile.slot(nil, kind: kind, sequence: 1, size: slotSize)
+            let empty = RegisterFile.frame(nil, kind: kind, sequence: 1, paddedTo: slotSize)
             try directory.replace(name, with: empty + empty)
         }
         let (handle, bytes) = try wrapping { () throws(FileSystemError) in
@@ -103,9 +103,11 @@ package final class RegisterFile {
         guard newValue.count <= limit else {
             throw .tooLarge(path: path, size: newValue.count, limit: limit)
         }
-        let slot = RegisterFile.slot(newValue, kind: kind, sequence: sequence + 1, size: slotSize)
+        // Nobody reads what lies behind a frame, so only its blocks are written.
+        let blocks = RegisterFile.frame(
+            newValue, kind: kind, sequence: sequence + 1, paddedTo: RegisterFile.blockSize)
         do throws(StorageError) {
-            try RegisterFile.write(slot, at: [0, slotSize], of: handle, directory.fileSystem)
+            try RegisterFile.write(blocks, at: [0, slotSize], of: handle, directory.fileSystem)
         } catch {
             hasFailed = true
             throw error
@@ -126,12 +128,13 @@ package final class RegisterFile {
     }
 
     /// One byte in front of the value tells "no value" from "an empty value".
-    private static func slot(_ value: [UInt8]?, kind: FileKind, sequence: UInt64, size: Int)
-        -> [UInt8]
-    {
+    private static func frame(
+        _ value: [UInt8]?, kind: FileKind, sequence: UInt64, paddedTo multiple: Int
+    ) -> [UInt8] {
         let payload: [UInt8] = value.map { [1] + $0 } ?? [0]
         var bytes = Frame.encode(payload, kind: kind, sequence: sequence)
-        bytes.append(contentsOf: repeatElement(0, count: size - bytes.count))
+        bytes.append(
+            contentsOf: repeatElement(0, count: (multiple - bytes.count % multiple) % multiple))
         return bytes
     }
 

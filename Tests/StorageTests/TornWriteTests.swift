@@ -45,6 +45,18 @@ struct TornWriteTests {
         return try RegisterFile(name: "register", kind: kind, slotSize: 4096, in: directory)
     }
 
+    @Test func aRegisterWritesOnlyTheBlocksThatItsValueTakes() throws {
+        let disk = CrashingDisk()
+        func open() throws -> RegisterFile {
+            let directory = try StateDirectory(location, fileSystem: disk)
+            return try RegisterFile(name: "register", kind: kind, slotSize: 65_536, in: directory)
+        }
+        try open().store([UInt8](repeating: 9, count: 60_000))
+        try open().store(value(1))
+        #expect(try open().value == value(1))
+        #expect(disk.bytes(of: "/s/register")?[4_096] == 9)
+    }
+
     @Test func aRegisterHoldsTheOldValueOrTheNewOne() throws {
         let known = CrashingDisk()
         try Self.openRegister(known).store(value(1))
