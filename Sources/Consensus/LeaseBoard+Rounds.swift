@@ -186,6 +186,7 @@ extension LeaseBoard {
             case .acquire(let session):
                 let holder = LeaseHolder(node: node, session: session)
                 if state.holder != holder {
+                    guard state.number < LeaseState.numberLimit else { return nil }
                     state = LeaseState(number: state.number + 1, holder: holder)
                 }
             case .release(let session):

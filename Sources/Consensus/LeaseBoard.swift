@@ -25,6 +25,7 @@ package struct LeaseBoard: Sendable {
     var holds: [String: Hold] = [:]
     /// When this node learned of the present voters.
     var votersSince: BootInstant
+    var requestLimits = LeaseRequestLimits()
 
     // Working
     /// By name, the sessions of this node, in the order in which they came.
@@ -143,7 +144,7 @@ package struct LeaseBoard: Sendable {
     ) {
         switch body {
         case .look, .prepare, .accept, .hold, .settled:
-            answer(body, from: peer, at: now, into: &actions)
+            answerWithinLimits(body, from: peer, at: now, into: &actions)
         case .seen, .promise, .accepted, .refusal, .holdGrant, .holdRefusal:
             guard voters.contains(peer) else {
                 actions.append(.dropped(.notAVoter))
@@ -207,6 +208,7 @@ package struct LeaseBoard: Sendable {
         fingerprint.mix(record?.encoded ?? [])
         fingerprint.mix(chain?.encoded ?? [])
         fingerprint.mix(votersSince)
+        requestLimits.fingerprint(into: &fingerprint)
         for name in holds.keys.sorted() {
             fingerprint.mix(name)
             fingerprint.mix(holds[name]?.number ?? 0)

@@ -75,6 +75,9 @@ package struct LeaseState: Hashable, Sendable {
     package var number: UInt64
     package var holder: LeaseHolder?
 
+    /// The greatest number that is read, and so the greatest that is given.
+    package static let numberLimit: UInt64 = (1 << 62) - 1
+
     package init(number: UInt64, holder: LeaseHolder?) {
         self.number = number
         self.holder = holder
@@ -91,7 +94,7 @@ package struct LeaseState: Hashable, Sendable {
 
     init(from reader: inout ByteReader) throws(DecodingFailure) {
         number = try reader.readUInt64()
-        guard number < 1 << 62 else { throw .field("fencing number") }
+        guard number <= Self.numberLimit else { throw .field("fencing number") }
         switch try reader.readByte() {
         case 0: holder = nil
         case 1:
@@ -125,4 +128,8 @@ package enum LeaseDrop: Hashable, Sendable {
     case stale
     case forbidden
     case badVote
+    /// Members without a vote have caused as many writes as they may for now.
+    case rateLimited
+    /// A round or a number that would leave too few for others.
+    case farAhead
 }

@@ -164,20 +164,3 @@ enum LedgerTiming {
     /// A second source is asked no sooner than an answer of the first one could be here.
     static let pullTimeout: Duration = .milliseconds(150)
 }
-
-/// A leaky bucket as a single instant (the generic cell rate algorithm, ITU-T I.371 annex A).
-struct RateLimit: Hashable, Sendable {
-    private var emptyAt = BootInstant.zero
-
-    func allows(at now: BootInstant, interval: Duration, burst: Int) -> Bool {
-        emptyAt - now <= interval * (burst - 1)
-    }
-
-    mutating func charge(at now: BootInstant, interval: Duration) {
-        emptyAt = max(emptyAt, now) + interval
-    }
-
-    func fingerprint(into fingerprint: inout Fingerprint) {
-        fingerprint.mix(emptyAt)
-    }
-}

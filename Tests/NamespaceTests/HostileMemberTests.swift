@@ -53,6 +53,16 @@ import Testing
             }
             for node in honest { try await node.expectNothingForged(owners: owners) }
 
+            // Leases are to be had by servers and agents.
+            for node in honest {
+                try await node.host.run(
+                    [
+                        try Lab.binary(), "lock", "job", "--api", "unix:\(node.directory)/api",
+                        "--", "true",
+                    ],
+                    within: .seconds(120))
+            }
+
             // Nor does it keep a site from coming back.
             for node in honest { node.killEverything() }
             for node in honest { try await node.daemon?.end(within: .seconds(5)) }

@@ -6,8 +6,9 @@ import MeshBase
 import MeshNode
 
 /// What a member with one valid certificate and without a vote can say: signed founding messages of
-/// every kind, with ballots as high as they get, a flood of signed entries, entries in others' names,
-/// a certificate that it made a voter's itself, what it heard from others once more, and rubbish.
+/// every kind and requests for leases, with ballots as high as they get, a flood of signed entries,
+/// entries in others' names, a certificate that it made a voter's itself, what it heard from others once
+/// more, and rubbish.
 ///
 /// It makes frames and sends nothing: the simulated world and a real process carry the same ones.
 package struct Saboteur {
@@ -78,6 +79,7 @@ package struct Saboteur {
         round += 1
         var frames: [ControlFrame] = []
         foundingMessages(into: &frames)
+        leaseRequests(into: &frames)
         forgeEntry(of: entries, into: &frames)
         writeEntries(at: now, into: &frames)
         for _ in 0..<min(4, heard.count) {
@@ -107,6 +109,21 @@ package struct Saboteur {
             let message = FoundingMessage(
                 policyHash: policyHash, generation: generation, body: body)
             frames.append(frame(.founding, message.encode(meshID: meshID, signer: signer)))
+        }
+    }
+
+    /// The last round and the last number of the name `job`, and a vote to be stored for another one.
+    private func leaseRequests(into frames: inout [ControlFrame]) {
+        let ballot = Ballot(round: UInt32(round), node: id)
+        let last = LeaseState(number: LeaseState.numberLimit, holder: nil)
+        let bodies: [LeaseMessage.Body] = [
+            .prepare(.lease("job"), highBallot), .prepare(.voters, highBallot),
+            .accept(.lease("job"), ballot, .lease(last)), .prepare(.lease("junk"), ballot),
+        ]
+        // With three servers the voters change twice.
+        for epoch: UInt32 in 1...3 {
+            let messages = bodies.map { LeaseMessage(generation: 1, epoch: epoch, body: $0) }
+            frames += messages.map { frame(.lease, $0.encode()) }
         }
     }
 

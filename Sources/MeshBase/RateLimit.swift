@@ -1,0 +1,23 @@
+/// A leaky bucket as a single instant (the generic cell rate algorithm, ITU-T I.371 annex A).
+package struct RateLimit: Hashable, Sendable {
+    private var emptyAt = BootInstant.zero
+
+    package init() {}
+
+    /// Whether one more event fits, of which `burst` may come at once and then one each `interval`.
+    package func allows(at now: BootInstant, interval: Duration, burst: Int) -> Bool {
+        emptyAt - now <= interval * (burst - 1)
+    }
+
+    /// Counts an event that takes `interval` to leak.
+    package mutating func charge(at now: BootInstant, interval: Duration) {
+        emptyAt = max(emptyAt, now) + interval
+    }
+
+    /// Whether everything has leaked, so that a new bucket would do the same.
+    package func isEmpty(at now: BootInstant) -> Bool { emptyAt <= now }
+
+    package func fingerprint(into fingerprint: inout Fingerprint) {
+        fingerprint.mix(emptyAt)
+    }
+}
