@@ -109,6 +109,8 @@ extension LedgerState {
         _ entry: LedgerEntry, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
     ) -> LedgerDropReason? {
+        // It would take the place of an earlier withdrawal, and so let a machine back in.
+        guard surplus(with: StoredEntry(entry)).isEmpty else { return .ownerFull }
         switch accept(entry, at: now, random: &random, into: &actions) {
         case .stale: return nil
         case .rejected(let reason): return reason

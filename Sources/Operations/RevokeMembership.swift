@@ -41,7 +41,11 @@ package struct RevokeMembership: NodeOperation, Codable {
                     .refused,
                     "this node ended while it handled that withdrawal, and leaves it out",
                     fix: "update it, and remove the file quarantine from its state directory")
-            case .ledgerFull, .ownerFull, .rate:
+            case .ownerFull:
+                ControlFailure(
+                    .unavailable, "the mesh has had all the withdrawals that it can keep",
+                    fix: "give the machines that shall stay a token of `edgevpn-swift token new`")
+            case .ledgerFull, .rate:
                 ControlFailure(
                     .unavailable, "the ledger holds as many withdrawals as it can",
                     fix: "withdraw several machines in one call, or the issuer")

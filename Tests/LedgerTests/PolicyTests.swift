@@ -67,6 +67,24 @@ struct PolicyTests {
         #expect(victim.state.allEntries.count == 1)
     }
 
+    @Test("A word of the root for which there is no room is refused, and ousts no earlier one")
+    func tooManyWords() {
+        var victim = Self.author(1)
+        var random = SeededGenerator(seed: 1)
+        var actions: [LedgerAction] = []
+        func adopt(_ number: Int) -> LedgerDropReason? {
+            let word = LedgerEntry.policy(
+                key: "word\(number)", value: [1], meshID: LedgerNetwork.meshID, rootKey: Self.root)
+            let now = victim.now + .seconds(number)
+            return victim.state.adopt(word, at: now, random: &random, into: &actions)
+        }
+        for number in 1...128 { #expect(adopt(number) == nil) }
+        let before = victim.state.allEntries
+        for number in 129...140 { #expect(adopt(number) == .ownerFull) }
+        #expect(adopt(128) == nil, "what is there may be said again")
+        #expect(victim.state.allEntries == before)
+    }
+
     @Test("What is in quarantine is refused, whoever brings it; a newer write is not")
     func quarantine() throws {
         let peer = ledgerKey(9).publicKey
