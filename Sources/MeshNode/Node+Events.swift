@@ -145,13 +145,14 @@ extension Node {
             [
                 { $0.reachability.admit(certificate) },
                 { $0.records.memberAdmitted(certificate.nodeID, isHeard: isHeard) },
+                { $0.updateGuestKeys() },
                 {
                     guard certificate.roles.contains(.voter) else { return }
                     $0.cluster.stepFounding(.voterSeen(certificate.nodeID), &$0.context)
                 },
             ]
         case .memberForgotten(let member):
-            [{ $0.reachability.forget(member, &$0.context) }]
+            [{ $0.reachability.forget(member, &$0.context) }, { $0.updateGuestKeys() }]
         case .strangerAlive(let stranger):
             [{ $0.records.findCertificate(of: stranger, &$0.context) }]
         case .memberStateChanged(let member, let state):

@@ -39,6 +39,8 @@ package final class Simulation {
     var lostClaim = false
     var faultsAreOver = false
     var addressesGiven: UInt32 = 0
+    /// What the operator signs withdrawals with.
+    package let rootKey: SigningKey
     /// Keeps a copy of every datagram that arrives, for tests that replay them.
     package var recordsDatagrams = false
     private var recorded: [(machine: Int, bytes: [UInt8], source: SocketAddress)] = []
@@ -56,6 +58,7 @@ package final class Simulation {
         random = SeededGenerator(seed: options.seed)
         datastores.grantBytes = options.grantBytes
         var token = SimulationToken(options: options, random: &random)
+        rootKey = token.rootKey
         let drawn = (0..<options.machines).map { _ in
             (delay: random.duration(in: .zero...options.startSpread), seed: random.next())
         }

@@ -118,7 +118,7 @@ extension SimulationOptions {
 /// The token of a simulated mesh, made from the simulation's own randomness.
 struct SimulationToken {
     private(set) var token: NetworkToken
-    private let rootKey: SigningKey
+    let rootKey: SigningKey
 
     init(options: SimulationOptions, random: inout SeededGenerator) {
         var request = TokenRequest()

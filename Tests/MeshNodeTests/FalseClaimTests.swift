@@ -8,6 +8,7 @@ import NetAddress
 import PathDiscovery
 import Simulator
 import Testing
+import WireGuard
 
 /// A member that says of itself what it likes: it has the token, and so can certify itself.
 private struct Liar {
@@ -52,6 +53,15 @@ private struct Liar {
         ]
     }
 
+    /// Lets a guest in; the layout is in docs/protocols/ledger.md.
+    mutating func guest(_ key: StaticPublicKey, ipv4: IPAddress? = nil) throws -> LedgerEntry {
+        let address = ipv4.map { [4] + $0.bytes } ?? [0]
+        var actions: [LedgerAction] = []
+        return try ledger.put(
+            bucket: "guest", key: key.bytes.bytes.hex, value: [1, 1, 1, 103] + address, at: .zero,
+            random: &random, into: &actions)
+    }
+
     /// One that would win an address if only hashes decided.
     static func winning(
         _ address: IPAddress, against node: NodeID, token: NetworkToken
@@ -75,7 +85,93 @@ private func tell(_ entries: [LedgerEntry], to index: Int, in world: Simulation)
         .controlFrame(frame.encode(), from: connected.certificate.staticKey), into: index)
 }
 
+/// Has the mesh's root withdraw a member.
+private func withdraw(_ member: NodeID, in world: Simulation) throws {
+    var list = RevocationList()
+    list.revoke(member, throughSerial: .max)
+    let entry = LedgerEntry.policy(
+        key: "withdrawn-1", value: list.encode(),
+        meshID: try #require(world.node(of: 0)).configuration.token.meshID, rootKey: world.rootKey)
+    let isTaken = world.perform(on: 0) { $0.adopt(entry, at: $1, into: &$2) == nil }
+    #expect(isTaken == true)
+    world.run(until: world.now + .seconds(10))
+}
+
 @Suite struct FalseClaimTests {
+    private func connectedPair(seed: UInt64, planLength: Int = 16) throws -> (
+        Simulation, NetworkToken
+    ) {
+        var options = SimulationOptions(seed: seed, machines: 2)
+        options.ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: planLength)
+        let world = Simulation(options: options)
+        try #require(world.run(until: world.now + .seconds(30)) { $0.isFullyConnected })
+        return (world, try #require(world.node(of: 0)).configuration.token)
+    }
+
+    @Test func aGuestWithAMembersKeyTakesNoPacketsOfThatMember() throws {
+        let (world, token) = try connectedPair(seed: 12)
+        let key = try #require(world.node(of: 1)).configuration.identity.staticKey.publicKey
+        var liar = try Liar(1, token: token)
+        try tell(liar.entries(claiming: nil) + [liar.guest(key)], to: 0, in: world)
+        world.crash(1, downTime: .seconds(1))
+        world.run(until: world.now + .seconds(30))
+        let peers = try #require(world.node(of: 0)).forwarding.filter { $0.key == key }
+        #expect(peers.map(\.isGuest) == [false])
+    }
+
+    @Test func aGuestWhoseKeyAMemberTookIsBackWhenThatMemberIsWithdrawn() throws {
+        let (world, token) = try connectedPair(seed: 13)
+        let key = StaticPrivateKey(SecretBytes(Bytes32(word0: 7, word1: 0, word2: 0, word3: 1)))
+        _ = try world.perform(on: 0) {
+            try $0.addGuest("phone", key: key.publicKey, at: $1, into: &$2)
+        }
+        var liar = try Liar(1, token: token, tunnelKey: key.publicKey)
+        try tell(liar.entries(claiming: nil), to: 0, in: world)
+        try withdraw(liar.node, in: world)
+
+        var node = try #require(world.node(of: 0))
+        var phone = TunnelDevice(privateKey: key, lastTimestamp: nil)
+        let server = node.configuration.identity.staticKey.publicKey
+        let place = SocketAddress(ip: .v4(0xCB00_7105), port: 5_000)
+        phone.setPeer(TunnelPeerConfiguration(publicKey: server, endpoint: place))
+        var random = SeededGenerator(seed: 1)
+        var said: [TunnelAction] = []
+        phone.connect(server, at: world.clock(of: 0), random: &random, into: &said)
+        var answers: [NodeAction] = []
+        for case .send(let initiation, _) in said {
+            node.receive(.datagram(initiation, from: place), at: world.clock(of: 0), into: &answers)
+        }
+        let isAnswered = answers.contains { if case .send(_, place) = $0 { true } else { false } }
+        #expect(isAnswered)
+    }
+
+    @Test func theRecordsOfAWithdrawnMemberAreForgotten() throws {
+        let (world, _) = try connectedPair(seed: 14)
+        _ = try world.perform(on: 1) {
+            try $0.publish(name: "www", type: "TXT", data: "a", ttl: nil, at: $1, into: &$2)
+        }
+        world.run(until: world.now + .seconds(5))
+        #expect(world.node(of: 0)?.nameRecords.count == 1)
+        try withdraw(try #require(world.status(of: 1)).id, in: world)
+        #expect(world.node(of: 0)?.nameRecords.count == 0)
+    }
+
+    @Test func aMachineThatFoundAllAddressesTakenSaysSoAndGetsOneWhenThereIsRoom() throws {
+        let (world, token) = try connectedPair(seed: 15, planLength: 28)
+        var liar = try Liar(1, token: token)
+        try tell(liar.entries(claiming: nil), to: 0, in: world)
+        for host: UInt32 in 0..<16 {
+            let key = StaticPublicKey(Bytes32(word0: UInt64(host), word1: 1, word2: 1, word3: 1))
+            try tell([liar.guest(key, ipv4: .v4(0x0A01_0000 + host))], to: 0, in: world)
+        }
+        world.run(until: world.now + .seconds(10))
+        let node = try #require(world.node(of: 1))
+        #expect(node.ipv4 == nil)
+        #expect(node.warnings.contains { $0.contains("is taken") }, "\(node.warnings)")
+        try withdraw(liar.node, in: world)
+        #expect(Set([0, 1].compactMap { world.node(of: $0)?.ipv4 }).count == 2)
+    }
+
     /// Where a datastore was founded, and where none is.
     @Test(arguments: [true, false]) func anAddressStaysWithTheMachineThatHasIt(isServer: Bool)
         throws

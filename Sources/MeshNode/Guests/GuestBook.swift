@@ -26,6 +26,8 @@ struct GuestBook: Equatable, Sendable {
     private var moves: [StaticPublicKey: GuestMove] = [:]
     /// Whom others removed of those that each member let in.
     private(set) var removed: Set<StaticPublicKey> = []
+    /// Tunnel keys of members that somebody let in as guests, which they are not: a key has one peer.
+    private(set) var memberKeys: Set<StaticPublicKey> = []
 
     /// As many as one member can name as served in one entry.
     static let limit = 200
@@ -35,7 +37,7 @@ struct GuestBook: Equatable, Sendable {
     init() {}
 
     /// - Parameter entries: those of the bucket `guest` that are alive.
-    init(_ entries: [LedgerEntry], meshID: [UInt8]) {
+    init(_ entries: [LedgerEntry], meshID: [UInt8], isMemberKey: (StaticPublicKey) -> Bool) {
         var letIn: [StaticPublicKey: Guest] = [:]
         var served: [(member: NodeID, moves: [UInt64: UInt64])] = []
         for entry in entries {
@@ -48,6 +50,7 @@ struct GuestBook: Equatable, Sendable {
             else { continue }
             switch content {
             case .removed: removed.insert(key)
+            case .letIn where isMemberKey(key): memberKeys.insert(key)
             case .letIn(let name, let ipv4):
                 // Whoever repeats what another member wrote changes nothing.
                 if let other = letIn[key], other.host < entry.owner { continue }

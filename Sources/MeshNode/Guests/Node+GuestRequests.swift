@@ -76,7 +76,7 @@ extension Node {
         let names = Set(hostnames.values.map { $0.lowercased() } + [Node.controlPlaneName])
         guard !names.contains(name), !guests.book.guests.values.contains(where: { $0.name == name })
         else { throw .taken(name) }
-        guard membership.nodesByKey[key] == nil, key != membership.tunnels.publicKey,
+        guard !isMemberKey(key),
             guests.book.guests[key] == nil, !guests.book.removed.contains(key)
         else { throw .key }
         guard guests.book.guests.count < GuestBook.limit else { throw .full }

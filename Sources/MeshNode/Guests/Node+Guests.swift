@@ -11,7 +11,7 @@ extension Node {
         guard records.guestsAreStale else { return }
         records.guestsAreStale = false
         let entries = records.ledger.entries(bucket: GuestEntry.bucket)
-        let book = GuestBook(entries, meshID: configuration.token.meshID)
+        let book = GuestBook(entries, meshID: configuration.token.meshID, isMemberKey: isMemberKey)
         guard book != guests.book else { return }
         let changes = guests.update(book)
         for key in changes.ended { membership.endGuest(key, &context) }
@@ -29,6 +29,21 @@ extension Node {
         }
         records.zoneContent.membersChanged = true
         context.act(.forwardingChanged)
+    }
+
+    /// A member came or went, whose tunnel key may stand in a guest's entry.
+    mutating func updateGuestKeys() {
+        let book = guests.book
+        guard
+            book.guests.keys.contains(where: isMemberKey)
+                || !book.memberKeys.allSatisfy(isMemberKey)
+        else { return }
+        records.guestsAreStale = true
+        updateGuests()
+    }
+
+    func isMemberKey(_ key: StaticPublicKey) -> Bool {
+        membership.nodesByKey[key] != nil || key == membership.tunnels.publicKey
     }
 
     /// Machines have other addresses, and some may be those of guests.

@@ -116,7 +116,11 @@ extension Records {
                         AssignedAddress(ipv4: $0, provenAt: now + Records.addressTrial)
                     }))
         }
-        if let ipv4 = address.ipv4, owners[ipv4] != node { leaveAddress(mesh, &context) }
+        if let ipv4 = address.ipv4 {
+            if owners[ipv4] != node { leaveAddress(mesh, &context) }
+        } else if lacksFreeAddress, freeAddress(for: node, mesh, at: now) != nil {
+            renewAddress(mesh, &context)
+        }
     }
 
     /// Claims that an earlier life of this node knew are older than those that come now.
@@ -172,13 +176,18 @@ extension Records {
     /// The next own candidate, from the present one on, that nobody else claims.
     private mutating func nextCandidate(_ mesh: MeshView, at now: BootInstant) -> IPAddress? {
         let found = freeCandidate(of: node, from: address.candidate, mesh, at: now)
-        address.candidate = found?.index ?? Records.candidateLimit
+        address.candidate = found?.index ?? 0
         return found?.address
     }
 
-    /// An address that nobody claims, for a guest.
-    func freeAddress(for guest: NodeID, _ mesh: MeshView, at now: BootInstant) -> IPAddress? {
-        freeCandidate(of: guest, from: 0, mesh, at: now)?.address
+    /// Whether this machine has no address because others had taken all.
+    var lacksFreeAddress: Bool {
+        address.isChosen && address.ipv4 == nil && fixedIPv4 == nil && plans.conflicts.isEmpty
+    }
+
+    /// The first candidate of a machine or a guest that nobody claims.
+    func freeAddress(for key: NodeID, _ mesh: MeshView, at now: BootInstant) -> IPAddress? {
+        freeCandidate(of: key, from: 0, mesh, at: now)?.address
     }
 
     private func freeCandidate(

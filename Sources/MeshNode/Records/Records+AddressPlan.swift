@@ -93,6 +93,10 @@ extension Records {
 
     /// What keeps this machine or members from having an IPv4 address here, and the way out.
     func addressProblem(_ mesh: MeshView) -> String? {
+        if lacksFreeAddress {
+            return "no IPv4 address in the mesh: all of its IPv4 plan \(plans.current) is taken; "
+                + "withdraw a machine or remove a guest"
+        }
         guard let network = plans.conflicts.first else {
             guard address.ipv4 == nil, let fixed = fixedIPv4 else { return nil }
             return "no IPv4 address in the mesh: \(fixed) is not in the mesh's IPv4 plan "

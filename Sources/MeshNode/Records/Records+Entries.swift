@@ -59,18 +59,21 @@ extension Records {
         }
     }
 
-    /// What left the ledger without a tombstone counts no more. What a machine said whose certificate
-    /// was revoked tells who it was in the datastore.
+    /// What left the ledger without a tombstone counts no more, whether its owner is a member or not.
     mutating func forget(_ id: LedgerKey, _ mesh: MeshView, _ context: inout StepContext) {
         if id.bucket == GuestEntry.bucket { guestsAreStale = true }
-        guard id.owner != node, mesh.members[id.owner] != nil else { return }
+        guard id.owner != node else { return }
         switch id.bucket {
         case LedgerBucket.names:
             zoneContent.published[id.owner]?[id.key] = nil
+            if zoneContent.published[id.owner]?.isEmpty == true {
+                zoneContent.published[id.owner] = nil
+            }
             zoneContent.isStale = true
         case LedgerBucket.cluster:
             context.emit(.clusterEntryErased(id))
         case MachineRecord.bucket where id.key == MachineRecord.key:
+            guard mesh.members[id.owner] != nil else { return }
             zoneContent.membersChanged = true
             context.emit(.machineRecord(id.owner, nil))
         default: break

@@ -142,6 +142,10 @@ extension Records {
         self.verify = verify
         var results: [LedgerAction] = []
         ledger.reverify(with: { verify($0)?.nodeID }, into: &results)
+        // What such a machine said of the cluster still tells who it was in the datastore.
+        results.removeAll {
+            if case .erase(let id) = $0 { id.bucket == LedgerBucket.cluster } else { false }
+        }
         apply(results, &context)
     }
 }
