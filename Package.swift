@@ -232,7 +232,8 @@ let package = Package(
             "OperationsTests",
             [
                 "Operations", "HTTPAPI", "Runtime", "Configuration", "Simulator", "Consensus",
-                "MeshNode", "MeshBase", logging,
+                "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
+                logging,
             ]),
         tests(
             "KairosTests",

@@ -82,6 +82,11 @@ extension EtcdHost {
             _ = control.remove(addition.id, at: endpoint)
             return postponed(.anotherJoining)
         }
+        // Whoever has a certificate of etcd can give a member a URL of any length.
+        guard addition.initialCluster.utf8.count <= JoinGrant.Server.initialClusterLimit else {
+            _ = control.remove(addition.id, at: endpoint)
+            return postponed(.unhealthy)
+        }
         var authorityKey = try readFile(paths.authorityKey)
         defer { zeroize(&authorityKey) }
         return try grant(

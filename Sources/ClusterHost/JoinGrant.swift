@@ -25,6 +25,9 @@ struct JoinGrant {
         var initialCluster: String
         /// Secret.
         var authorityKey: [UInt8]
+
+        /// Bytes; a member of our making takes about 100.
+        static let initialClusterLimit = 4_096
     }
 
     private static let version: UInt8 = 1

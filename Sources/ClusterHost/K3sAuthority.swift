@@ -24,7 +24,8 @@ struct K3sAuthority {
     /// What K3s writes into its tokens: the hash of the file for one certificate, and that of the root
     /// which the first one leads to for several (K3s' pkg/clientaccess/token.go, `hashCA`).
     var tokenHash: Bytes32 {
-        guard certificates.count > 1, let root = root(of: certificates[0], depth: 0),
+        var visited: Set<Certificate> = []
+        guard certificates.count > 1, let root = root(of: certificates[0], visited: &visited),
             let der = try? root.derBytes
         else { return sha256(file) }
         return sha256(der)
@@ -68,12 +69,12 @@ struct K3sAuthority {
     }
 
     /// Self-signed issuers come first, as in Go's `Certificate.Verify`.
-    private func root(of child: Certificate, depth: Int) -> Certificate? {
+    private func root(of child: Certificate, visited: inout Set<Certificate>) -> Certificate? {
+        guard visited.insert(child).inserted else { return nil }
         let issuers = certificates.dropFirst().filter { $0.isIssuer(of: child) }
         if let root = issuers.first(where: { $0.isRoot }) { return root }
-        guard depth < K3sAuthority.limit else { return nil }
-        for issuer in issuers where issuer != child {
-            if let root = root(of: issuer, depth: depth + 1) { return root }
+        for issuer in issuers {
+            if let root = root(of: issuer, visited: &visited) { return root }
         }
         return nil
     }

@@ -318,7 +318,11 @@ final class K3sDriver: DatastoreDriver {
     /// A secret from a token file; in the full form its last part.
     private func secret(in path: String) throws(HostFailure) -> String {
         let text = String(try readText(path).prefix { !$0.isWhitespace })
-        return K3sToken(text)?.secret ?? text
+        let secret = K3sToken(text)?.secret ?? text
+        guard secret.utf8.count <= K3sSecrets.secretLimit else {
+            throw HostFailure("\(path) holds no token; put it back as another server has it")
+        }
+        return secret
     }
 
     func remove(_ node: K3sNode, _ record: HostRecord) throws(HostFailure) {

@@ -14,8 +14,10 @@ struct K3sGenesisSettings {
     }
 
     func store(_ lines: [String]) throws(HostFailure) {
-        try writeFile(file, Array(lines.map { $0 + "\n" }.joined().utf8))
+        try writeFile(file, Array(Self.text(of: lines).utf8))
     }
+
+    private static func text(of lines: [String]) -> String { lines.map { $0 + "\n" }.joined() }
 
     func text() throws(HostFailure) -> String { try readText(file) }
 
@@ -33,7 +35,13 @@ struct K3sGenesisSettings {
     /// - Parameter routesPods: whether every machine knows routes to pods.
     func configured(routesPods: Bool) throws(HostFailure) -> [String] {
         let (earlier, later) = try operatorsFiles()
-        return K3sPlan.foundingSettings(inFiles: earlier + later, routesPods: routesPods)
+        let lines = K3sPlan.foundingSettings(inFiles: earlier + later, routesPods: routesPods)
+        guard K3sPlan.settings(granted: Self.text(of: lines)) != nil else {
+            throw HostFailure(
+                "the settings in \(k3s.configDirectory) that all servers share must be printable "
+                    + "ASCII and at most \(K3sPlan.settingsLimit) bytes; correct them there")
+        }
+        return lines
     }
 
     /// What this server runs with.

@@ -61,6 +61,20 @@ package struct K3sRestore: Sendable {
             cluster: cluster, number: number, restorer: restorer, secret: secret)
     }
 
+    /// Whether the owner of an order knows the servers' secret; any member can publish one.
+    package func isOfServer(_ order: RestoreOrder, owner: NodeID) -> Bool {
+        (try? proof(order.cluster, number: order.number, restorer: owner)) == order.proof
+    }
+
+    /// The number of the latest restore; 0 before the first.
+    ///
+    /// A small number counts without a proof, which a rotation of the servers' secret makes void. A
+    /// great one would let any member use the numbers up.
+    package func lastNumber(among orders: [NodeID: RestoreOrder]) -> UInt32 {
+        orders.filter { $1.number <= UInt16.max || isOfServer($1, owner: $0) }
+            .map(\.value.number).reduce(note?.number ?? 0, max)
+    }
+
     /// Secret.
     private func serversSecret() throws(HostFailure) -> [UInt8] {
         let text = String(try readText(directory + "/server-token").prefix { !$0.isWhitespace })

@@ -17,7 +17,7 @@ struct K3sSecrets {
     }
 
     private static let version: UInt8 = 1
-    private static let secretLimit = 256
+    static let secretLimit = 256
 
     init(agent: String, server: Server?) {
         self.agent = agent

@@ -139,7 +139,7 @@ final class ProgramDriver: DatastoreDriver {
             let words = line.split(separator: " ")
             guard words.count == 6, nodes.count < K3sPlan.nodeLimit,
                 let id = UInt64(words[0], radix: 16), let address = IPAddress(String(words[2])),
-                ["server", "agent"].contains(words[3]),
+                address.isIPv4, ["server", "agent"].contains(words[3]),
                 ["voter", "learner", "-"].contains(words[4]), ["ready", "down"].contains(words[5])
             else { return nil }
             let isServer = words[3] == "server"

@@ -17,15 +17,15 @@ import Testing
         let key: StaticPrivateKey
         var directory: String { scratch.path + "/cluster" }
 
-        init(_ number: UInt64, host: Int) {
+        init(_ number: UInt64, host: Int, etcdctl: String = "etcdctl") {
             key = testKey(number)
             identity = HostIdentity(
                 name: "host\(number)-000000", node: testNode(number), ipv4: testAddress(host),
                 ipv6: .v6(0xFD00 << 48, number), dnsName: "host\(number).mesh.internal")
             let box = box
-            executor = ClusterExecutor(settings: settings(scratch.path + "/cluster", key: number)) {
-                box.put($0)
-            }
+            var settings = settings(scratch.path + "/cluster", key: number)
+            settings.etcdctlProgram = etcdctl
+            executor = ClusterExecutor(settings: settings) { box.put($0) }
         }
 
         deinit {
@@ -43,8 +43,8 @@ import Testing
     private let joiner = Host(2, host: 62)
     private let nonce = Array(UInt8(1)...16)
 
-    /// Founds and releases on `server`.
-    private func found() throws -> ClusterIdentity {
+    /// Founds and releases.
+    private func found(on server: Host) throws -> ClusterIdentity {
         let report = server.ask(
             .found(server.identity, generation: 1, deadline: bootTime() + .seconds(600)))
         guard case .founded(let cluster, _) = report else {
@@ -64,8 +64,29 @@ import Testing
             request: request, preference: preference, serverLimit: 3, replaces: 0, cluster: cluster)
     }
 
+    /// Any agent has a certificate with which it can change a member of etcd.
+    @Test func aMemberWithAnOverlongURLPostponesAServerAndEndsNoNode() throws {
+        let etcdctl = joiner.scratch.path + "/etcdctl"
+        write(
+            etcdctl,
+            """
+            #!/bin/bash
+            etcdctl "$@" | sed "/^ETCD_INITIAL_CLUSTER=/s/:2380/:2380$(printf %070000d 0)/"
+            exit ${PIPESTATUS[0]}
+
+            """)
+        run(["/bin/chmod", "755", etcdctl])
+        let server = Host(4, host: 65, etcdctl: etcdctl)
+        let cluster = try found(on: server)
+        guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)) else {
+            throw Problem(text: "no request")
+        }
+        let report = server.ask(.admit(admission(request, cluster, preference: .server)))
+        #expect(report == .postponed(joiner: joiner.identity.node, nonce: nonce, .unhealthy))
+    }
+
     @Test func aGrantServesOneMachineOneRequestAndOneCluster() throws {
-        let cluster = try found()
+        let cluster = try found(on: server)
         guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)),
             case .admitted(_, _, .agent, let sealed) = server.ask(
                 .admit(admission(request, cluster)))
@@ -114,7 +135,7 @@ import Testing
     }
 
     @Test func onlyAProperRequestIsSigned() throws {
-        let cluster = try found()
+        let cluster = try found(on: server)
         guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)) else {
             throw Problem(text: "no request")
         }
@@ -145,7 +166,7 @@ import Testing
     }
 
     @Test func theAuthoritysKeyIsNowhereInClear() throws {
-        let cluster = try found()
+        let cluster = try found(on: server)
         guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)),
             case .admitted(_, _, .server, let sealed) = server.ask(
                 .admit(admission(request, cluster, preference: .auto)))

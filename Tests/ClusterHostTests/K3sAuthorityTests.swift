@@ -113,6 +113,14 @@ import Testing
         #expect(!machine.mayStart)
     }
 
+    /// Each of them is the issuer of all others, and none is a root: 14^16 chains.
+    @Test func certificatesThatSignEachOtherAreAnotherAuthority() {
+        let machine = Machine()
+        machine.make("root ring ring; sed -i s/=hash/=00:01/ ca")
+        machine.use("for n in $(seq 16); do sign ring ring ring; done")
+        #expect(!machine.mayStart)
+    }
+
     /// Whoever has a certificate of the authority is not one itself.
     @Test func aCertificateOfTheAuthorityRenewsNothing() {
         let machine = Machine()

@@ -95,6 +95,32 @@ import Testing
         }
     }
 
+    @Test func settingsThatNoGrantCouldCarryAreRefusedUntilTheyAreCorrected() {
+        let machine = Machine()
+        run(["/bin/mkdir", "-p", machine.scratch.path + "/etc"])
+        write(machine.scratch.path + "/etc/config.yaml", "cluster-domain: bücher.local\n")
+        #expect("\(String(describing: machine.found()))".contains("printable ASCII"))
+        write(machine.scratch.path + "/etc/config.yaml", "cluster-domain: books.local\n")
+        let report = machine.found()
+        guard case .founded = report else {
+            Issue.record("\(String(describing: report))")
+            return
+        }
+    }
+
+    @Test func aDamagedTokenFilePostponesAnAgentAndEndsNoNode() {
+        let machine = Machine()
+        guard case .founded(let cluster, _) = machine.found() else {
+            Issue.record("it did not found")
+            return
+        }
+        machine.daemon.execute(.release(cluster))
+        let file = machine.scratch.path + "/cluster/agent-token"
+        run(["/bin/sh", "-c", "head -c 30000 /dev/zero | tr '\\0' '\\377' >\(file)"])
+        let report = machine.admitAgent(to: cluster)
+        #expect(report == .postponed(joiner: testNode(2), nonce: Array(1...16), .unhealthy))
+    }
+
     /// Pods of a machine that drops their packets would be unreachable, and nobody would know why.
     @Test(arguments: [
         ("flannel-backend: host-gw\n", true), ("", true), ("flannel-backend: vxlan\n", false),

@@ -82,6 +82,20 @@ import Testing
         }
     }
 
+    @Test func onlyAServerCanUseUpTheNumbersOfRestores() throws {
+        let machine = Machine()
+        let cluster = try #require(machine.restore.cluster)
+        func order(_ number: UInt32, proof: Bytes32 = .zero) -> RestoreOrder {
+            RestoreOrder(
+                cluster: cluster, number: number, phase: .cancelled, members: [], proof: proof)
+        }
+        var orders = [testNode(2): order(3), testNode(3): order(.max - 1)]
+        #expect(machine.restore.lastNumber(among: orders) == 3)
+        let proof = try machine.restore.proof(cluster, number: 100_000, restorer: testNode(4))
+        orders[testNode(4)] = order(100_000, proof: proof)
+        #expect(machine.restore.lastNumber(among: orders) == 100_000)
+    }
+
     /// The authority's text crosses the border of two reads.
     @Test func onlyAWholeSnapshotOfThisClusterIsTaken() {
         let machine = Machine()

@@ -41,11 +41,11 @@ extension RestoreService {
         }
         let machines = try await machines(without: request.without)
         try await checkRivals(machines)
-        var number = host.note?.number ?? 0
+        var orders: [NodeID: RestoreOrder] = [:]
         for fact in await facts(RestoreKey.order) {
-            guard let order = try? RestoreOrder(decoding: fact.value) else { continue }
-            number = max(number, order.number)
+            orders[fact.owner] = try? RestoreOrder(decoding: fact.value)
         }
+        let number = host.lastNumber(among: orders)
         // Nobody reaches the last number by restoring; a wrong entry must not end the node.
         guard number < .max else {
             throw ControlFailure(.refused, "the numbers of restores are used up", fix: "found anew")

@@ -86,10 +86,7 @@ package actor RestoreService: Service {
             let step = RestoreStep.next(
                 order, of: owner, note: host.note, node: own, cluster: host.cluster)
             guard step != .ignore else { continue }
-            guard
-                let proof = try? host.proof(order.cluster, number: order.number, restorer: owner),
-                proof == order.proof
-            else {
+            guard host.isOfServer(order, owner: owner) else {
                 logger.warning("\(owner.short) orders a restore and is no server; ignored")
                 continue
             }

@@ -120,6 +120,19 @@ extension UpgradeService {
             fix: "`edgevpn-swift cluster explain` tells who decides about leases")
     }
 
+    /// An upgrade does not outlive the node that orders it. Were its order left open, machines would
+    /// carry it out again after a later one.
+    func endFormerOrder() async {
+        let own = await runtime.status().id
+        let fact = await runtime.clusterFacts(UpgradeOrder.key).first { $0.owner == own }
+        guard current == nil, var former = fact.flatMap({ try? UpgradeOrder(decoding: $0.value) }),
+            former.phase != .over
+        else { return }
+        logger.warning("an upgrade broke off; say `edgevpn-swift cluster upgrade` again")
+        former.phase = .over
+        await runtime.publish(UpgradeOrder.key, former.encoded, logger)
+    }
+
     func advance() async {
         guard let run = current, !run.isOver, var order else { return }
         let lease = await runtime.lease(

@@ -41,6 +41,7 @@ package actor UpgradeService: Service {
 
     package func run() async throws {
         await cancelWhenGracefulShutdown {
+            await self.endFormerOrder()
             while true {
                 await self.look()
                 let isBusy = await self.current.map { !$0.isOver } ?? false
@@ -65,7 +66,8 @@ package actor UpgradeService: Service {
     // MARK: - What an order asks of this machine
 
     private func obey() async {
-        let own = await runtime.status().id
+        let status = await runtime.status()
+        let own = status.id
         let last = await runtime.clusterFacts(UpgradeAnswer.key).first { $0.owner == own }
             .flatMap { try? UpgradeAnswer(decoding: $0.value) }
         for fact in await runtime.clusterFacts(UpgradeOrder.key) {
@@ -76,6 +78,11 @@ package actor UpgradeService: Service {
             if let answered, answered == key { continue }
             if let last, (last.number, last.phase) == key, last.state != .working { continue }
             guard await isOfServer(order, fact.owner) else { continue }
+            // The order of a machine that died may be older than the K3s that runs here now.
+            guard status.aliveNodes.contains(fact.owner) else {
+                seenRevision = nil
+                continue
+            }
             answered = key
             // Not awaited: K3s may take minutes to start.
             Task { await self.carryOut(order) }
@@ -138,13 +145,19 @@ package actor UpgradeService: Service {
 
     /// Living machines whose part of the datastore is ready, as they say.
     func readyMachines() async -> Set<NodeID> {
-        let status = await runtime.status()
-        let alive = Set(status.peers.filter { $0.state == .alive }.map(\.id) + [status.id])
+        let alive = await runtime.status().aliveNodes
         let facts = await runtime.clusterFacts(ClusterFactKey.role)
         return Set(
             facts.filter { fact in
                 alive.contains(fact.owner)
                     && (try? RoleFact(decoding: fact.value))?.isReady == true
             }.map(\.owner))
+    }
+}
+
+extension NodeStatus {
+    /// This machine and the members that are alive.
+    fileprivate var aliveNodes: Set<NodeID> {
+        Set(peers.filter { $0.state == .alive }.map(\.id) + [id])
     }
 }
