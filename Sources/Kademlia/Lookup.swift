@@ -19,6 +19,7 @@ struct Lookup: Sendable {
     private(set) var best: MutableItem?
     private(set) var immutable: [UInt8]?
     private(set) var peers: [SocketAddress] = []
+    private var questions = 0
 
     enum Kind: Hashable, Sendable {
         case findNode
@@ -60,6 +61,8 @@ struct Lookup: Sendable {
 
     /// Candidates kept, nearest first: a walk asks 20 to 60.
     static let candidateLimit = 100
+    /// After so many a walk learns of no more nodes, so that it ends whatever they say.
+    static let questionLimit = 200
     /// In each branch.
     let concurrency: Int
     static let peerLimit = 500
@@ -141,6 +144,7 @@ struct Lookup: Sendable {
             for family in AddressFamily.allCases {
                 for index in nearest(family, branch) where candidates[index].state == .fresh {
                     candidates[index].state = .asked
+                    questions += 1
                     return candidates[index].address
                 }
             }
@@ -206,7 +210,19 @@ struct Lookup: Sendable {
         take(response, at: index)
         let branch = candidates[index].branch
         insert(candidates.remove(at: index))
-        for contact in response.nodes { add(contact, branch: branch) }
+        guard questions < Self.questionLimit else { return }
+        for contact in credible(response.nodes, from: address) { add(contact, branch: branch) }
+    }
+
+    /// The nearest bucketful of each family (BEP 5), so that no answer pushes the other candidates
+    /// out. Private addresses may bear any name (BEP 42): a public node's word for them is worthless.
+    private func credible(_ contacts: [NodeContact], from source: SocketAddress) -> [NodeContact] {
+        let takesPrivate = !rules.requiresEarnedNames || source.ip.isExemptFromSecureNames
+        let nearest = contacts.filter { takesPrivate || !$0.address.ip.isExemptFromSecureNames }
+            .sorted { $0.id ^ target < $1.id ^ target }
+        return AddressFamily.allCases.flatMap { family in
+            nearest.filter { $0.address.family == family }.prefix(RoutingTable.bucketSize)
+        }
     }
 
     private mutating func take(_ response: KRPCResponse, at index: Int) {
@@ -251,5 +267,6 @@ struct Lookup: Sendable {
         }
         fingerprint.mix(best?.signature ?? [])
         fingerprint.mix(peers.count)
+        fingerprint.mix(questions)
     }
 }

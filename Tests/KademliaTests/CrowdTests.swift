@@ -80,6 +80,50 @@ struct CrowdTests {
         #expect(finders >= 19)
     }
 
+    /// A private address may bear any name.
+    @Test func inventedNodesPushNoHonestOneOutOfAWalk() throws {
+        var dht = world(50, seed: 2)
+        let target = try #require(KademliaID([UInt8](repeating: 0x55, count: 20)))
+        dht.liars = crowd(4, around: target)
+        dht.letLiarsIntroduceThemselves(toEach: 1)
+        dht.invention = { liar in
+            let network = liar.ip.bytes[2]
+            return (UInt8(0)..<40).compactMap { number in
+                guard let id = KademliaID(Array(target.bytes.prefix(18)) + [network, number]),
+                    let ip = IPAddress(bytes: [10, network, number, 1])
+                else { return nil }
+                return NodeContact(id: id, address: SocketAddress(ip: ip, port: 6_881))
+            }
+        }
+        let found = try #require(
+            dht.walk(place(7)) { $0.get(target, at: $1, random: &$2, into: &$3) })
+        #expect(found.walk.storers >= 8)
+    }
+
+    @Test func aWalkEndsAlthoughEachNodeNamesANearerOne() throws {
+        var dht = VirtualDHT(seed: 5)
+        let chain = try (UInt16(1)...2_000).map { port in
+            var writer = ByteWriter()
+            writer.pad(to: 18)
+            writer.write(2_001 - port)
+            return NodeContact(
+                id: try #require(KademliaID(writer.bytes)),
+                address: SocketAddress(ip: .v4(0x0A09_0001), port: port))
+        }
+        for contact in chain { dht.liars[contact.address] = contact.id }
+        dht.invention = { _ in [] }
+        dht.add(place(0), rules: .plain, bootstrap: [chain[0].address])
+        dht.run(for: .seconds(5))
+        var farthest = 0
+        dht.invention = { liar in
+            farthest = max(farthest, Int(liar.port))
+            return Array(chain.dropFirst(Int(liar.port)).prefix(1))
+        }
+        let target = try #require(KademliaID([UInt8](repeating: 0, count: 20)))
+        let found = dht.walk(place(0)) { $0.get(target, at: $1, random: &$2, into: &$3) }
+        #expect(found != nil && farthest == 200, "\(farthest) were asked")
+    }
+
     /// Nodes that do not know `get` keep their places, and walks stop waiting for them.
     @Test func whoDoesNotAnswerGetIsNotGone() throws {
         var dht = VirtualDHT(seed: 3)

@@ -25,6 +25,8 @@ struct VirtualDHT {
     var withoutGet: Set<SocketAddress> = []
     /// Nodes that point to each other, claim to store everything, and know nothing.
     var liars: [SocketAddress: KademliaID] = [:]
+    /// Whom a liar names instead of the other liars.
+    var invention: ((_ liar: SocketAddress) -> [NodeContact])?
     private var deadlines: [SocketAddress: BootInstant] = [:]
     /// Moments at which somebody may be due, the earliest at the root; some are stale.
     private var alarms: [Alarm] = []
@@ -261,6 +263,7 @@ struct VirtualDHT {
         response.nodes = liars.sorted { $0.value < $1.value }.prefix(8).map {
             NodeContact(id: $0.value, address: $0.key)
         }
+        if let invention { response.nodes = invention(datagram.target) }
         if case .ping = query.method { response = KRPCResponse(sender: id) }
         let answer = KRPCMessage(transaction: message.transaction, body: .response(response))
         send(answer.encoded, room: 0, from: datagram.target, to: datagram.source)
