@@ -45,6 +45,7 @@ struct DNSReader {
         var position = offset
         var partStart = offset
         var end: Int?
+        var pointers = 0
         while true {
             guard position < bytes.count else { throw .truncated }
             let length = Int(bytes[position])
@@ -64,7 +65,11 @@ struct DNSReader {
             case 3:
                 guard position + 1 < bytes.count else { throw .truncated }
                 let target = (length & 0x3F) << 8 | Int(bytes[position + 1])
-                guard target >= DNSReader.headerSize, target < partStart else {
+                // A name has no more labels; a chain that many names share would cost quadratic time.
+                pointers += 1
+                guard target >= DNSReader.headerSize, target < partStart,
+                    pointers <= DNSName.maximumLength / 2
+                else {
                     throw .field("compression pointer")
                 }
                 if end == nil { end = position + 2 }

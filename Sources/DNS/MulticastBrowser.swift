@@ -76,7 +76,7 @@ package struct MulticastBrowser {
         let records = isProbe ? message.authorities : message.answers + message.additionals
         var touched: Set<DNSName> = []
         for record in records where record.recordClass.unmarked == .internet {
-            if let instance = learn(record, isProbe: isProbe, own: own, at: now) {
+            if let instance = learn(record, isProbe: isProbe, own: own, at: now, into: &actions) {
                 touched.insert(instance)
             }
         }
@@ -91,7 +91,8 @@ package struct MulticastBrowser {
 
     /// Takes a PTR, SRV or TXT record; returns the instance that it is about.
     private mutating func learn(
-        _ record: ResourceRecord, isProbe: Bool, own: DNSName, at now: BootInstant
+        _ record: ResourceRecord, isProbe: Bool, own: DNSName, at now: BootInstant,
+        into actions: inout [LocalDiscoveryAction]
     ) -> DNSName? {
         let ttl = isProbe ? min(record.ttl, MulticastBrowser.probeLifetime) : record.ttl
         let expiry = now + (ttl == 0 ? MulticastDNS.goodbyeDelay : .seconds(Int64(ttl)))
@@ -99,7 +100,10 @@ package struct MulticastBrowser {
             guard record.name == serviceType, isInstance(instance), instance != own else {
                 return nil
             }
-            guard services[instance] != nil || ttl > 0 && makeRoom() else { return nil }
+            if services[instance] == nil {
+                guard ttl > 0 else { return nil }
+                makeRoom(into: &actions)
+            }
             services[instance, default: BrowsedService(expiry: expiry, at: now)].expiry = expiry
             services[instance]?.pointerTTL = ttl
             return instance
@@ -109,7 +113,8 @@ package struct MulticastBrowser {
         if let known = services[instance] {
             guard !isProbe || !known.isAnnounced else { return nil }
         } else {
-            guard isProbe, ttl > 0, makeRoom() else { return nil }
+            guard isProbe, ttl > 0 else { return nil }
+            makeRoom(into: &actions)
             services[instance] = BrowsedService(expiry: expiry, at: now)
         }
         switch record.data {
@@ -139,17 +144,19 @@ package struct MulticastBrowser {
     }
 
     /// When the table is full, drops a rejected service, else the one that has owed its parts for
-    /// longest: a name alone costs nothing, and a member says everything in one message. False when
-    /// all are complete.
-    private mutating func makeRoom() -> Bool {
-        guard services.count >= MulticastBrowser.maximumServices else { return true }
-        let rejected = services.filter(\.value.isRejected).keys.min()
-        let incomplete = services.filter { $0.value.reported == nil }.min {
-            ($0.value.heardAt, $0.key) < ($1.value.heardAt, $1.key)
+    /// longest: a name alone costs nothing, and a member says everything in one message. Else the
+    /// oldest goes, since anybody on the link can copy what a member says.
+    private mutating func makeRoom(into actions: inout [LocalDiscoveryAction]) {
+        guard services.count >= MulticastBrowser.maximumServices else { return }
+        func rank(_ entry: BrowsedService) -> Int {
+            entry.isRejected ? 0 : entry.reported == nil ? 1 : 2
         }
-        guard let dropped = rejected ?? incomplete?.key else { return false }
-        services[dropped] = nil
-        return true
+        let first = services.min {
+            (rank($0.value), $0.value.heardAt, $0.key) < (rank($1.value), $1.value.heardAt, $1.key)
+        }
+        guard let (instance, entry) = first else { return }
+        services[instance] = nil
+        if entry.reported != nil, !entry.isRejected { actions.append(.lost(instance: instance)) }
     }
 
     /// Takes the address records of hosts that known services point to.

@@ -76,6 +76,8 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
 
     private func write(_ response: APIResponse, keepAlive: Bool, hasBody: Bool = true) {
         guard channel.isActive else { return }
+        // A client that asks on and reads nothing would have all its answers kept here.
+        guard channel.isWritable else { return channel.close(promise: nil) }
         isAnswering = false
         isClosing = !keepAlive
         lastUse = .now()

@@ -27,6 +27,8 @@ final class NameConnection {
     private static let inputLimit = 2 + 65_535 + 4096
     /// Replies that a client does not take; then nothing more is read from it.
     private static let outputLimit = 256 << 10
+    /// Replies to what was read before; then the connection ends.
+    private static let backlogLimit = 1 << 20
     /// Bytes taken from the socket at a time.
     private static let chunk = 4096
 
@@ -88,6 +90,10 @@ final class NameConnection {
     func nextMessage() -> [UInt8]? { input.next() }
 
     func enqueue(_ message: [UInt8]) {
+        guard output.count < NameConnection.backlogLimit else {
+            hasFailed = true
+            return
+        }
         if let tls {
             let length = [UInt8(truncatingIfNeeded: message.count >> 8)]
             return tls.send(length + [UInt8(truncatingIfNeeded: message.count)] + message)

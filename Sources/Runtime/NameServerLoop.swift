@@ -213,7 +213,8 @@ final class NameServerLoop: @unchecked Sendable {
 
     private func acceptConnections(_ listener: NameListener, token: UInt64) {
         do throws(SystemCallError) {
-            while let (socket, peer) = try listener.streams.accept() {
+            for _ in 0..<NameServerLoop.burst {
+                guard let (socket, peer) = try listener.streams.accept() else { return }
                 if connectionCount >= NameServerLoop.maximumConnections { closeLongestIdle() }
                 let connection = NameConnection(socket, peer: peer, at: SystemClock.boot())
                 if let token = watch(socket.descriptor, .client(connection)) {
@@ -227,7 +228,9 @@ final class NameServerLoop: @unchecked Sendable {
     }
 
     private func serve(_ connection: NameConnection, _ event: ReadinessPoller.Event) {
-        if event.canRead || event.hasFailed { connection.fill() }
+        // Reading does not tell of a reset that follows the client's end, and epoll repeats it.
+        guard !event.hasFailed else { return close(connection) }
+        if event.canRead { connection.fill() }
         while let query = connection.nextMessage() {
             let now = SystemClock.boot()
             let client = DNSClient(

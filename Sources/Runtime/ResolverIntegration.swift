@@ -26,8 +26,9 @@ package final class ResolverIntegration: Sendable {
     private struct Applied {
         var method: DNSIntegrationChoice?
         var servers: [IPAddress] = []
-        /// What ``apply(_:suffixes:)`` was told last.
-        var wanted: [IPAddress] = []
+        /// Counts the calls of ``apply(_:suffixes:)``; all but the last one give up.
+        var calls = 0
+        /// What the last one was told.
         var suffixes: [String] = []
         /// What resolved knows of them.
         var toldSuffixes: [String] = []
@@ -64,15 +65,19 @@ package final class ResolverIntegration: Sendable {
     /// - Parameter suffixes: outside of the zone, whose names are asked there, too.
     package func apply(_ servers: [IPAddress], suffixes: [String]) {
         guard choice != .off else { return }
-        applied.withLock { ($0.wanted, $0.suffixes) = (servers, suffixes) }
-        apply(servers)
+        let call = applied.withLock { applied in
+            applied.suffixes = suffixes
+            applied.calls += 1
+            return applied.calls
+        }
+        apply(servers, call: call)
     }
 
-    private func apply(_ servers: [IPAddress]) {
-        while isTooEarly, isWanted(servers) { sleep(1) }
+    private func apply(_ servers: [IPAddress], call: Int) {
+        while isTooEarly, isWanted(call) { sleep(1) }
         var isEarly = false
         applied.withLock { applied in
-            guard servers == applied.wanted, !applied.hasEnded,
+            guard call == applied.calls, !applied.hasEnded,
                 applied.method == nil || servers != applied.servers
                     || applied.method == .resolved && applied.suffixes != applied.toldSuffixes
             else { return }
@@ -104,21 +109,21 @@ package final class ResolverIntegration: Sendable {
                 tell("the machine's resolver stays as it is: \(error)", !error.isChoice)
             }
         }
-        if isEarly { awaitUpstreams(servers) }
+        if isEarly { awaitUpstreams(servers, call: call) }
     }
 
     /// A machine that boots may get its name servers long after the node has started.
-    private func awaitUpstreams(_ servers: [IPAddress]) {
-        while isWanted(servers) {
+    private func awaitUpstreams(_ servers: [IPAddress], call: Int) {
+        while isWanted(call) {
             sleep(2)
             if Self.current?.nameServers.contains(where: { !servers.contains($0) }) == true {
-                return apply(servers)
+                return apply(servers, call: call)
             }
         }
     }
 
-    private func isWanted(_ servers: [IPAddress]) -> Bool {
-        applied.withLock { !$0.hasEnded && $0.wanted == servers }
+    private func isWanted(_ call: Int) -> Bool {
+        applied.withLock { !$0.hasEnded && $0.calls == call }
     }
 
     /// Whether it is not known yet who writes an ordinary file: DHCP clients start with the machine.

@@ -36,6 +36,8 @@ package final class SocketBridgeLoop: @unchecked Sendable {
     /// may be a site.
     private static let strangerLimit = 64
     private static let strangersPerAddress = 8
+    /// Connections that are accepted before the other sockets have their turn.
+    private static let acceptBurst = 64
 
     package init(
         _ bridge: SocketBridge, _ settings: SocketBridgeSettings, _ logger: Logger
@@ -106,7 +108,8 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         switch endpoints[event.token] {
         case .listener(let listener, let isTLS):
             do throws(SystemCallError) {
-                while let (socket, peer) = try listener.accept() {
+                for _ in 0..<Self.acceptBurst {
+                    guard let (socket, peer) = try listener.accept() else { return }
                     accept(socket, from: peer, isTLS: isTLS, at: now)
                 }
             } catch {

@@ -154,6 +154,19 @@ import Testing
         }
     }
 
+    @Test(arguments: [127, 128])
+    func aNameFollowsNoMorePointersThanItCanHaveLabels(_ count: Int) throws {
+        // Each name is a pointer to the one before.
+        var bytes = try header(questions: UInt16(count) + 1) + [0, 0, 1, 0, 1]
+        var previous = 12
+        for _ in 0..<count {
+            let start = bytes.count
+            bytes += [0xC0 | UInt8(previous >> 8), UInt8(previous & 255), 0, 1, 0, 1]
+            previous = start
+        }
+        #expect(((try? DNSMessage(decoding: bytes)) != nil) == (count == 127))
+    }
+
     @Test func twoOptionsRecordsAreRefused() throws {
         var message = DNSMessage()
         message.edns = EDNS()

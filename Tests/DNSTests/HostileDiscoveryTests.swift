@@ -27,7 +27,8 @@ import Testing
         #expect(link.fingerprint(0) == before)
     }
 
-    @Test func aFloodOfServicesIsBounded() throws {
+    /// Where they show a copy of a member's mark, none is rejected.
+    @Test(arguments: [true, false]) func aFloodOfServicesIsBounded(areRejected: Bool) throws {
         var link = DiscoveryLink()
         link.start()
         link.run(.seconds(5))
@@ -45,9 +46,8 @@ import Testing
             ]
             link.receive(message.encoded(), from: link.outsider, at: 0)
         }
-        #expect(link.found[0].count == MulticastBrowser.maximumServices)
-        // Rejected ones make room for a member.
-        for service in link.found[0] { link.nodes[0].reject(service.instance) }
+        #expect(link.found[0].count - link.lost[0].count == MulticastBrowser.maximumServices)
+        for service in link.found[0] where areRejected { link.nodes[0].reject(service.instance) }
         link.start()
         link.run(.seconds(3))
         #expect(link.found[0].last?.port == 4001)

@@ -288,6 +288,32 @@ struct ServerTests {
         }
     }
 
+    @Test("A client that asks on and on and reads no answer loses its connection")
+    func unreadAnswers() async throws {
+        try await withDirectory { directory in
+            let path = "\(directory)/api.sock"
+            try await serving(.unix(path: path)) { client in
+                let descriptor = try #require(connected(to: path))
+                defer { close(descriptor) }
+                let request = Array("GET /v1/status HTTP/1.1\r\nhost: a\r\n\r\n".utf8)
+                var count = 0
+                while count < 20_000 {
+                    let flags = Int32(MSG_NOSIGNAL | MSG_DONTWAIT)
+                    if send(descriptor, request, request.count, flags) > 0 {
+                        count += 1
+                    } else if errno == EAGAIN {
+                        try await Task.sleep(for: .milliseconds(1))
+                    } else {
+                        break
+                    }
+                }
+                #expect(count < 20_000)
+                let greeting = try await client.ask(Greet())
+                #expect(greeting.hostname == "a")
+            }
+        }
+    }
+
     @Test func nobodyThereIsSaidSo() async throws {
         let client = APIClient(.unix(path: "/tmp/nobody-listens-here.sock"))
         let error = await #expect(throws: APIClientFailure.self) { try await client.ask(Greet()) }

@@ -190,6 +190,26 @@ import Testing
         #expect(replies.allSatisfy { $0.answers.count == 1 })
     }
 
+    @Test func aClientThatLeavesMegabytesUnreadLosesItsConnection() throws {
+        let count = try inNewNamespace {
+            let host = HostNames(name: "node-1", addresses: (0..<1_500).map { .v4($0 + 1) })
+            let zone = DNSName("mesh.internal") ?? .root
+            let server = try makeServer(
+                at: "127.0.0.1:5300", upstreams: [],
+                table: NameTable(
+                    zone: zone, nameServer: "node-1", serial: 1, prefixes: [], hosts: [host]))
+            defer { server.stop() }
+            let place = try address("127.0.0.1:5300")
+            let socket = try StreamSocket(connectingTo: place)
+            guard try runQuery(on: socket) else { return 0 }
+            _ = socket.send(Array(repeatElement(framedQuery(), count: 1_000).joined())[...])
+            // One thread serves both: when the second is answered, the first was served.
+            guard try runQuery(on: StreamSocket(connectingTo: place)) else { return 0 }
+            return try exchange(socket, [], expecting: 1_000).count
+        }
+        #expect((1..<1_000).contains(count))
+    }
+
     @Test func aHundredAndFiftyConnectionsAreServedWithinTheBound() throws {
         let counts = try inNewNamespace {
             let server = try makeServer(at: "127.0.0.1:5300", upstreams: [], table: meshTable())
@@ -288,11 +308,14 @@ private final class Collector: @unchecked Sendable {
 }
 
 private func runQuery(on socket: StreamSocket) throws -> Bool {
+    try exchange(socket, framedQuery(), expecting: 1).count == 1
+}
+
+private func framedQuery() -> [UInt8] {
     var query = DNSMessage(id: 1, flags: .recursionDesired)
     query.questions = [DNSQuestion(DNSName("node-1.mesh.internal") ?? .root, .a)]
     let encoded = query.encoded()
-    let framed = [UInt8(encoded.count >> 8), UInt8(encoded.count & 255)] + encoded
-    return try exchange(socket, framed, expecting: 1).count == 1
+    return [UInt8(encoded.count >> 8), UInt8(encoded.count & 255)] + encoded
 }
 
 /// Sends `bytes` and takes framed messages until there are `count` or the connection ends.

@@ -92,6 +92,32 @@ extension MeshTests {
             }
         }
 
+        /// The client ends its side and then resets the connection, while the upstream is silent.
+        @Test func aResetConnectionIsClosedBeforeItsAnswerComes() async throws {
+            try await withNameServer(["--dns-upstream", "127.0.0.2:5300"]) { node in
+                let isClosed = try node.inside { server in
+                    let upstream = try DatagramSocket(
+                        boundTo: SocketAddress(ip: .v4(0x7F00_0002), port: 5300))
+                    defer { withExtendedLifetime(upstream) {} }
+                    var query = goodQuery()
+                    query.questions = [DNSQuestion(DNSName("kernel.org") ?? .root, .a)]
+                    let bytes = query.encoded()
+                    let before = try node.openFiles()
+                    var client: StreamSocket? = try StreamSocket(connectingTo: server)
+                    let accepted = try node.openFiles().subtracting(before)
+                    _ = client?.send(([0, UInt8(bytes.count)] + bytes)[...])
+                    client?.endSending()
+                    var reset = linger(l_onoff: 1, l_linger: 0)
+                    setsockopt(client?.descriptor ?? -1, SOL_SOCKET, SO_LINGER, &reset, 8)
+                    // The server has read the end before the reset comes.
+                    _ = try node.openFiles()
+                    client = nil
+                    return try !node.openFiles().isSuperset(of: accepted)
+                }
+                #expect(isClosed)
+            }
+        }
+
         /// A hundred thousand damaged queries: what the process holds does not grow.
         @Test func memoryStaysFlat() async throws {
             try await withNameServer { node in
@@ -233,6 +259,15 @@ private struct NameServerNode: Sendable {
         }
     }
 
+    /// What the process has open once the name server's thread has handled all that came before.
+    /// For a thread in the node's namespace.
+    func openFiles() throws -> Set<String> {
+        for _ in 0..<3 { _ = try DNSExchange.udp(goodQuery().encoded(), to: Self.place) }
+        let directory = "/proc/\(process.identifier)/fd"
+        let names = try FileManager.default.contentsOfDirectory(atPath: directory)
+        return Set(names.compactMap { SystemFile.linkTarget("\(directory)/\($0)") })
+    }
+
     /// Sends queries with damaged bytes, and reads what comes back.
     func flood(_ count: Int, seed: UInt8) throws {
         try inside { server in
@@ -262,12 +297,15 @@ private struct NameServerNode: Sendable {
     }
 }
 
-private func withNameServer(_ body: (NameServerNode) async throws -> Void) async throws {
+private func withNameServer(
+    _ options: [String] = [], _ body: (NameServerNode) async throws -> Void
+) async throws {
     try await withMesh { mesh in
         let machine = try await mesh.machine("alpha")
-        let process = try await machine.up([
-            "--interface", "none", "--no-mdns", "--role", "none", "--dns", "127.0.0.1:5300",
-        ])
+        let process = try await machine.up(
+            [
+                "--interface", "none", "--no-mdns", "--role", "none", "--dns", "127.0.0.1:5300",
+            ] + options)
         try await body(NameServerNode(machine: machine, process: process))
     }
 }
