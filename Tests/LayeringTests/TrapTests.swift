@@ -24,11 +24,15 @@ struct TrapTests {
     /// Compares what stands in the sources with what may.
     private func expect(_ pattern: String, only allowed: [Place]) throws {
         let pattern = try Regex(pattern)
+        try expect(only: allowed) { _, line in line.contains(pattern) }
+    }
+
+    private func expect(
+        only allowed: [Place], where canTrap: (_ path: String, _ line: String) -> Bool
+    ) throws {
         var places = Dictionary(uniqueKeysWithValues: allowed.map { ("Sources/\($0.file)", $0) })
         for path in TrapTests.sources {
-            let lines = try SourceTree.code(path).enumerated().filter {
-                $0.element.contains(pattern)
-            }
+            let lines = try SourceTree.code(path).enumerated().filter { canTrap(path, $0.element) }
             let place = places.removeValue(forKey: path)
             #expect(
                 lines.count == place?.count ?? 0,
@@ -94,6 +98,70 @@ struct TrapTests {
             ])
     }
 
+    /// Sums, products, ranges, subscripts, counts and conversions of ``OutsideNumbers``.
+    @Test func numbersFromOutsideAreBoundedBeforeTheyAreComputedWith() throws {
+        let compared = "the line or a guard before it compares the number"
+        let widened = "the result has more bits"
+        let half = "the decoder takes the lower half of the type only"
+        let positive = "the decoder refuses generation 0"
+        let chain = "epochs count the links of a chain, which has 1,024 at most"
+        let key = "the key of a dictionary"
+        let counted = "this machine has counted it up from 1"
+        let namesake = "a value of this machine that has the same name"
+        let numbers = try OutsideNumbers(in: TrapTests.sources)
+        let allowed = [
+            Place("ClusterHost/SystemdService.swift", compared),
+            Place("ClusterPlan/ClusterCoordinator+Observation.swift", namesake),
+            Place("ClusterPlan/UpkeepReport.swift", widened),
+            Place("Consensus/Founding+Certificates.swift", half),
+            Place("Consensus/Founding+Invariants.swift", positive),
+            Place("Consensus/Founding+Proposing.swift", compared),
+            Place("Consensus/Founding+Takeover.swift", half),
+            Place("Consensus/Founding+Voting.swift", widened),
+            Place("Consensus/GenesisPolicy.swift", "minutes beyond a month are refused"),
+            Place("Consensus/LeaseBoard+Limits.swift", compared),
+            Place("Consensus/LeaseBoard+Rounds.swift", "compared before; " + chain, times: 3),
+            Place("Consensus/LeaseBoard+Voters.swift", chain, times: 2),
+            Place(
+                "Consensus/LeaseBoard+Voting.swift",
+                "widened, or made of a generation; " + positive, times: 3),
+            Place("Consensus/LeaseVoters.swift", chain, times: 4),
+            Place("DNS/DNSReader.swift", "the highest byte of four"),
+            Place("DNS/NamePattern.swift", "the parser compares the two", times: 2),
+            Place("DNS/UpstreamReply.swift", "offsets at which the decoder has read", times: 4),
+            Place("DataPlane/ChannelTable.swift", widened),
+            Place("DataPlane/PacketPlane.swift", namesake),
+            Place("Kademlia/KRPCMessage+Encoding.swift", "a port is widened; " + key, times: 3),
+            Place(
+                "Kademlia/Rendezvous.swift", "widened, compared before, or this machine's clock",
+                times: 4),
+            Place("Kademlia/RendezvousSlot.swift", namesake),
+            Place("Ledger/LedgerMessage.swift", compared),
+            Place("MeshBase/Time.swift", compared, times: 2),
+            Place("MeshNode/Guests/GuestEntry.swift", key),
+            Place("MeshNode/Members/Members+Admission.swift", counted),
+            Place("NetAddress/IPAddress.swift", widened),
+            Place("NetAddress/IPPrefix.swift", "a length is compared with its family's", times: 2),
+            Place("Operations/ClusterModel.swift", widened),
+            Place("Operations/Services/RestoreService+Restoring.swift", compared),
+            Place("Operations/ShowCluster.swift", widened),
+            Place("Pairing/Configurator.swift", "bytes are joined, and 32 bits widened", times: 2),
+            Place("Pairing/Enrollee.swift", widened),
+            Place(
+                "PathDiscovery/MemberMessages.swift", "compared before, or counted here; " + key,
+                times: 7),
+            Place("PathDiscovery/UPnP.swift", compared),
+            Place("Runtime/NameServerLoop.swift", key),
+            Place("Runtime/NodeStore.swift", counted),
+            Place("Runtime/TunnelDescription.swift", namesake, times: 3),
+            Place("Storage/LedgerFile.swift", counted),
+            Place("WireGuard/TunnelDevice+Receive.swift", key, times: 2),
+            Place("edgevpn-swift/Install/InstallCommand.swift", namesake, times: 2),
+            Place("edgevpn-swift/TokenCommand.swift", widened),
+        ]
+        try expect(only: allowed, where: numbers.areComputedWith)
+    }
+
     /// `prefix(-1)` ends the program, and so does an array with fewer than no elements.
     @Test func countsAreNotNegative() throws {
         let lesser = "the line or the guard above compares the two"
@@ -131,7 +199,6 @@ struct TrapTests {
                     "MeshNode/Members/Members+PathMTU.swift",
                     "probes are longer than a frame's header"),
                 Place("NetAddress/IPAddress.swift", lesser),
-                Place("Storage/RegisterFile.swift", lesser),
                 Place("edgevpn-swift/Output.swift", "the width is the longest cell's"),
             ])
     }
