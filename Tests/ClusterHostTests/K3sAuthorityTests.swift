@@ -116,8 +116,8 @@ import Testing
     /// Each of them is the issuer of all others, and none is a root: 14^16 chains.
     @Test func certificatesThatSignEachOtherAreAnotherAuthority() {
         let machine = Machine()
-        machine.make("root ring ring; sed -i s/=hash/=00:01/ ca")
-        machine.use("for n in $(seq 16); do sign ring ring ring; done")
+        machine.make("root ring ring")
+        machine.use("sed -i s/=hash/=00:01/ ca; for n in $(seq 16); do sign ring ring ring; done")
         #expect(!machine.mayStart)
     }
 
