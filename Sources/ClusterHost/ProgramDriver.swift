@@ -139,13 +139,14 @@ final class ProgramDriver: DatastoreDriver {
             let words = line.split(separator: " ")
             guard words.count == 6, nodes.count < K3sPlan.nodeLimit,
                 let id = UInt64(words[0], radix: 16), let address = IPAddress(String(words[2])),
-                address.isIPv4, ["server", "agent"].contains(words[3]),
+                ["server", "agent"].contains(words[3]),
                 ["voter", "learner", "-"].contains(words[4]), ["ready", "down"].contains(words[5])
             else { return nil }
             let isServer = words[3] == "server"
             nodes.append(
                 K3sNode(
-                    id: id, name: String(words[1].prefix(253)), ipv4: address, isServer: isServer,
+                    id: id, name: String(words[1].prefix(253)),
+                    ipv4: address.isIPv4 ? address : nil, isServer: isServer,
                     isVoter: isServer && words[4] == "voter", isReady: words[5] == "ready"))
         }
         return nodes
