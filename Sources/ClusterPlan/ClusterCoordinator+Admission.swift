@@ -10,6 +10,8 @@ extension ClusterCoordinator {
         var grants: [IssuedGrant] = []
         /// As many as joiners; they ask again.
         var leavers: [Leaver] = []
+        /// Each starts programs and writes to the datastore, and any member can ask for it.
+        var removals = RateLimit()
 
         /// The nonces of each joiner in the order of their first arrival, least recent joiner first.
         var visits: [Visit] = []
@@ -21,6 +23,9 @@ extension ClusterCoordinator {
 
         /// A mesh joins a handful of machines at once; others come back in a few seconds.
         static let queueLimit = 8
+        /// A rack that is given up; then one in each interval.
+        static let removalBurst = 64
+        static let removalInterval = Duration.seconds(5)
         /// 16 grants of at most 9 KB, for two minutes each.
         static let grantLimit = 16
         /// 1,000 machines do not join within the life of a delayed frame; 64 may.
@@ -29,6 +34,15 @@ extension ClusterCoordinator {
         static let nonceLimit = 8
 
         var expiry: BootInstant? { grants.map { $0.expires }.min() }
+
+        /// The leaver whose turn it is; the others ask again, which brings the next look.
+        mutating func takeLeaver(at now: BootInstant) -> Leaver? {
+            guard !leavers.isEmpty,
+                removals.allows(at: now, interval: Self.removalInterval, burst: Self.removalBurst)
+            else { return nil }
+            removals.charge(at: now, interval: Self.removalInterval)
+            return leavers.removeFirst()
+        }
 
         /// Whether the joiner has asked with a newer nonce since: a delayed copy must not be served,
         /// because the joiner would not take the answer any more.
@@ -73,6 +87,7 @@ extension ClusterCoordinator {
             return nil
         }
         guard !admissions.isStale(nonce, of: peer.id) else { return .unexpected }
+        guard !isNameContested(of: peer) else { return .contestedName }
         admissions.noteVisit(nonce, of: peer.id)
         if let grant = admissions.grants.first(where: { $0.joiner == peer.id && $0.nonce == nonce })
         {

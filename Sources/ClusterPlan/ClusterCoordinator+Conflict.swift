@@ -15,7 +15,7 @@ extension ClusterCoordinator {
 
     /// - Parameter value: 32 bytes, or none when the conflict is over.
     mutating func takeConflict(
-        _ owner: NodeID, _ value: [UInt8]?, into actions: inout [ClusterAction]
+        _ owner: NodeID, _ value: [UInt8]?, at now: BootInstant, into actions: inout [ClusterAction]
     ) throws(DecodingFailure) {
         guard let value, !value.isEmpty else {
             conflicts[owner] = nil
@@ -25,6 +25,10 @@ extension ClusterCoordinator {
         guard conflicts[owner] != caHash else { return }
         conflicts[owner] = caHash
         if owner != configuration.node {
+            // Any member can say so, as often as it likes. `status` goes on showing it.
+            let interval = Duration.seconds(60)
+            guard conflictAlarms.allows(at: now, interval: interval, burst: 16) else { return }
+            conflictAlarms.charge(at: now, interval: interval)
             actions.append(.alarm(conflictText(owner, caHash)))
         } else if case .alarmed = stage {
             return

@@ -28,6 +28,7 @@ extension ClusterCoordinator {
             print.mix(owner)
             print.mix(conflicts[owner]?.bytes ?? [])
         }
+        conflictAlarms.fingerprint(into: &print)
         for owner in standings.keys.sorted() {
             print.mix(owner)
             print.mix(standings[owner]?.encoded ?? [])
@@ -142,6 +143,7 @@ extension ClusterCoordinator {
             print.mix(leaver.identity.node)
             print.mix(leaver.nonce)
         }
+        admissions.removals.fingerprint(into: &print)
         for visit in admissions.visits {
             print.mix(visit.joiner)
             for nonce in visit.nonces { print.mix(nonce) }

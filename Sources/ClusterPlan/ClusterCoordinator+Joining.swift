@@ -90,7 +90,9 @@ extension ClusterCoordinator {
         }
         if let target = attempt.target {
             let isSilent = attempt.giveUpAt.map { $0 <= now.boot } ?? true
-            if isSilent || !canAsk(target, in: attempt.cluster) { attempt.leaveTarget() }
+            if isSilent || !serversToAsk(in: attempt.cluster).contains(target) {
+                attempt.leaveTarget()
+            }
         }
         if attempt.target == nil {
             guard let next = nextServer(for: &attempt) else {
@@ -124,38 +126,37 @@ extension ClusterCoordinator {
         order(command, at: now, into: &actions)
     }
 
-    /// Whether `node` says that it is a ready server, or is the owner who has not said anything.
-    func canAsk(_ node: NodeID, in cluster: ClusterIdentity) -> Bool {
-        guard node != configuration.node, let peer = peers[node], peer.isAlive else {
-            return false
-        }
-        if let fact = roleFacts[node], fact.cluster == cluster {
-            return fact.role == .server && fact.isReady
-        }
-        return node == founding.owner
-    }
-
-    /// Living servers of the certified cluster that say they are ready, in node order; this one
-    /// as it sees itself.
-    package var readyServers: [NodeID] {
-        guard let cluster = founding.readyCluster else { return [] }
+    /// Living servers that say they are ready, in node order; this one as it sees itself.
+    private func readyServers(of cluster: ClusterIdentity) -> [NodeID] {
         let others = roleFacts.filter { node, fact in
             node != configuration.node && fact.cluster == cluster && fact.role == .server
                 && fact.isReady && peers[node]?.isAlive == true
         }
-        return (Array(others.keys) + (isReadyServer ? [configuration.node] : [])).sorted()
+        return credibleServers(among: others.keys + (isReadyServer ? [configuration.node] : []))
     }
 
-    /// Addresses of the machines that can be asked, in node order.
+    /// Those of the certified cluster.
+    package var readyServers: [NodeID] { founding.readyCluster.map(readyServers(of:)) ?? [] }
+
+    /// The other ready servers, and the owner while it has not said anything; in node order.
+    func serversToAsk(in cluster: ClusterIdentity) -> [NodeID] {
+        var servers = readyServers(of: cluster)
+        if let owner = founding.owner, peers[owner]?.isAlive == true,
+            roleFacts[owner]?.cluster != cluster
+        {
+            servers.append(owner)
+        }
+        return servers.filter { $0 != configuration.node }.sorted()
+    }
+
+    /// Their addresses.
     var serverAddresses: [IPAddress] {
-        guard let cluster = founding.readyCluster else { return [] }
-        return peers.keys.filter { canAsk($0, in: cluster) }.sorted().compactMap { peers[$0]?.ipv4 }
+        (founding.readyCluster.map(serversToAsk) ?? []).compactMap { peers[$0]?.ipv4 }
     }
 
     /// The owner first: the fewer servers admit, the less they collide. Then in node order.
     private func nextServer(for attempt: inout JoinAttempt) -> NodeID? {
-        let cluster = attempt.cluster
-        var servers = peers.keys.filter { canAsk($0, in: cluster) }.sorted()
+        var servers = serversToAsk(in: attempt.cluster)
         if let owner = founding.owner, let index = servers.firstIndex(of: owner) {
             servers.remove(at: index)
             servers.insert(owner, at: 0)

@@ -75,7 +75,7 @@ extension ClusterCoordinator {
             departure.target = nil
         }
         if departure.target == nil {
-            let servers = peers.keys.filter { canAsk($0, in: departure.cluster) }.sorted()
+            let servers = serversToAsk(in: departure.cluster)
             if !servers.contains(where: { !departure.tried.contains($0) }) { departure.tried = [] }
             departure.target = servers.first { !departure.tried.contains($0) }
             departure.sendAt = now.boot
@@ -96,6 +96,7 @@ extension ClusterCoordinator {
     /// A machine says that it leaves; the tunnel says that it is that machine.
     mutating func takeLeave(_ nonce: [UInt8], from peer: ClusterPeer) -> ClusterDropReason? {
         guard isReadyServer, let identity = identity(of: peer) else { return .unexpected }
+        guard !isNameContested(of: peer) else { return .contestedName }
         if case .expel(let current, _) = pending?.command, current.node == peer.id { return nil }
         admissions.leavers.removeAll { $0.identity.node == peer.id }
         guard admissions.leavers.count < AdmissionQueue.queueLimit else { return nil }

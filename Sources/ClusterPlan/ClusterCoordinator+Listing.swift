@@ -11,6 +11,34 @@ extension ClusterCoordinator {
         return listedMembers.contains { $0.ipv4 == address && node.bears(memberName: $0.name) }
     }
 
+    /// Of machines that say they are servers, the founder and those that are listed. Where there is
+    /// none such, as after the founder's withdrawal, all that may serve.
+    func credibleServers(among claimants: [NodeID]) -> [NodeID] {
+        let allowed = claimants.filter { peers[$0]?.mayServe ?? true }.sorted()
+        guard allowed.count > 1 else { return allowed }
+        let members = listedMembers
+        let listed = allowed.filter { node in
+            node == founding.owner || node == configuration.node
+                || members.contains {
+                    node.bears(memberName: $0.name) && $0.ipv4 == peers[node]?.ipv4
+                }
+        }
+        return listed.isEmpty ? allowed : listed
+    }
+
+    /// Whether the name that `peer` has in the datastore may be another machine's. Six digits of an id
+    /// can be found by trying, so then only the listed address tells who is meant.
+    func isNameContested(of peer: ClusterPeer) -> Bool {
+        let name = datastoreName(of: peer)
+        let listedAddress = observed.last?.members.first { $0.name == name }?.ipv4
+        guard listedAddress == nil || listedAddress != peer.ipv4 else { return false }
+        return peers.values.contains { other in
+            other.id != peer.id && other.id.bears(memberName: name)
+                && (datastoreName(of: other) == name
+                    || listedAddress != nil && listedAddress == other.ipv4)
+        }
+    }
+
     /// Whether the data of a server is on this machine.
     private var isServer: Bool {
         switch stage {
@@ -28,11 +56,12 @@ extension ClusterCoordinator {
         var result: [DatastoreMember] = []
         var seen: Set<NodeID> = [founder]
         var waiting = [founder]
+        let publishers = memberFacts.keys.filter { peers[$0] != nil }.sorted()
         while let publisher = waiting.popLast(), result.count < EtcdPlan.agentLimit {
             guard let fact = memberFacts[publisher], fact.cluster == cluster else { continue }
             result += fact.members
             for member in fact.members {
-                for peer in peers.keys.sorted() where peer.bears(memberName: member.name) {
+                for peer in publishers where peer.bears(memberName: member.name) {
                     if seen.insert(peer).inserted { waiting.append(peer) }
                 }
             }
@@ -45,7 +74,8 @@ extension NodeID {
     /// Whether a name in the datastore ends with the digits of this machine; the host name before
     /// them may change.
     func bears(memberName name: String) -> Bool {
-        name.utf8.count > 7 && name.hasSuffix("-" + description.prefix(6))
+        name.utf8.count > 7 && name.dropLast(6).last == "-"
+            && UInt64(name.suffix(6), radix: 16) == bytes.prefix64 >> 40
     }
 }
 

@@ -68,8 +68,14 @@ extension ClusterCoordinator {
         into actions: inout [ClusterAction]
     ) {
         guard pending == nil else { return }
-        if role == .server, !admissions.leavers.isEmpty {
-            let leaver = admissions.leavers.removeFirst()
+        let isProbeDue = observed.probeAt.map { $0 <= now.boot } ?? false
+        // Machines that ask without a pause must not keep a server from looking at its datastore.
+        if isProbeDue, let last = observed.answeredAt, now.boot - last > ClusterTiming.silenceLimit
+        {
+            order(.probe, at: now, into: &actions)
+            return
+        }
+        if role == .server, let leaver = admissions.takeLeaver(at: now.boot) {
             order(.expel(leaver.identity, nonce: leaver.nonce), at: now, into: &actions)
             return
         }
@@ -84,9 +90,7 @@ extension ClusterCoordinator {
             order(.evict(memberID: stalled.id), at: now, into: &actions)
             return
         }
-        if let probeAt = observed.probeAt, probeAt <= now.boot {
-            order(.probe, at: now, into: &actions)
-        }
+        if isProbeDue { order(.probe, at: now, into: &actions) }
     }
 
     mutating func takeObservation(

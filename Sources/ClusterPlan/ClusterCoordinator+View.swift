@@ -118,12 +118,14 @@ extension ClusterCoordinator {
         }
     }
 
-    /// What the ready server with the lowest id published; live ones first.
+    /// What the credible ready server with the lowest id published; live ones first.
     private var publishedMembers: [DatastoreMember] {
         guard let cluster = shownCluster else { return [] }
         let owners = memberFacts.keys.sorted().filter { memberFacts[$0]?.cluster == cluster }
-        let alive = owners.first { peers[$0]?.isAlive ?? false && roleFacts[$0]?.isReady ?? false }
-        guard let owner = alive ?? owners.first else { return [] }
+        let alive = owners.filter { peers[$0]?.isAlive ?? false && roleFacts[$0]?.isReady ?? false }
+        guard
+            let owner = credibleServers(among: alive).first ?? credibleServers(among: owners).first
+        else { return [] }
         return memberFacts[owner]?.members ?? []
     }
 

@@ -28,6 +28,7 @@ package struct ClusterCoordinator: Sendable {
     var memberFacts: [NodeID: MemberListFact] = [:]
     /// What machines say about their wishes and troubles.
     var standings: [NodeID: ClusterStanding] = [:]
+    var conflictAlarms = RateLimit()
     /// Machines with a datastore that this mesh did not found, and its authority.
     var conflicts: [NodeID: Bytes32] = [:]
     var stage = Stage.inspecting
@@ -108,7 +109,7 @@ package struct ClusterCoordinator: Sendable {
                     try ClusterStanding(decoding: bytes)
                 }
             case ClusterFactKey.conflict:
-                try takeConflict(owner, value, into: &actions)
+                try takeConflict(owner, value, at: now.boot, into: &actions)
             default:
                 return
             }

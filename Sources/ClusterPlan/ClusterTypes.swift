@@ -202,5 +202,5 @@ package enum ClusterAction: Hashable, Sendable {
 }
 
 package enum ClusterDropReason: String, Hashable, Sendable {
-    case malformed, unknownSender, notTakingPart, unexpected
+    case malformed, unknownSender, notTakingPart, unexpected, contestedName
 }

@@ -37,6 +37,8 @@ struct SimulatedMesh {
     var duplicatePercent: UInt64 = 0
     /// Nodes of a release that knows no routes to pods.
     var withoutPodRoutes: Set<Int> = []
+    /// Members that are no machines of this mesh: the test speaks for them.
+    var liars: [ClusterPeer] = []
     var longestDelay = Duration.milliseconds(200)
     /// Facts that the ledger holds, replayed to a restarted node.
     var facts: [Int: [String: [UInt8]]] = [:]
@@ -257,7 +259,9 @@ struct SimulatedMesh {
                 ipv6: .v6(0xFD00 << 48, UInt64(other)), hostname: "n\(other)",
                 isAlive: nodes[other].isUp, routesPods: !withoutPodRoutes.contains(other))
         }
-        apply(index) { $0.membershipChanged(peers, at: $1, random: &$2, into: &$3) }
+        apply(index) { [liars] in
+            $0.membershipChanged(peers + liars, at: $1, random: &$2, into: &$3)
+        }
     }
 
     // MARK: - Time
