@@ -82,7 +82,8 @@ package struct NamePattern: Hashable, Sendable {
         }
         var current = Threads(count: program.count)
         var next = Threads(count: program.count)
-        add(0, to: &current)
+        var waiting: [Int] = []
+        add(0, to: &current, waiting: &waiting)
         for byte in name {
             let folded = foldCase(byte)
             for place in current.places {
@@ -93,7 +94,7 @@ package struct NamePattern: Hashable, Sendable {
                     case .set(let set): set.contains(folded)
                     case .fork, .jump, .match: false
                     }
-                if goesOn { add(place + 1, to: &next) }
+                if goesOn { add(place + 1, to: &next, waiting: &waiting) }
             }
             guard !next.places.isEmpty else { return false }
             swap(&current, &next)
@@ -124,12 +125,15 @@ package struct NamePattern: Hashable, Sendable {
         }
     }
 
-    private func add(_ start: Int, to threads: inout Threads) {
-        var waiting = [start]
+    /// - Parameter waiting: an empty stack, kept by the caller so that no step allocates.
+    private func add(_ start: Int, to threads: inout Threads, waiting: inout [Int]) {
+        waiting.append(start)
         while let place = waiting.popLast() {
             guard threads.insert(place) else { continue }
             switch program[place] {
-            case .fork(let first, let second): waiting += [second, first]
+            case .fork(let first, let second):
+                waiting.append(second)
+                waiting.append(first)
             case .jump(let target): waiting.append(target)
             case .byte, .any, .set, .match: break
             }

@@ -28,6 +28,8 @@ package struct NameTable: Sendable {
     package static let negativeTTL: UInt32 = 10
     /// Aliases followed inside the zone for one question; a loop ends here.
     static let maximumAliases = 8
+    /// Bytes of names that one question has patterns tried on: its own name and one alias, at least.
+    private static let maximumPatternInput = 2 * DNSName.maximumLength
     /// Owners in one table: 10,000 machines with services; about 10 MB.
     static let maximumOwners = 65_536
 
@@ -102,8 +104,15 @@ package struct NameTable: Sendable {
 
     private func resolve(_ question: DNSQuestion, into answer: inout NameAnswer) {
         var name = question.name
+        var patternInput = 0
         for _ in 0..<NameTable.maximumAliases {
-            guard let records = lookUp(name) else {
+            var found = lookUp(name)
+            if found == nil, !patterns.isEmpty {
+                patternInput += name.wire.count
+                guard patternInput <= NameTable.maximumPatternInput else { break }
+                found = matchPattern(name)
+            }
+            guard let records = found else {
                 answer.code = .nameError
                 answer.needsAuthority = true
                 return
@@ -148,11 +157,10 @@ package struct NameTable: Sendable {
             if candidate == zone || owners[candidate] != nil { break }
             ancestor = candidate.parent
         }
-        return matchPattern(name)
+        return nil
     }
 
     private func matchPattern(_ name: DNSName) -> [ResourceRecord]? {
-        guard !patterns.isEmpty else { return nil }
         let labels = name.labels.dropLast(zone.labels.count)
         let dotted = Array(labels.joined(separator: [UInt8(ascii: ".")]))
         return patterns.first { $0.pattern.matches(dotted) }?.records

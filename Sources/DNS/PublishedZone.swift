@@ -16,6 +16,8 @@ package struct PublishedZone: Hashable, Sendable {
     /// The work for a name that nobody has is at most this many steps for each of its bytes; a
     /// usual pattern takes twenty.
     private static let maximumPatternSize = 8 * NamePattern.maximumInstructions
+    /// At one name, of all authors: an address of each machine of a large mesh.
+    static let maximumRecordsOfName = 1_024
 
     /// - Parameters:
     ///   - machines: every machine with its name relative to the zone, alive or not.
@@ -51,15 +53,14 @@ package struct PublishedZone: Hashable, Sendable {
         serve(claimed, order, hosts, zone: zone)
     }
 
-    /// Whether questions are answered with `data` at `owner`.
-    package func serves(_ owner: PublishedOwner, _ data: RecordData) -> Bool {
-        switch owner {
-        case .name(let name): records.contains { $0.name == name && $0.data == data }
-        case .pattern(let pattern):
-            patterns.contains { rule in
-                rule.pattern == pattern && rule.records.contains { $0.data == data }
-            }
+    /// What questions are answered with, by whose name or pattern it stands under.
+    package var served: [PublishedOwner: Set<RecordData>] {
+        var result: [PublishedOwner: Set<RecordData>] = [:]
+        for record in records { result[.name(record.name), default: []].insert(record.data) }
+        for rule in patterns {
+            result[.pattern(rule.pattern), default: []].formUnion(rule.records.map(\.data))
         }
+        return result
     }
 
     private mutating func serve(
@@ -116,10 +117,11 @@ package struct PublishedZone: Hashable, Sendable {
     private struct Claim {
         let isAlias: Bool
         var records: [PublishedRecord] = []
+        var known: Set<RecordData> = []
 
         mutating func add(_ record: PublishedRecord) {
             guard (record.data.type == .cname) == isAlias, !(isAlias && !records.isEmpty),
-                !records.contains(where: { $0.data == record.data })
+                records.count < maximumRecordsOfName, known.insert(record.data).inserted
             else { return }
             records.append(record)
         }

@@ -269,7 +269,7 @@ extension ClientQuery {
         let rotates = start > 0 && answer.answers.allSatisfy { $0.type == question.type }
         let records = answer.answers
         let answers = rotates ? records[start...] + records[..<start] : records[...]
-        for record in answers { writer.write(record, in: .answer) }
+        for record in answers where writer.count <= limit { writer.write(record, in: .answer) }
         for record in answer.authorities { writer.write(record, in: .authority) }
         guard writer.count + trailerSize <= limit else {
             return cutResponse(

@@ -73,6 +73,7 @@ extension Node {
         { $0.reachability.runPortMappingTimers(&$0.context) },
         { $0.reachability.runDHTTimers(&$0.context) },
         { $0.records.runLedgerTimers(&$0.context) },
+        { $0.records.updateStaleNames($0.mesh, &$0.context) },
         { $0.membership.runLivenessTimers(&$0.context) },
         { $0.cluster.runFoundingTimers(&$0.context) },
         { $0.cluster.runLeaseTimers(&$0.context) },

@@ -207,6 +207,22 @@ import Testing
                 == .nameError)
     }
 
+    @Test func aNameHasAThousandRecordsAtMost() throws {
+        let publications = try (0..<2_000).map { (0, try entry("db", "TXT \($0)")) }
+        #expect(try answers("db", .txt, publications).answers.count == 1_024)
+    }
+
+    /// Each name that patterns are tried on costs its length times their size.
+    @Test(arguments: [(1, ResponseCode.noError), (60, .serverFailure)])
+    func aliasesLeadThroughPatternsWhileTheirNamesAreShort(length: Int, code: ResponseCode) throws {
+        let tail = String(repeating: "." + String(repeating: "x", count: length), count: 3)
+        var publications = try (0..<4).map {
+            (0, try entry("/\($0).*/", "CNAME \($0 + 1)\(tail).mesh.internal."))
+        }
+        publications.append((0, try entry("/4.*/", "A 10.1.0.1")))
+        #expect(try answers("0", .a, publications).code == code)
+    }
+
     @Test func patternsCoverWhatNothingElseDoes() throws {
         let publications = [
             (0, try entry(#"/web-[0-9]+/"#, "A 10.1.0.1")), (1, try entry("/.*/", "A 10.1.0.2")),

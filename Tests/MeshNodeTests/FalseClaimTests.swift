@@ -56,10 +56,13 @@ private struct Liar {
     /// Lets a guest in; the layout is in docs/protocols/ledger.md.
     mutating func guest(_ key: StaticPublicKey, ipv4: IPAddress? = nil) throws -> LedgerEntry {
         let address = ipv4.map { [4] + $0.bytes } ?? [0]
+        return try write("guest", key.bytes.bytes.hex, [1, 1, 1, 103] + address)
+    }
+
+    mutating func write(_ bucket: String, _ key: String, _ value: [UInt8]) throws -> LedgerEntry {
         var actions: [LedgerAction] = []
         return try ledger.put(
-            bucket: "guest", key: key.bytes.bytes.hex, value: [1, 1, 1, 103] + address, at: .zero,
-            random: &random, into: &actions)
+            bucket: bucket, key: key, value: value, at: .zero, random: &random, into: &actions)
     }
 
     /// One that would win an address if only hashes decided.
@@ -154,6 +157,37 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect(world.node(of: 0)?.nameRecords.count == 1)
         try withdraw(try #require(world.status(of: 1)).id, in: world)
         #expect(world.node(of: 0)?.nameRecords.count == 0)
+    }
+
+    @Test func aTableOfManyRecordsIsMadeOnceForManyChanges() throws {
+        let (world, token) = try connectedPair(seed: 16)
+        let lines = Array((0..<64).map { "TXT \($0)" }.joined(separator: "\n").utf8)
+        let entries = try (UInt64(1)...2).flatMap { number in
+            var liar = try Liar(number, token: token)
+            return try liar.entries(claiming: .v4(0x0A01_0900 + UInt32(number)))
+                + (0..<40).map { try liar.write("dns", "n\(number)-\($0)", lines) }
+        }
+        var now = world.clock(of: 0)
+        var actions: [NodeAction] = []
+        var node = Node(
+            configuration: try #require(world.node(of: 0)).configuration,
+            restored: RestoredState(ledgerEntries: entries.map { $0.encode() }), seed: .zero,
+            at: now, into: &actions)
+        now.boot = now.boot + .seconds(1)
+        node.receive(.timeout, at: now, into: &actions)
+        now.boot = now.boot + .seconds(1)
+        actions = []
+        for number in 0..<20 {
+            _ = try node.publish(
+                name: "www\(number)", type: "TXT", data: "a", ttl: nil, at: now, into: &actions)
+        }
+        #expect(actions.count { if case .namesChanged = $0 { true } else { false } } == 1)
+        let end = now.boot + .milliseconds(200)
+        while let due = node.deadline, due < end {
+            now.boot = max(now.boot, due)
+            node.receive(.timeout, at: now, into: &actions)
+        }
+        #expect(node.nameRecords.count { $0.isServed } == 2 * 40 * 64 + 20)
     }
 
     @Test func aMachineThatFoundAllAddressesTakenSaysSoAndGetsOneWhenThereIsRoom() throws {

@@ -34,6 +34,19 @@ struct ZoneContent: Sendable {
         return true
     }
 
+    /// The next table is made no sooner.
+    private(set) var restsUntil = BootInstant.zero
+    var tableDue: BootInstant? { isStale ? restsUntil : nil }
+
+    /// A table of more published records is not made anew for each change.
+    static let largeTable = 4_096
+
+    /// Rests several times as long as a large table took to make, so that those who publish cannot keep
+    /// the node at it.
+    mutating func tableMade(of records: Int, at now: BootInstant) {
+        if records > Self.largeTable { restsUntil = now + .microseconds(25) * records }
+    }
+
     // The newest table
     var serial: UInt32 = 1
     var hosts: [HostNames] = []
@@ -56,9 +69,9 @@ extension Records {
         context.emit(.machinesChanged)
     }
 
-    /// Every entry that arrived has had its effect, unless members are still to be looked at.
+    /// Every entry that arrived has had its effect, unless members or names are still to be looked at.
     func finishReading() {
-        if zoneContent.membersDue == nil { notesEntry?(nil) }
+        if zoneContent.membersDue == nil, !zoneContent.isStale { notesEntry?(nil) }
     }
 
     /// Takes an entry of the bucket `dns` into account; the table follows with ``updateNames``.
@@ -73,7 +86,8 @@ extension Records {
 
     /// Makes a new table when what it is made of changed.
     mutating func updateNames(_ mesh: MeshView, _ context: inout StepContext) {
-        zoneContent.isStale = false
+        zoneContent.isStale = context.now.boot < zoneContent.restsUntil
+        guard !zoneContent.isStale else { return }
         let hostnames = hostnames(among: mesh.members)
         let machines = hostnames.sorted { $0.key < $1.key }.map { id, name in
             let member = mesh.members[id]
@@ -94,6 +108,8 @@ extension Records {
             publications += entries.sorted { $0.key < $1.key }
                 .map { Publication(author: author, content: $0.value) }
         }
+        zoneContent.tableMade(
+            of: publications.reduce(0) { $0 + $1.content.records.count }, at: context.now.boot)
         // A phone that sleeps keeps its name. They stand behind the machines, whose places name authors.
         let guests = guestNames(mesh.guests.book, besides: hostnames).sorted { $0.key < $1.key }
             .map { key, name in

@@ -127,13 +127,14 @@ extension Records {
     /// What all members publish, by name, then by author.
     var nameRecords: [NameRecord] {
         var result: [NameRecord] = []
+        let served = zoneContent.zone?.served ?? [:]
         for author in zoneContent.published.keys.sorted() {
             guard let entries = zoneContent.published[author] else { continue }
             for (key, content) in entries {
                 result += content.records.map {
                     NameRecord(
                         name: key, record: $0, author: author,
-                        isServed: zoneContent.zone?.serves(content.owner, $0.data) ?? false)
+                        isServed: served[content.owner]?.contains($0.data) ?? false)
                 }
             }
         }

@@ -79,7 +79,9 @@ struct Records: Sendable {
         names = NameTable(zone: DNSName(configuration.zone) ?? .root)
     }
 
-    var deadline: BootInstant? { earlier(ledger.deadline, zoneContent.membersDue) }
+    var deadline: BootInstant? {
+        earlier(ledger.deadline, earlier(zoneContent.membersDue, zoneContent.tableDue))
+    }
 
     /// Where this machine is on its own networks.
     var localEndpoints: [SocketAddress] {

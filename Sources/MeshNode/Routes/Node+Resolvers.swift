@@ -15,7 +15,8 @@ extension Node {
             .filter { $0.isPresent && $0.facts[.networkResolvers] != nil }
         guard !speakers.isEmpty else { return [] }
         var servers: [DNSName: [SocketAddress]] = [:]
-        for network in carriedNetworks {
+        // A /25 has 128 reverse zones; only so many are made to choose from.
+        for network in carriedNetworks where servers.count < 16 * Self.suffixLimit {
             let known = NetworkResolver.bySuffix(
                 resolvers(of: network, among: speakers), on: network)
             servers.merge(known) { first, _ in first }
@@ -49,6 +50,7 @@ extension NetworkResolver {
     package static func bySuffix(
         _ resolvers: [NetworkResolver], on network: IPPrefix
     ) -> [DNSName: [SocketAddress]] {
+        guard !resolvers.isEmpty else { return [:] }
         let reverse = reverseApexes(of: network)
         var servers: [DNSName: [SocketAddress]] = [:]
         for resolver in resolvers {
