@@ -71,7 +71,8 @@ extension PathFinder {
                     continue
                 }
                 probe(node, at: target, hops: hops, now: now, random: &random, into: &actions)
-                guard target.ip.isIPv4, !target.ip.isPrivate, extraSockets.isReady(for: node)
+                guard target.ip.isIPv4, !target.ip.isPrivate, extraSockets.isReady(for: node),
+                    punching.spendProbe(to: target, of: node, at: now, random: &random)
                 else { continue }
                 probe(
                     node, at: target, fromSocketFor: node, hops: hops, random: &random,
