@@ -2,28 +2,30 @@ import Foundation
 import Testing
 
 /// Four machines found in mode `voters`; the fifth holds the token and lies to all of them from its
-/// first second on (``HostileMember``).
+/// first second on (``HostileMember``). HOSTILE_MACHINES and HOSTILE_SECONDS make a campaign of it, in
+/// which the further machines are agents.
 ///
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///      \     \    |    /     / lies
 ///       +-----+-switch-+----+
 @Suite(.serialized) struct HostileMemberTests {
     @Test func aMemberThatLiesStopsNothing() async throws {
+        let count = HostileMember.victims
         try await withClusterLab(
-            count: 5,
+            count: count + 1,
             policy: [
                 "--nodes", "4", "--servers", "3", "--genesis", "voters",
             ]
         ) { cluster in
-            let honest = Array(cluster.nodes[..<4])
+            let honest = Array(cluster.nodes[..<count])
             let theirs = try cluster.lab.file("token.hostile", cluster.token)
-            try await cluster.nameVoters(honest)
-            let liar = try cluster.nodes[4].host.start(
-                [try Lab.helper("HostileMember"), theirs, "n5", "172.31.78.5:41641"]
-                    + (1...4).map { "172.31.78.\($0):41641" })
+            try await cluster.nameVoters(Array(honest[..<4]))
+            let liar = try cluster.nodes[count].host.start(
+                [try Lab.helper("HostileMember"), theirs, "liar", "172.31.78.\(count + 1):41641"]
+                    + (1...count).map { "172.31.78.\($0):41641" })
             for node in honest.shuffled() { try node.start(["--listen", "41641"]) }
             let before = try await cluster.settle(
-                honest, servers: 3, agents: 1, within: .seconds(120))
+                honest, servers: 3, agents: count - 3, within: .seconds(120))
             #expect(Set(before.map(\.cluster.founder)).count == 1)
             #expect(honest.count { $0.log.contains("this node founds the cluster") } == 1)
             try await HostileMember.goesOn(liar, by: 2_000)
@@ -36,7 +38,14 @@ import Testing
                 }
             }
             let memory = try honest.map { try residentKiB(#require($0.daemon)) }
+            let written = try honest.map { bytesWritten(try #require($0.daemon)) }
             try await HostileMember.goesOn(liar, by: 10_000)
+            try await Task.sleep(for: .seconds(setting("HOSTILE_SECONDS", default: 0)))
+            for (node, written) in zip(honest, written) {
+                let disk = bytesWritten(try #require(node.daemon)) - written
+                print("measured: \(node.name) wrote \(disk) bytes under lies")
+                #expect(disk < 50 << 20)
+            }
             for (node, memory) in zip(honest, memory) {
                 let growth = try residentKiB(#require(node.daemon)) - memory
                 print("measured: \(node.name) grew from \(memory) KiB by \(growth) under lies")
@@ -68,7 +77,7 @@ import Testing
             for node in honest { try await node.daemon?.end(within: .seconds(5)) }
             for node in honest.shuffled() { try node.start(["--listen", "41641"]) }
             let after = try await cluster.settle(
-                honest, servers: 3, agents: 1, within: .seconds(120))
+                honest, servers: 3, agents: count - 3, within: .seconds(120))
             #expect(after.map(\.cluster.role) == before.map(\.cluster.role))
             #expect(after.map(\.node.ipv4) == before.map(\.node.ipv4))
             try await HostileMember.goesOn(liar, by: 2_000)
@@ -84,15 +93,17 @@ import Testing
 
 /// The program beside this file.
 enum HostileMember {
-    /// Waits until it has said so many frames more, some of them forged and some replayed, to all
-    /// four.
+    /// The honest machines.
+    static let victims = setting("HOSTILE_MACHINES", default: 4)
+
+    /// Waits until it has said so many frames more, some of them forged and some replayed, to all.
     static func goesOn(_ liar: LabProcess, by count: Int) async throws {
         let start = said(liar)
         try await eventually("it says \(count) more\n\(liar.output)", within: .seconds(120)) {
             said(liar) >= start + count
         }
         let last = try #require(liar.output.split(separator: "\n").last)
-        #expect(last.hasSuffix("to 4 members") && !last.contains(" 0 "), "\(last)")
+        #expect(last.hasSuffix("to \(victims) members") && !last.contains(" 0 "), "\(last)")
     }
 
     private static func said(_ liar: LabProcess) -> Int {

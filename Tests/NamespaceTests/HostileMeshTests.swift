@@ -87,13 +87,13 @@ private struct HonestMesh {
         }
         return result
     }
+}
 
-    /// What the process had written to disks (proc_pid_io(5)).
-    private func bytesWritten(_ process: LabProcess) -> Int {
-        let text = Lab.contents(of: "/proc/\(process.identifier)/io") ?? ""
-        let line = text.split(separator: "\n").first { $0.hasPrefix("write_bytes:") }
-        return line?.split(separator: " ").last.flatMap { Int($0) } ?? 0
-    }
+/// What the process had written to disks (proc_pid_io(5)).
+func bytesWritten(_ process: LabProcess) -> Int {
+    let text = Lab.contents(of: "/proc/\(process.identifier)/io") ?? ""
+    let line = text.split(separator: "\n").first { $0.hasPrefix("write_bytes:") }
+    return line?.split(separator: " ").last.flatMap { Int($0) } ?? 0
 }
 
 private func withHonestMesh(
