@@ -141,6 +141,9 @@ package struct LinuxFileSystem: FileSystem {
 
     package func synchronize(_ handle: FileHandle) throws(FileSystemError) {
         guard fdatasync(handle.rawValue) == 0 else { throw failure(.synchronize, handle, errno) }
+        // A long write leaves large folios in the page cache, each of which a later small write
+        // would dirty as a whole. Nothing here is read again.
+        posix_fadvise(handle.rawValue, 0, 0, POSIX_FADV_DONTNEED)
     }
 
     package func rename(_ source: String, to destination: String) throws(FileSystemError) {

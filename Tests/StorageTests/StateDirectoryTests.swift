@@ -157,6 +157,27 @@ struct LinuxFileSystemTests {
         #expect(try system.read(handle, at: 0, count: 5_000) == Array(some[..<5_000]))
     }
 
+    /// As the kernel counts it (proc_pid_io(5)).
+    @Test func aSmallVoteInALargeRegisterDirtiesFewPages() throws {
+        func written() throws -> Int {
+            let system = LinuxFileSystem()
+            let handle = try system.open("/proc/thread-self/io", .read)
+            defer { system.close(handle) }
+            let text = String(decoding: try system.read(handle, at: 0, count: 999), as: UTF8.self)
+            let line = text.split(separator: "\n").first { $0.hasPrefix("write_bytes:") }
+            return try #require(line?.split(separator: " ").last.flatMap { Int($0) })
+        }
+        try inTemporaryDirectory { root in
+            let register = try RegisterFile(
+                name: "register", kind: FileKind(tag: "Test", version: 1), slotSize: 65_536,
+                in: try StateDirectory(StateLocation(path: root + "/state")))
+            let before = try written()
+            for number: UInt8 in 1...10 { try register.store([number]) }
+            let bytes = try written() - before
+            #expect(bytes <= 10 * 8 * Int(getpagesize()))
+        }
+    }
+
     @Test func aSecondProcessLearnsWhoHoldsTheDirectory() throws {
         try inTemporaryDirectory { root in
             let location = StateLocation(path: "\(root)/a/b/state")
