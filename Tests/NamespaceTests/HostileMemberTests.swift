@@ -38,11 +38,11 @@ import Testing
                 }
             }
             let memory = try honest.map { try residentKiB(#require($0.daemon)) }
-            let written = try honest.map { bytesWritten(try #require($0.daemon)) }
+            let written = try honest.map { try $0.writtenState() }
             try await HostileMember.goesOn(liar, by: 10_000)
             try await Task.sleep(for: .seconds(setting("HOSTILE_SECONDS", default: 0)))
             for (node, written) in zip(honest, written) {
-                let disk = bytesWritten(try #require(node.daemon)) - written
+                let disk = try node.writtenState() - written
                 print("measured: \(node.name) wrote \(disk) bytes under lies")
                 #expect(disk < 50 << 20)
             }
@@ -134,6 +134,12 @@ extension ClusterNode {
         var owner: String
         var version: UInt64
         var value: String?
+    }
+
+    /// Bytes written beside the founding log, which only the lab asks for and which has every frame.
+    fileprivate func writtenState() throws -> Int {
+        let size = try FileManager.default.attributesOfItem(atPath: foundingLog)[.size] as? Int
+        return try bytesWritten(#require(daemon)) - #require(size)
     }
 
     /// How much went no further on this machine, by reason.
