@@ -19,9 +19,7 @@ extension ClusterCoordinator {
         let members = listedMembers
         let listed = allowed.filter { node in
             node == founding.owner || node == configuration.node
-                || members.contains {
-                    node.bears(memberName: $0.name) && $0.ipv4 == peers[node]?.ipv4
-                }
+                || members.contains { isMachine(node, listedAs: $0) }
         }
         return listed.isEmpty ? allowed : listed
     }
@@ -37,6 +35,11 @@ extension ClusterCoordinator {
                 && (datastoreName(of: other) == name
                     || listedAddress != nil && listedAddress == other.ipv4)
         }
+    }
+
+    /// The digits alone can be found by trying.
+    private func isMachine(_ node: NodeID, listedAs member: DatastoreMember) -> Bool {
+        node.bears(memberName: member.name) && member.ipv4 == peers[node]?.ipv4
     }
 
     /// Whether the data of a server is on this machine.
@@ -61,7 +64,7 @@ extension ClusterCoordinator {
             guard let fact = memberFacts[publisher], fact.cluster == cluster else { continue }
             result += fact.members
             for member in fact.members {
-                for peer in publishers where peer.bears(memberName: member.name) {
+                for peer in publishers where isMachine(peer, listedAs: member) {
                     if seen.insert(peer).inserted { waiting.append(peer) }
                 }
             }

@@ -76,13 +76,16 @@ struct LyingMemberTests {
         #expect(mesh.run(for: .seconds(120)) { $0.store.members.count == 2 })
     }
 
-    @Test func aServerThatNobodyListsIsNotBelieved() throws {
+    @Test(arguments: [false, true])
+    func aServerThatNobodyListsIsNotBelieved(hasDigitsOfAServer: Bool) throws {
         var mesh = try cluster()
-        let liar = addLiar(to: &mesh)
+        let digits = hasDigitsOfAServer ? mesh.node(1).bytes.prefix64 : 0
+        let liar = addLiar(to: &mesh, digits: digits)
         mesh.restart(4)
         let role = RoleFact(cluster: identity(of: mesh), role: .server, isReady: true, name: "liar")
         let itself = DatastoreMember(
-            id: 1, name: "liar-000000", ipv4: .v4(0x0A01_0900), isStarted: true, isLearner: false)
+            id: 1, name: "liar-" + liar.description.prefix(6), ipv4: .v4(0x0A01_0900),
+            isStarted: true, isLearner: false)
         let list = MemberListFact(cluster: identity(of: mesh), members: [itself])
         for index in [0, 3, 4] {
             publish(ClusterFactKey.role, role.encoded, as: liar, to: index, in: &mesh)
