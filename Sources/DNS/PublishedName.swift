@@ -87,6 +87,32 @@ package struct PublishedName: Hashable, Sendable {
     }
 }
 
+extension PublishedName {
+    /// Bytes of memory that serving it takes, rounded up: with its copies in two tables while one replaces
+    /// the other, and the names above its own.
+    package var footprint: Int {
+        let ofOwner =
+            switch owner {
+            case .name(let name): name.labels.count * (64 + name.wire.count)
+            case .pattern(let pattern): 48 * pattern.size
+            }
+        return records.reduce(256 + ofOwner) { $0 + 512 + $1.data.heapBytes }
+    }
+}
+
+extension RecordData {
+    /// An array takes some 64 bytes beside its content.
+    fileprivate var heapBytes: Int {
+        switch self {
+        case .address, .soa: 0
+        case .ns(let name), .cname(let name), .ptr(let name), .mx(_, let name): 64 + name.wire.count
+        case .srv(let service): 64 + service.target.wire.count
+        case .txt(let strings): strings.reduce(0) { $0 + 64 + $1.count }
+        case .opaque(_, let bytes): 64 + bytes.count
+        }
+    }
+}
+
 extension PublishedRecord {
     /// `[TTL] TYPE DATA`.
     init?(line: Substring, zone: DNSName) {

@@ -162,17 +162,19 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
     @Test func aTableOfManyRecordsIsMadeOnceForManyChanges() throws {
         let (world, token) = try connectedPair(seed: 16)
         let lines = Array((0..<64).map { "TXT \($0)" }.joined(separator: "\n").utf8)
-        let entries = try (UInt64(1)...2).flatMap { number in
-            var liar = try Liar(number, token: token)
-            return try liar.entries(claiming: .v4(0x0A01_0900 + UInt32(number)))
-                + (0..<40).map { try liar.write("dns", "n\(number)-\($0)", lines) }
-        }
+        var liar = try Liar(1, token: token)
+        let entries =
+            try liar.entries(claiming: .v4(0x0A01_0901))
+            + (0..<40).map { try liar.write("dns", "other\($0)", lines) }
         var now = world.clock(of: 0)
         var actions: [NodeAction] = []
         var node = Node(
             configuration: try #require(world.node(of: 0)).configuration,
             restored: RestoredState(ledgerEntries: entries.map { $0.encode() }), seed: .zero,
             at: now, into: &actions)
+        for number in 0..<40 {
+            try node.put(bucket: "dns", key: "own\(number)", value: lines, at: now, into: &actions)
+        }
         now.boot = now.boot + .seconds(1)
         node.receive(.timeout, at: now, into: &actions)
         now.boot = now.boot + .seconds(1)
@@ -188,6 +190,37 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
             node.receive(.timeout, at: now, into: &actions)
         }
         #expect(node.nameRecords.count { $0.isServed } == 2 * 40 * 64 + 20)
+    }
+
+    @Test func madeUpMachinesThatFillTheZoneTakeNoRecordOfOthers() throws {
+        let (world, token) = try connectedPair(seed: 17)
+        let lines = Array((0..<64).map { "TXT \($0)" }.joined(separator: "\n").utf8)
+        for key in ["www", "db"] {
+            try world.perform(on: 1) {
+                try $0.put(bucket: "dns", key: key, value: lines, at: $1, into: &$2)
+            }
+        }
+        var liars = try (UInt64(1)...60).map { try Liar($0, token: token) }
+        for index in liars.indices {
+            let entries = try liars[index].entries(claiming: .v4(0x0A01_0900 + UInt32(index)))
+            try tell(entries, to: 0, in: world)
+            try tell([liars[index].write("dns", "x\(index)", lines)], to: 0, in: world)
+        }
+        world.run(until: world.now + .seconds(5))
+        let full = try #require(world.node(of: 0))
+        #expect(full.nameRecords.count { $0.isServed && !$0.name.hasPrefix("x") } == 2 * 64)
+        #expect(full.nameRecords.count { $0.name.hasPrefix("x") } == 55 * 64)
+        #expect(full.warnings.contains { $0.contains("and of 4 more are not served") })
+
+        let served = Set(full.nameRecords.map(\.author))
+        for index in liars.indices where served.contains(liars[index].node) {
+            try tell(
+                [liars[index].write("dns", "x\(index)", Array("TXT a".utf8))], to: 0, in: world)
+        }
+        world.run(until: world.now + .seconds(5))
+        let relieved = try #require(world.node(of: 0))
+        #expect(relieved.nameRecords.count { $0.isServed } == (2 + 5) * 64 + 55)
+        #expect(!relieved.warnings.contains { $0.contains("not served") })
     }
 
     @Test func aMachineThatFoundAllAddressesTakenSaysSoAndGetsOneWhenThereIsRoom() throws {

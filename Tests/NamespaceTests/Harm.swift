@@ -8,6 +8,8 @@ enum Harm: String, CaseIterable, Sendable {
     case lies
     /// A member that makes up others, under the names and addresses of honest ones.
     case identities
+    /// The same, and these fill the ledger with records.
+    case records
     /// A stranger that repeats what it has recorded, some of it damaged.
     case repetitions
     /// A name server whose answers are damaged.
@@ -32,9 +34,10 @@ enum Harm: String, CaseIterable, Sendable {
     ) async throws -> [LabProcess] {
         switch self {
         case .lies: return [try await member(harmful, machines, port: 7777, [])]
-        case .identities:
+        case .identities, .records:
             let count = setting("HOSTILE_IDENTITIES", default: 200)
-            return [try await member(harmful, machines, port: 7778, ["PRETENDERS=\(count)"])]
+            let environment = ["PRETENDERS=\(count)"] + (self == .records ? ["PUBLISHING=1"] : [])
+            return [try await member(harmful, machines, port: 7778, environment)]
         case .repetitions: return try await repeatDatagrams(to: machines, on: hub)
         case .answers: return try await answer(for: harmful, questionsOf: machines)
         }

@@ -21,7 +21,7 @@ import Testing
             for (machine, process) in zip(mesh.machines, mesh.processes) {
                 try machine.fillStateDisk(of: process)
             }
-            try await mesh.expectNothingLost(to: Harm.allCases)
+            try await mesh.expectNothingLost(to: [.lies, .identities, .repetitions, .answers])
         }
     }
 }

@@ -65,11 +65,7 @@ extension Records {
         guard id.owner != node else { return }
         switch id.bucket {
         case LedgerBucket.names:
-            zoneContent.published[id.owner]?[id.key] = nil
-            if zoneContent.published[id.owner]?.isEmpty == true {
-                zoneContent.published[id.owner] = nil
-            }
-            zoneContent.isStale = true
+            if zoneContent.published.note(nil, at: id) { zoneContent.isStale = true }
         case LedgerBucket.cluster:
             context.emit(.clusterEntryErased(id))
         case MachineRecord.bucket where id.key == MachineRecord.key:

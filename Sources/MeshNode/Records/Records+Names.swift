@@ -7,8 +7,7 @@ import NetAddress
 
 /// What the names of the mesh are made of, and which of it the newest ``NameTable`` has.
 struct ZoneContent: Sendable {
-    /// What members publish, by author and ledger key.
-    var published: [NodeID: [String: PublishedName]] = [:]
+    var published = PublishedNames()
     /// An entry changed since the table was made.
     var isStale = false
     /// A machine changed, or whether it is there.
@@ -79,9 +78,7 @@ extension Records {
         let content =
             entry.isTombstone
             ? nil : PublishedName(key: entry.key, value: entry.value, zone: names.zone)
-        guard zoneContent.published[entry.owner]?[entry.key] != content else { return }
-        zoneContent.published[entry.owner, default: [:]][entry.key] = content
-        zoneContent.isStale = true
+        if zoneContent.published.note(content, at: entry.id) { zoneContent.isStale = true }
     }
 
     /// Makes a new table when what it is made of changed.
@@ -102,10 +99,12 @@ extension Records {
                     isAlive: id == node || member?.isInZone == true)
             )
         }
+        zoneContent.published.allot(from: ledger, zone: names.zone) { [node] in
+            $0 == node || mesh.members[$0]?.isPresent == true
+        }
         var publications: [Publication] = []
         for (author, (id, _)) in machines.enumerated() {
-            guard let entries = zoneContent.published[id] else { continue }
-            publications += entries.sorted { $0.key < $1.key }
+            publications += zoneContent.published[id].sorted { $0.key < $1.key }
                 .map { Publication(author: author, content: $0.value) }
         }
         zoneContent.tableMade(

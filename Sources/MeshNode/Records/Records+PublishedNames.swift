@@ -54,8 +54,7 @@ extension Records {
         }
         try checkOwner(owner, type, hostnames(among: members))
         let key = PublishedName.key(owner, zone: names.zone)
-        var content =
-            zoneContent.published[node]?[key] ?? PublishedName(owner: owner, records: [])
+        var content = publishedNames(of: node)[key] ?? PublishedName(owner: owner, records: [])
         content.records.removeAll { $0.data == parsed }
         guard content.records.allSatisfy({ ($0.data.type == .cname) == (type == .cname) }),
             type != .cname || content.records.isEmpty
@@ -93,7 +92,7 @@ extension Records {
     ) throws(NameProblem) -> [NameRecord] {
         guard let owner = PublishedName.owner(name, zone: names.zone) else { throw .owner(name) }
         let key = PublishedName.key(owner, zone: names.zone)
-        guard var content = zoneContent.published[node]?[key] else { throw .missing }
+        guard var content = publishedNames(of: node)[key] else { throw .missing }
         let type = try type.map { text throws(NameProblem) in
             guard let type = RecordType(text) else { throw .record(.type(text)) }
             return type
@@ -124,13 +123,28 @@ extension Records {
         return gone.map { NameRecord(name: key, record: $0, author: node, isServed: false) }
     }
 
-    /// What all members publish, by name, then by author.
+    private func publishedNames(of author: NodeID) -> [String: PublishedName] {
+        zoneContent.published.content(of: author, in: ledger, zone: names.zone)
+    }
+
+    /// Says whose records are not served for want of room.
+    var zoneWarning: String? {
+        let authors = zoneContent.published.leftOut
+        guard let example = authors.contains(node) ? node : authors.min() else { return nil }
+        let others = authors.count > 1 ? " and of \(authors.count - 1) more" : ""
+        return
+            "the zone is full, so the records of member \(example.short)\(others) are not served: "
+            + "remove records where they were added (`edgevpn-swift dns rm`), or members that "
+            + "are no longer needed (`edgevpn-swift withdraw`)"
+    }
+
+    /// What this machine publishes and the members for which there is room, by name, then by author.
     var nameRecords: [NameRecord] {
         var result: [NameRecord] = []
         let served = zoneContent.zone?.served ?? [:]
-        for author in zoneContent.published.keys.sorted() {
-            guard let entries = zoneContent.published[author] else { continue }
-            for (key, content) in entries {
+        for author in zoneContent.published.authors
+        where author == node || !zoneContent.published.leftOut.contains(author) {
+            for (key, content) in publishedNames(of: author) {
                 result += content.records.map {
                     NameRecord(
                         name: key, record: $0, author: author,

@@ -20,6 +20,7 @@ extension Node {
                     + "another `--address`, or remove the guest (`edgevpn-swift guest list`)")
         }
         if let nameWarning { result.append(nameWarning) }
+        if let problem = records.zoneWarning { result.append(problem) }
         if members.isEmpty, let stranger = reachability.stranger {
             result.append(
                 "\(configuration.hostname) is alone in its mesh, and \(stranger) is in another one: "

@@ -14,7 +14,8 @@ import WireGuard
 //
 //     HostileMember TOKEN-FILE HOSTNAME OWN-ADDRESS:PORT PEER:PORT ...
 //
-// With PRETENDERS=COUNT in its environment it makes up so many machines (``Pretenders``) instead.
+// With PRETENDERS=COUNT in its environment it makes up so many machines (``Pretenders``) instead; with
+// PUBLISHING=1 these publish records.
 
 /// The process, since a test kills it with its namespace.
 struct Impostor {
@@ -50,7 +51,8 @@ struct Impostor {
         let now = SystemClock.now()
         let seed = SystemRandom.bytes32().prefix64
         if let count = getenv("PRETENDERS").flatMap({ Int(String(cString: $0)) }) {
-            pretenders = Pretenders(token: token, count: count, seed: seed)
+            pretenders = Pretenders(
+                token: token, count: count, publishes: getenv("PUBLISHING") != nil, seed: seed)
         } else {
             saboteur = try Saboteur(configuration, seed: seed, at: now.boot)
         }

@@ -12,14 +12,18 @@ import NetAddress
 package struct Pretenders {
     private let token: NetworkToken
     private let count: Int
+    private let publishes: Bool
     private var random: SeededGenerator
     /// All that was said, to be said again.
     private var said: [[ControlFrame]] = []
 
-    /// - Parameter count: so many machines; then the first ones speak again.
-    package init(token: NetworkToken, count: Int, seed: UInt64) {
+    /// - Parameters:
+    ///   - count: so many machines; then the first ones speak again.
+    ///   - publishes: whether each also publishes the records that cost most for their bytes.
+    package init(token: NetworkToken, count: Int, publishes: Bool, seed: UInt64) {
         self.token = token
         self.count = count
+        self.publishes = publishes
         random = SeededGenerator(seed: seed)
     }
 
@@ -59,7 +63,7 @@ package struct Pretenders {
                     hostname: record.hostname, ipv4: record.ipv4, priority: .used, endpoints: []
                 ).encode()
             ),
-        ] {
+        ] + (publishes ? records : []) {
             try ledger.put(
                 bucket: bucket, key: key, value: value, at: now, random: &random, into: &actions)
         }
@@ -73,5 +77,16 @@ package struct Pretenders {
         }
         said.append(frames)
         return frames
+    }
+
+    /// Many short records, many short texts, a long pattern, and a name below many others.
+    private var records: [(bucket: String, key: String, value: [UInt8])] {
+        let own = "p\(said.count)"
+        return [
+            (own, (0..<64).map { "TXT \($0)" }.joined(separator: "\n")),
+            ("t." + own, "TXT" + String(repeating: " a", count: 200)),
+            ("/\(own)[a-z]{240}/", "TXT a"),
+            (String(repeating: "a.", count: 60) + own, "TXT a"),
+        ].map { (LedgerBucket.names, $0, Array($1.utf8)) }
     }
 }
