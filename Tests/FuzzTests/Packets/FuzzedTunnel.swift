@@ -43,10 +43,11 @@ final class FuzzedTunnel {
         let address = network.localAddress
         let peers = [2, 3].map { host in
             lastIndex += 1
-            remoteSessions.append(session())
-            let local = session()
+            let key = Bytes32(word0: UInt64(host), word1: 0, word2: 0, word3: 0)
+            remoteSessions.append(session(key: key))
+            let local = session(key: key)
             var peer = ForwardingPeer(
-                key: StaticPublicKey(Bytes32(word0: UInt64(host), word1: 0, word2: 0, word3: 0)),
+                key: StaticPublicKey(key),
                 endpoint: address,
                 prefixes: ["10.0.0.\(host)/32", "fd00::\(host)/128"].compactMap { IPPrefix($0) },
                 sending: local, receiving: [local], isGuest: host == 3)
@@ -60,10 +61,11 @@ final class FuzzedTunnel {
         plane.publish(ForwardingSnapshot(peers: peers, channels: channels))
     }
 
-    private func session() -> TransportSession {
+    /// Under one key for all, an edited index would make a packet another peer's.
+    private func session(key: Bytes32) -> TransportSession {
         TransportSession(
             localIndex: lastIndex, remoteIndex: lastIndex, suite: .chaCha20Poly1305,
-            sendKey: SecretBytes(.zero), receiveKey: SecretBytes(.zero), isInitiator: true,
+            sendKey: SecretBytes(key), receiveKey: SecretBytes(key), isInitiator: true,
             createdAt: SystemClock.boot())
     }
 
