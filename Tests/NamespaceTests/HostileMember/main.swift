@@ -101,12 +101,20 @@ struct Impostor {
             }
         }
         rounds += 1
+        if rounds.isMultiple(of: 20) { connectToAll() }
         if rounds.isMultiple(of: 20), let pretenders {
             let reached = routes.count { $0.sending != nil }
             say("\(pretenders.madeUp) machines made up for \(reached) members")
         } else if rounds.isMultiple(of: 20), let saboteur {
             let counts = "\(saboteur.said) said \(saboteur.forged) forged"
             say("\(counts) \(saboteur.replayed) replayed to \(routes.count) members")
+        }
+    }
+
+    /// In a mesh of more than nine a node keeps sessions with some only.
+    private mutating func connectToAll() {
+        for member in node.members.values where member.state == .alive && !member.isConnected {
+            step(.sessionWanted(member.certificate.staticKey))
         }
     }
 
