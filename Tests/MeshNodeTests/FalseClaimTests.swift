@@ -192,6 +192,20 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect(node.nameRecords.count { $0.isServed } == 2 * 40 * 64 + 20)
     }
 
+    @Test func aSmallTableIsNotMadeForEachOfVeryManyChanges() throws {
+        let (world, _) = try connectedPair(seed: 18)
+        var node = try #require(world.node(of: 0))
+        var actions: [NodeAction] = []
+        for number in 0..<200 {
+            let lines = (0..<62).map { "TXT \(number)-\($0)" }.joined(separator: "\n")
+            try node.put(
+                bucket: "dns", key: "www", value: Array(lines.utf8), at: world.clock(of: 0),
+                into: &actions)
+        }
+        let tables = actions.count { if case .namesChanged = $0 { true } else { false } }
+        #expect((2...65).contains(tables))
+    }
+
     @Test func madeUpMachinesThatFillTheZoneTakeNoRecordOfOthers() throws {
         let (world, token) = try connectedPair(seed: 17)
         let lines = Array((0..<64).map { "TXT \($0)" }.joined(separator: "\n").utf8)

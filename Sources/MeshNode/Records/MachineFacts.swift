@@ -29,8 +29,9 @@ package struct MachineFacts: Hashable, Sendable {
         case networkResolvers = 8
     }
 
-    /// By tag, those of later releases included.
     private var values: [UInt8: [UInt8]] = [:]
+    /// Facts of later releases, as they came: one by one they would take twenty times their bytes.
+    private var unknown: [UInt8] = []
 
     package static let bucket = "machines"
     package static let key = "facts"
@@ -63,15 +64,22 @@ package struct MachineFacts: Hashable, Sendable {
             writer.write(tag)
             writer.write(long: value)
         }
-        return writer.bytes
+        return writer.bytes + unknown
     }
 
     /// Reads every whole fact; a torn one at the end is left out.
     package init(decoding bytes: [UInt8]) {
         var reader = ByteReader(bytes)
+        var later = ByteWriter(capacity: 0)
         while let tag = try? reader.readByte(), let value = try? reader.readLongBytes() {
-            values[tag] = value
+            if Tag(rawValue: tag) != nil {
+                values[tag] = value
+            } else {
+                later.write(tag)
+                later.write(long: value)
+            }
         }
+        unknown = later.bytes
     }
 }
 

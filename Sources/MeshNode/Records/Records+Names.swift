@@ -34,16 +34,19 @@ struct ZoneContent: Sendable {
     }
 
     /// The next table is made no sooner.
-    private(set) var restsUntil = BootInstant.zero
+    var restsUntil: BootInstant { paidUntil - Self.restPerRecord * Self.tableBurst }
+    private var paidUntil = BootInstant.zero
     var tableDue: BootInstant? { isStale ? restsUntil : nil }
 
-    /// A table of more published records is not made anew for each change.
-    static let largeTable = 4_096
+    /// So many machines and published records go into tables without a rest: one large table, or many
+    /// small ones.
+    static let tableBurst = 4_096
+    private static let restPerRecord = Duration.microseconds(25)
 
-    /// Rests several times as long as a large table took to make, so that those who publish cannot keep
-    /// the node at it.
+    /// Past the burst, rests several times as long as the table took to make, so that those who publish
+    /// cannot keep the node at it.
     mutating func tableMade(of records: Int, at now: BootInstant) {
-        if records > Self.largeTable { restsUntil = now + .microseconds(25) * records }
+        paidUntil = max(paidUntil, now) + Self.restPerRecord * records
     }
 
     // The newest table
@@ -108,7 +111,8 @@ extension Records {
                 .map { Publication(author: author, content: $0.value) }
         }
         zoneContent.tableMade(
-            of: publications.reduce(0) { $0 + $1.content.records.count }, at: context.now.boot)
+            of: publications.reduce(machines.count) { $0 + $1.content.records.count },
+            at: context.now.boot)
         // A phone that sleeps keeps its name. They stand behind the machines, whose places name authors.
         let guests = guestNames(mesh.guests.book, besides: hostnames).sorted { $0.key < $1.key }
             .map { key, name in
