@@ -123,7 +123,10 @@ package struct LedgerEntry: Hashable, Sendable {
 
     /// The encoding for wire and disk.
     package func encode() -> [UInt8] {
-        fields + signature.bytes
+        var writer = ByteWriter(capacity: encodedCount)
+        writer.write(raw: fields)
+        writer.write(raw: signature.bytes)
+        return writer.bytes
     }
 
     /// Reads the encoding and checks every bound; the signature is not verified yet.

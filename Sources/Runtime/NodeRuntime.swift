@@ -137,6 +137,7 @@ package actor NodeRuntime {
         endWatches()
         publish()
         if hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
+            store.catchUp(at: nil, ledger: node.durableLedgerEntries)
             answerEverybody()
             return nil
         }
@@ -152,6 +153,7 @@ package actor NodeRuntime {
         guard nextStir <= now else { return }
         nextStir = now + .seconds(60)
         node.stir(SystemRandom.bytes32())
+        store.catchUp(at: now, ledger: node.durableLedgerEntries)
         saveWaiting()
         exit?.check(routes: nil)
         if network?.changesSilently == true { refreshNetwork(isNew: false) }
@@ -234,7 +236,7 @@ package actor NodeRuntime {
                 ledgerRevision &+= 1
                 continue
             }
-            append(entries)
+            append(entries, at: now.boot)
             entries = []
             guard hasFailed == nil else { return }
             switch action {
@@ -268,7 +270,7 @@ package actor NodeRuntime {
                 }
             }
         }
-        append(entries)
+        append(entries, at: now.boot)
         noteDisk()
     }
 
@@ -296,10 +298,11 @@ package actor NodeRuntime {
         }
     }
 
-    private func append(_ entries: [[UInt8]]) {
+    private func append(_ entries: [[UInt8]], at now: BootInstant) {
         guard !entries.isEmpty else { return }
-        if store.wantsCompaction { store.compactLedger(node.durableLedgerEntries) }
-        store.append(entries)
+        store.store(
+            entries, on: node.configuration.identity.node, at: now,
+            ledger: node.durableLedgerEntries)
     }
 
     private func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {

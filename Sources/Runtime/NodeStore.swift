@@ -39,8 +39,6 @@ package final class NodeStore {
     private let defaults: AtomicFile
     private var defaultsVersion: UInt8
     package internal(set) var restored = RestoredState()
-    /// Whether the ledger's file holds much that may be dead and can be written anew now.
-    var wantsCompaction: Bool { ledger.wantsCompaction && !ledgerWaits }
     /// The founding record exists and cannot be read.
     package let isAmnesiac: Bool
     /// Whether votes reach the disk; a file system that writes everything anew (btrfs) has no room
@@ -50,6 +48,9 @@ package final class NodeStore {
     private var waiting: [String: (file: AtomicFile, bytes: [UInt8])] = [:]
     /// Whether ledger entries wait for the disk.
     package private(set) var ledgerWaits = false
+    private var ledgerBudget = LedgerWriteBudget()
+    /// Whether entries of others were left out for the budget's sake.
+    private var ledgerLags = false
     private var lastFailure: StorageError?
     /// SHA-256 of ledger entries that are left out; see ``leaveOut(_:keepers:)``.
     package internal(set) var quarantine: [Bytes32]
@@ -186,11 +187,53 @@ package final class NodeStore {
         }
     }
 
+    /// Stores entries that arrived together. Past the budget those of other machines, which the mesh
+    /// can tell again, wait for ``catchUp(at:ledger:)``.
+    ///
+    /// - Parameter all: everything that the ledger's file must hold.
+    package func store(
+        _ entries: [[UInt8]], on node: NodeID, at now: BootInstant,
+        ledger all: @autoclosure () -> [[UInt8]]
+    ) {
+        var due = entries
+        if ledgerLags || !ledgerBudget.hasRoom(at: now) {
+            due = entries.filter { bytes in
+                let entry = try? LedgerEntry(decoding: bytes)
+                return entry?.owner == node || entry?.bucket == LedgerBucket.policy
+            }
+            if due.count < entries.count { ledgerLags = true }
+        }
+        guard !due.isEmpty, !ledgerWaits else { return }
+        if ledger.wantsCompaction { compactLedger(at: now, from: all) }
+        ledgerBudget.charge(due, at: now)
+        append(due)
+    }
+
+    /// Writes the entries that were left out, if the budget has room.
+    ///
+    /// - Parameter now: `nil` to write them in any case, before the node ends.
+    package func catchUp(at now: BootInstant?, ledger all: @autoclosure () -> [[UInt8]]) {
+        guard ledgerLags else { return }
+        guard let now else { return compactLedger(all()) }
+        if ledgerBudget.hasRoom(at: now) { compactLedger(at: now, from: all) }
+    }
+
+    private func compactLedger(at now: BootInstant, from all: () -> [[UInt8]]) {
+        // The allocator would keep the room of two more ledgers.
+        defer { Heap.trim() }
+        do {
+            let entries = all()
+            ledgerBudget.charge(entries, at: now)
+            compactLedger(entries)
+        }
+    }
+
     /// Replaces the ledger's file by what is alive.
     package func compactLedger(_ entries: [[UInt8]]) {
         do throws(StorageError) {
             try ledger.compact(entries)
             ledgerWaits = false
+            ledgerLags = false
         } catch {
             ledgerWaits = true
             lastFailure = error

@@ -126,9 +126,8 @@ package final class LedgerFile {
         let path = directory.path(of: name)
         let next = generation + 1
         let header = LedgerFile.header(kind: kind, generation: next)
-        let bytes =
-            try header
-            + LedgerFile.encode(records, generation: next, at: header.count, path: path)
+        let bytes = try LedgerFile.encode(
+            records, behind: header, generation: next, at: 0, path: path)
         guard bytes.count <= LedgerFile.sizeLimit else {
             throw .tooLarge(path: path, size: bytes.count, limit: LedgerFile.sizeLimit)
         }
@@ -199,9 +198,12 @@ extension LedgerFile {
     }
 
     private static func encode(
-        _ records: [[UInt8]], generation: UInt64, at start: Int, path: String
+        _ records: [[UInt8]], behind header: [UInt8] = [], generation: UInt64, at start: Int,
+        path: String
     ) throws(StorageError) -> [UInt8] {
-        var writer = ByteWriter(capacity: 4096)
+        var writer = ByteWriter(
+            capacity: records.reduce(header.count) { $0 + recordOverhead + $1.count })
+        writer.write(raw: header)
         for record in records {
             guard !record.isEmpty, record.count <= recordLimit else {
                 throw .tooLarge(path: path, size: record.count, limit: recordLimit)

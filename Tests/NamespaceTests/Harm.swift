@@ -8,7 +8,7 @@ enum Harm: String, CaseIterable, Sendable {
     case lies
     /// A member that makes up others, under the names and addresses of honest ones.
     case identities
-    /// The same, and these fill the ledger with records.
+    /// The same, and these fill the ledger with records and keep changing them.
     case records
     /// A stranger that repeats what it has recorded, some of it damaged.
     case repetitions

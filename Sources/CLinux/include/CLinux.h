@@ -1,6 +1,7 @@
 #ifndef CLINUX_H
 #define CLINUX_H
 
+#include <malloc.h>
 #include <linux/filter.h>
 #include <stddef.h>
 #include <stdint.h>

@@ -16,10 +16,14 @@ package struct Pretenders {
     private var random: SeededGenerator
     /// All that was said, to be said again.
     private var said: [[ControlFrame]] = []
+    /// Of those that publish.
+    private var ledgers: [LedgerState] = []
+
+    private typealias Entry = (bucket: String, key: String, value: [UInt8])
 
     /// - Parameters:
     ///   - count: so many machines; then the first ones speak again.
-    ///   - publishes: whether each also publishes the records that cost most for their bytes.
+    ///   - publishes: whether each also publishes what costs most for its bytes, again and again.
     package init(token: NetworkToken, count: Int, publishes: Bool, seed: UInt64) {
         self.token = token
         self.count = count
@@ -36,7 +40,9 @@ package struct Pretenders {
     package mutating func round(
         entries: [LedgerEntry], at now: BootInstant
     ) throws -> [ControlFrame] {
-        guard said.count < count else { return said.randomElement(using: &random) ?? [] }
+        guard said.count < count else {
+            return publishes ? try publishAnew(at: now) : said.randomElement(using: &random) ?? []
+        }
         let machines = entries.filter { $0.bucket == MachineRecord.bucket && !$0.isTombstone }
         guard let victim = machines.randomElement(using: &random),
             let record = try? MachineRecord(decoding: victim.value)
@@ -54,20 +60,34 @@ package struct Pretenders {
             configuration: LedgerConfiguration(
                 meshID: token.meshID, signer: key, certificateVerifier: { _ in key.publicKey }),
             at: now)
+        let claim = MachineRecord(
+            hostname: record.hostname, ipv4: record.ipv4, priority: .used, endpoints: [])
+        let frames = try write(
+            [
+                (LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode()),
+                (MachineRecord.bucket, MachineRecord.key, claim.encode()),
+            ] + (publishes ? costlyEntries(of: said.count) : []), to: &ledger, at: now)
+        said.append(frames)
+        if publishes { ledgers.append(ledger) }
+        return frames
+    }
+
+    private mutating func publishAnew(at now: BootInstant) throws -> [ControlFrame] {
+        let number = Int.random(in: ledgers.indices, using: &random)
+        var ledger = ledgers[number]
+        defer { ledgers[number] = ledger }
+        return try write(costlyEntries(of: number), to: &ledger, at: now)
+    }
+
+    private mutating func write(
+        _ entries: [Entry], to ledger: inout LedgerState, at now: BootInstant
+    ) throws -> [ControlFrame] {
         var actions: [LedgerAction] = []
-        for (bucket, key, value) in [
-            (LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode()),
-            (
-                MachineRecord.bucket, MachineRecord.key,
-                MachineRecord(
-                    hostname: record.hostname, ipv4: record.ipv4, priority: .used, endpoints: []
-                ).encode()
-            ),
-        ] + (publishes ? records : []) {
+        for (bucket, key, value) in entries {
             try ledger.put(
                 bucket: bucket, key: key, value: value, at: now, random: &random, into: &actions)
         }
-        let frames = actions.compactMap { action -> ControlFrame? in
+        return actions.compactMap { action in
             guard case .persist(let entry) = action else { return nil }
             var writer = ByteWriter()
             // docs/protocols/ledger.md
@@ -75,18 +95,21 @@ package struct Pretenders {
             writer.write(long: entry.encode())
             return ControlFrame(kind: .ledger, body: writer.bytes)
         }
-        said.append(frames)
-        return frames
     }
 
-    /// Many short records, many short texts, a long pattern, and a name below many others.
-    private var records: [(bucket: String, key: String, value: [UInt8])] {
-        let own = "p\(said.count)"
-        return [
-            (own, (0..<64).map { "TXT \($0)" }.joined(separator: "\n")),
-            ("t." + own, "TXT" + String(repeating: " a", count: 200)),
-            ("/\(own)[a-z]{240}/", "TXT a"),
-            (String(repeating: "a.", count: 60) + own, "TXT a"),
-        ].map { (LedgerBucket.names, $0, Array($1.utf8)) }
+    /// Many short records, many short texts, a long pattern, a name below many others, and facts of
+    /// later releases; others each time.
+    private mutating func costlyEntries(of number: Int) -> [Entry] {
+        let own = "p\(number)"
+        let mark = UInt8.random(in: 100...255, using: &random)
+        let records = [
+            (own, (0..<63).map { "TXT \($0)\n" }.joined() + "TXT \(mark)"),
+            ("t." + own, "TXT \(mark)" + String(repeating: " a", count: 200)),
+            ("/\(own)[a-z]{240}/", "TXT \(mark)"),
+            (String(repeating: "a.", count: 60) + own, "TXT \(mark)"),
+        ]
+        let facts: [UInt8] = (UInt8(128)...255).flatMap { tag -> [UInt8] in [tag, 0, 1, mark] }
+        return records.map { (LedgerBucket.names, $0, Array($1.utf8)) }
+            + [(MachineFacts.bucket, MachineFacts.key, facts)]
     }
 }

@@ -1,0 +1,72 @@
+import Cryptography
+import Foundation
+import Ledger
+import MeshBase
+import Runtime
+import Storage
+import Testing
+
+@Suite("What other machines may write to this one's disk")
+struct LedgerBudgetTests {
+    private let own = SigningKey(seed: SecretBytes(.zero))
+    private let other = SigningKey(
+        seed: SecretBytes(Bytes32(word0: 1, word1: 0, word2: 0, word3: 0)))
+    private let meshID = [UInt8](repeating: 1, count: 16)
+
+    private func certificate(_ value: UInt8, of key: SigningKey) throws -> [UInt8] {
+        var ledger = LedgerState(
+            configuration: LedgerConfiguration(
+                meshID: meshID, signer: key, certificateVerifier: { _ in key.publicKey }),
+            at: .zero)
+        var random = SeededGenerator(seed: 1)
+        var actions: [LedgerAction] = []
+        return try ledger.put(
+            bucket: "members", key: "certificate", value: [value], at: .zero, random: &random,
+            into: &actions
+        ).encode()
+    }
+
+    /// What the next start finds after `body`, which gets a store whose budget is spent.
+    private func restored(after body: (NodeStore) throws -> Void) throws -> [[UInt8]] {
+        let path = NSTemporaryDirectory() + "budget-\(UUID().uuidString.prefix(8))"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        do {
+            let store = try NodeStore(StateDirectory(StateLocation(path: path)))
+            let flood = Array(repeating: [UInt8](repeating: 0, count: 4_096), count: 511)
+            for _ in 0..<8 { store.store(flood, on: own.publicKey, at: .zero, ledger: []) }
+            store.compactLedger([])
+            try body(store)
+        }
+        return try NodeStore(StateDirectory(StateLocation(path: path))).restored.ledgerEntries
+    }
+
+    @Test func ownEntriesAndWithdrawalsNeverWait() throws {
+        let withdrawal = LedgerEntry.policy(key: "a", value: [1], meshID: meshID, rootKey: other)
+        let entries = [
+            try certificate(1, of: other), try certificate(2, of: own), withdrawal.encode(),
+        ]
+        let found = try restored { $0.store(entries, on: own.publicKey, at: .zero, ledger: []) }
+        #expect(found == Array(entries.dropFirst()))
+    }
+
+    @Test(arguments: [(0, false), (60, true), (nil, true)])
+    func entriesOfOthersFollowWithRoomOrAtTheEnd(seconds: Int?, areWritten: Bool) throws {
+        let entries = [try certificate(1, of: other)]
+        let found = try restored { store in
+            store.store(entries, on: own.publicKey, at: .zero, ledger: entries)
+            store.catchUp(at: seconds.map { BootInstant.zero + .seconds($0) }, ledger: entries)
+        }
+        #expect(found == (areWritten ? entries : []))
+    }
+
+    @Test func afterCatchingUpEntriesAreAppendedAgain() throws {
+        let (first, second) = (try certificate(1, of: other), try certificate(2, of: other))
+        let later = BootInstant.zero + .seconds(60)
+        let found = try restored { store in
+            store.store([first], on: own.publicKey, at: .zero, ledger: [])
+            store.catchUp(at: later, ledger: [first])
+            store.store([second], on: own.publicKey, at: later, ledger: [])
+        }
+        #expect(found == [first, second])
+    }
+}
