@@ -121,12 +121,12 @@ extension LedgerState {
         }
         var record = owners.removeValue(forKey: owner) ?? OwnerRecord()
         actions.append(.persist(stored.entry))
-        if let previous = record.entries.updateValue(stored, forKey: stored.entry.id) {
+        if let previous = record.update(with: stored) {
             count(previous.entry, -1, in: &record)
         }
         count(stored.entry, 1, in: &record)
         for evicted in surplus {
-            record.entries[evicted.entry.id] = nil
+            record.remove(evicted.entry.id)
             count(evicted.entry, -1, in: &record)
             actions.append(.erase(evicted.entry.id))
         }
@@ -146,8 +146,8 @@ extension LedgerState {
     func surplus(with candidate: StoredEntry) -> [StoredEntry] {
         guard !candidate.entry.id.isCertificate else { return [] }
         let record = owners[candidate.entry.owner] ?? OwnerRecord()
-        let replaced = record.entries[candidate.entry.id]?.entry
-        let certificate = record.entries[.certificate(of: candidate.entry.owner)]?.entry
+        let replaced = record[candidate.entry.id]?.entry
+        let certificate = record[.certificate(of: candidate.entry.owner)]?.entry
         let count = record.entries.count - (replaced == nil ? 0 : 1) + 1
         let bytes =
             record.byteCount - (replaced?.encodedCount ?? 0) + candidate.entry.encodedCount
@@ -158,7 +158,7 @@ extension LedgerState {
         if count - (certificate == nil ? 0 : 1) <= entryLimit, bytes - exempt <= byteLimit {
             return []
         }
-        var ranked = record.entries.values.filter {
+        var ranked = record.entries.filter {
             $0.entry.id != candidate.entry.id && !$0.entry.id.isCertificate
         }
         ranked.append(candidate)

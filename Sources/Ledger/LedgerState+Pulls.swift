@@ -50,7 +50,7 @@ extension LedgerState {
     }
 
     private func holds(_ entry: LargeEntry) -> Bool {
-        owners[entry.owner]?.entries.values.contains { $0.hash == entry.hash } ?? false
+        owners[entry.owner]?.entries.contains { $0.hash == entry.hash } ?? false
     }
 
     /// Another peer has what we wait for. One chunk proves itself by its hash, so it may come from
@@ -97,7 +97,7 @@ extension LedgerState {
         _ wanted: UInt8, of hash: Bytes32, owner: NodeID, to node: NodeID, at now: BootInstant,
         into actions: inout [LedgerAction]
     ) {
-        guard let stored = owners[owner]?.entries.values.first(where: { $0.hash == hash }) else {
+        guard let stored = owners[owner]?.entries.first(where: { $0.hash == hash }) else {
             return
         }
         let bytes = stored.entry.encode()

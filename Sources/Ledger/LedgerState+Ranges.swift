@@ -57,13 +57,11 @@ extension LedgerState {
     /// The entries of `owner` in the order in which they are sent: the certificate first, so that
     /// one exchange suffices, then by version.
     func ranked(_ owner: NodeID) -> [StoredEntry] {
-        (owners[owner]?.entries.values).map(Array.init).map { entries in
-            entries.sorted { first, second in
-                if first.entry.id.isCertificate != second.entry.id.isCertificate {
-                    return first.entry.id.isCertificate
-                }
-                return second.supersedes(first)
+        owners[owner]?.entries.sorted { first, second in
+            if first.entry.id.isCertificate != second.entry.id.isCertificate {
+                return first.entry.id.isCertificate
             }
+            return second.supersedes(first)
         } ?? []
     }
 }

@@ -63,7 +63,7 @@ extension LedgerState {
             leaving.append(owner)
             freed.entries += record.entries.count
             freed.bytes += record.byteCount
-            freed.userBytes += record.entries.values.lazy.filter(\.entry.isUsers)
+            freed.userBytes += record.entries.lazy.filter(\.entry.isUsers)
                 .reduce(0) { $0 + $1.entry.encodedCount }
             if hasRoom(for: entry, without: freed) { return leaving }
         }
@@ -82,9 +82,9 @@ extension LedgerState {
     /// Lets go of everything that `owner` wrote.
     mutating func forget(_ owner: NodeID, into actions: inout [LedgerAction]) {
         guard var record = owners.removeValue(forKey: owner) else { return }
-        for (id, stored) in record.entries.sorted(by: { $0.key < $1.key }) {
+        for stored in record.entries {
             count(stored.entry, -1, in: &record)
-            actions.append(.erase(id))
+            actions.append(.erase(stored.entry.id))
         }
         order.removeAll { $0 == owner }
         cachedRoot = nil

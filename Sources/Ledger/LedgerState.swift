@@ -75,38 +75,7 @@ extension LedgerState {
         self.init(configuration: configuration, at: now)
         (owners, order, entryCount) = (other.owners, other.order, other.entryCount)
         (byteCount, userByteCount) = (other.byteCount, other.userByteCount)
-        counter = owners[local]?.entries.values.map(\.entry.version).max() ?? 0
-    }
-}
-
-/// All that the ledger holds of one owner.
-struct OwnerRecord: Sendable {
-    var entries: [LedgerKey: StoredEntry] = [:]
-    /// Encoded bytes of the entries.
-    var byteCount = 0
-    /// Over the sorted hashes of the entries.
-    var digest = Bytes32.zero
-    var writes = RateLimit()
-
-    mutating func refreshDigest() {
-        digest = sha256(entries.values.map(\.hash).sorted().flatMap(\.bytes))
-    }
-}
-
-struct StoredEntry: Sendable {
-    let entry: LedgerEntry
-    /// SHA-256 of the encoding.
-    let hash: Bytes32
-
-    init(_ entry: LedgerEntry) {
-        self.entry = entry
-        hash = sha256(entry.encode())
-    }
-
-    /// Whether this write replaces `other`. Two writes with one version exist only when a machine
-    /// was cloned; the hash then picks the same one everywhere.
-    func supersedes(_ other: StoredEntry) -> Bool {
-        (entry.version, hash) > (other.entry.version, other.hash)
+        counter = owners[local]?.entries.map(\.entry.version).max() ?? 0
     }
 }
 
@@ -117,7 +86,7 @@ extension LedgerState {
     package func entries(bucket: String) -> [LedgerEntry] {
         var found: [LedgerEntry] = []
         for record in owners.values {
-            for stored in record.entries.values
+            for stored in record.entries
             where stored.entry.bucket == bucket && !stored.entry.isTombstone {
                 found.append(stored.entry)
             }
@@ -139,9 +108,7 @@ extension LedgerState {
 
     /// Every entry, tombstones included, sorted; for the compaction of the disk file.
     package var allEntries: [LedgerEntry] {
-        order.flatMap { owner in
-            (owners[owner]?.entries.values.map(\.entry) ?? []).sorted { $0.id < $1.id }
-        }
+        order.flatMap { owners[$0]?.entries.map(\.entry) ?? [] }
     }
 
     /// Sorted.
@@ -158,7 +125,7 @@ extension LedgerState {
     }
 
     func held(_ id: LedgerKey) -> StoredEntry? {
-        owners[id.owner]?.entries[id]
+        owners[id.owner]?[id]
     }
 
     package func fingerprint(into fingerprint: inout Fingerprint) {

@@ -9,6 +9,11 @@ package struct RateLimit: Hashable, Sendable {
         emptyAt - now <= interval * (burst - 1)
     }
 
+    /// The first instant at which ``allows(at:interval:burst:)`` holds.
+    package func allowedFrom(interval: Duration, burst: Int) -> BootInstant {
+        emptyAt - interval * (burst - 1)
+    }
+
     /// Counts an event that takes `interval` to leak.
     package mutating func charge(at now: BootInstant, interval: Duration) {
         emptyAt = max(emptyAt, now) + interval

@@ -137,7 +137,7 @@ package actor NodeRuntime {
         endWatches()
         publish()
         if hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
-            store.catchUp(at: nil, ledger: node.durableLedgerEntries)
+            store.flush(ledger: node.durableLedgerEntries)
             answerEverybody()
             return nil
         }

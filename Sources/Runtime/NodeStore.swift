@@ -210,12 +210,13 @@ package final class NodeStore {
     }
 
     /// Writes the entries that were left out, if the budget has room.
-    ///
-    /// - Parameter now: `nil` to write them in any case, before the node ends.
-    package func catchUp(at now: BootInstant?, ledger all: @autoclosure () -> [[UInt8]]) {
-        guard ledgerLags else { return }
-        guard let now else { return compactLedger(all()) }
-        if ledgerBudget.hasRoom(at: now) { compactLedger(at: now, from: all) }
+    package func catchUp(at now: BootInstant, ledger all: @autoclosure () -> [[UInt8]]) {
+        if ledgerLags, ledgerBudget.hasRoom(at: now) { compactLedger(at: now, from: all) }
+    }
+
+    /// Writes the entries that were left out, whatever the budget says: the node is about to end.
+    package func flush(ledger all: @autoclosure () -> [[UInt8]]) {
+        if ledgerLags { compactLedger(all()) }
     }
 
     private func compactLedger(at now: BootInstant, from all: () -> [[UInt8]]) {

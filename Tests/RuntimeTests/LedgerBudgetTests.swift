@@ -49,12 +49,21 @@ struct LedgerBudgetTests {
         #expect(found == Array(entries.dropFirst()))
     }
 
-    @Test(arguments: [(0, false), (60, true), (nil, true)])
-    func entriesOfOthersFollowWithRoomOrAtTheEnd(seconds: Int?, areWritten: Bool) throws {
+    @Test func entriesOfOthersAreWrittenAtTheEnd() throws {
         let entries = [try certificate(1, of: other)]
         let found = try restored { store in
             store.store(entries, on: own.publicKey, at: .zero, ledger: entries)
-            store.catchUp(at: seconds.map { BootInstant.zero + .seconds($0) }, ledger: entries)
+            store.flush(ledger: entries)
+        }
+        #expect(found == entries)
+    }
+
+    @Test(arguments: [(0, false), (60, true)])
+    func entriesOfOthersFollowWhenThereIsRoom(seconds: Int, areWritten: Bool) throws {
+        let entries = [try certificate(1, of: other)]
+        let found = try restored { store in
+            store.store(entries, on: own.publicKey, at: .zero, ledger: entries)
+            store.catchUp(at: .zero + .seconds(seconds), ledger: entries)
         }
         #expect(found == (areWritten ? entries : []))
     }

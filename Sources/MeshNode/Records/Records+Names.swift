@@ -34,8 +34,10 @@ struct ZoneContent: Sendable {
     }
 
     /// The next table is made no sooner.
-    var restsUntil: BootInstant { paidUntil - Self.restPerRecord * Self.tableBurst }
-    private var paidUntil = BootInstant.zero
+    var restsUntil: BootInstant {
+        tableRate.allowedFrom(interval: Self.restPerRecord, burst: Self.tableBurst)
+    }
+    private var tableRate = RateLimit()
     var tableDue: BootInstant? { isStale ? restsUntil : nil }
 
     /// So many machines and published records go into tables without a rest: one large table, or many
@@ -46,7 +48,7 @@ struct ZoneContent: Sendable {
     /// Past the burst, rests several times as long as the table took to make, so that those who publish
     /// cannot keep the node at it.
     mutating func tableMade(of records: Int, at now: BootInstant) {
-        paidUntil = max(paidUntil, now) + Self.restPerRecord * records
+        tableRate.charge(at: now, interval: Self.restPerRecord * records)
     }
 
     // The newest table
