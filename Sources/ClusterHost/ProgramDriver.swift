@@ -31,7 +31,7 @@ extension DatastoreRunner {
 /// environment of PATH alone, and a minute each (`run` aside). It answers with its exit code, with
 /// what it prints and, when it fails, with the last line of its error output.
 /// docs/how-to/bring-your-own-datastore.md lists the verbs.
-final class ProgramDriver: DatastoreDriver {
+package final class ProgramDriver: DatastoreDriver {
     private let path: String
     private let interface: String
     /// The program's own, 0700.
@@ -133,7 +133,7 @@ final class ProgramDriver: DatastoreDriver {
 
     /// One line a machine: `ID NAME IPV4 server|agent voter|learner|- ready|down`, the id in
     /// hexadecimal digits. `nil` for anything else.
-    static func nodes(inList text: String) -> [K3sNode]? {
+    package static func nodes(inList text: String) -> [K3sNode]? {
         var nodes: [K3sNode] = []
         for line in text.split(separator: "\n") {
             let words = line.split(separator: " ")

@@ -106,9 +106,14 @@ extension LedgerState {
         held(.certificate(of: owner))?.entry.value
     }
 
-    /// Every entry, tombstones included, sorted; for the compaction of the disk file.
+    /// Every entry, tombstones included, sorted by owner, then by id.
     package var allEntries: [LedgerEntry] {
         order.flatMap { owners[$0]?.entries.map(\.entry) ?? [] }
+    }
+
+    /// The encodings of ``allEntries``, made one at a time: together they are megabytes.
+    package var encodedEntries: some Sequence<[UInt8]> {
+        order.lazy.flatMap { [owners] in owners[$0]?.entries ?? [] }.map { $0.entry.encode() }
     }
 
     /// Sorted.

@@ -16,9 +16,8 @@ struct LedgerWriteBudget {
         rate.allows(at: now, interval: Self.pageInterval, burst: Self.burstPages)
     }
 
-    /// Counts one write of these records.
-    mutating func charge(_ records: [[UInt8]], at now: BootInstant) {
-        let bytes = records.reduce(0) { $0 + $1.count }
+    /// Counts one write.
+    mutating func charge(bytes: Int, at now: BootInstant) {
         rate.charge(at: now, interval: Self.pageInterval * (1 + bytes / Self.pageBytes))
     }
 }

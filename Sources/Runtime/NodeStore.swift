@@ -193,7 +193,7 @@ package final class NodeStore {
     /// - Parameter all: everything that the ledger's file must hold.
     package func store(
         _ entries: [[UInt8]], on node: NodeID, at now: BootInstant,
-        ledger all: @autoclosure () -> [[UInt8]]
+        ledger all: @autoclosure () -> some Sequence<[UInt8]>
     ) {
         var due = entries
         if ledgerLags || !ledgerBudget.hasRoom(at: now) {
@@ -205,32 +205,30 @@ package final class NodeStore {
         }
         guard !due.isEmpty, !ledgerWaits else { return }
         if ledger.wantsCompaction { compactLedger(at: now, from: all) }
-        ledgerBudget.charge(due, at: now)
+        ledgerBudget.charge(bytes: due.reduce(0) { $0 + $1.count }, at: now)
         append(due)
     }
 
     /// Writes the entries that were left out, if the budget has room.
-    package func catchUp(at now: BootInstant, ledger all: @autoclosure () -> [[UInt8]]) {
+    package func catchUp(at now: BootInstant, ledger all: @autoclosure () -> some Sequence<[UInt8]>)
+    {
         if ledgerLags, ledgerBudget.hasRoom(at: now) { compactLedger(at: now, from: all) }
     }
 
     /// Writes the entries that were left out, whatever the budget says: the node is about to end.
-    package func flush(ledger all: @autoclosure () -> [[UInt8]]) {
+    package func flush(ledger all: @autoclosure () -> some Sequence<[UInt8]>) {
         if ledgerLags { compactLedger(all()) }
     }
 
-    private func compactLedger(at now: BootInstant, from all: () -> [[UInt8]]) {
-        // The allocator would keep the room of two more ledgers.
-        defer { Heap.trim() }
-        do {
-            let entries = all()
-            ledgerBudget.charge(entries, at: now)
-            compactLedger(entries)
-        }
+    private func compactLedger(at now: BootInstant, from all: () -> some Sequence<[UInt8]>) {
+        compactLedger(all())
+        ledgerBudget.charge(bytes: ledger.size, at: now)
+        // So much has changed that whole pages of the heap are free.
+        Heap.trim()
     }
 
     /// Replaces the ledger's file by what is alive.
-    package func compactLedger(_ entries: [[UInt8]]) {
+    package func compactLedger(_ entries: some Sequence<[UInt8]>) {
         do throws(StorageError) {
             try ledger.compact(entries)
             ledgerWaits = false
@@ -249,7 +247,7 @@ package final class NodeStore {
     /// Tries again to write what waits.
     ///
     /// - Parameter entries: everything that the ledger's file must hold.
-    package func writeWaiting(ledger entries: @autoclosure () -> [[UInt8]]) {
+    package func writeWaiting(ledger entries: @autoclosure () -> some Sequence<[UInt8]>) {
         for (file, bytes) in waiting.values { replace(file, with: bytes) }
         if ledgerWaits { compactLedger(entries()) }
     }

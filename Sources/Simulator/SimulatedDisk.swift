@@ -42,7 +42,7 @@ struct SimulatedDisk {
         case .ledgerEntry(let bytes):
             let added = ledgerEntries.count - rewrittenCount
             if added > max(rewrittenCount, Self.rewriteCount), let node {
-                ledgerEntries = node.durableLedgerEntries
+                ledgerEntries = Array(node.durableLedgerEntries)
                 rewrittenCount = ledgerEntries.count
             }
             ledgerEntries.append(bytes)

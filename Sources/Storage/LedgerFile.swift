@@ -106,7 +106,9 @@ package final class LedgerFile {
         let path = directory.path(of: name)
         guard !hasFailed else { throw .failedEarlier(path: path) }
         guard !records.isEmpty else { return }
-        let bytes = try LedgerFile.encode(records, generation: generation, at: size, path: path)
+        var writer = ByteWriter()
+        try LedgerFile.encode(records, generation: generation, at: size, path: path, into: &writer)
+        let bytes = writer.bytes
         guard size + bytes.count <= LedgerFile.sizeLimit else {
             throw .tooLarge(path: path, size: size + bytes.count, limit: LedgerFile.sizeLimit)
         }
@@ -122,12 +124,14 @@ package final class LedgerFile {
 
     /// Replaces the whole file by `records`: afterwards, or after a crash, it holds the old records
     /// or the new ones. It also repairs a file whose last append failed.
-    package func compact(_ records: [[UInt8]]) throws(StorageError) {
+    package func compact(_ records: some Sequence<[UInt8]>) throws(StorageError) {
         let path = directory.path(of: name)
         let next = generation + 1
-        let header = LedgerFile.header(kind: kind, generation: next)
-        let bytes = try LedgerFile.encode(
-            records, behind: header, generation: next, at: 0, path: path)
+        // A buffer that grew would be there twice; pages that stay empty cost nothing.
+        var writer = ByteWriter(capacity: LedgerFile.sizeLimit)
+        writer.write(raw: LedgerFile.header(kind: kind, generation: next))
+        try LedgerFile.encode(records, generation: next, at: 0, path: path, into: &writer)
+        let bytes = writer.bytes
         guard bytes.count <= LedgerFile.sizeLimit else {
             throw .tooLarge(path: path, size: bytes.count, limit: LedgerFile.sizeLimit)
         }
@@ -198,12 +202,9 @@ extension LedgerFile {
     }
 
     private static func encode(
-        _ records: [[UInt8]], behind header: [UInt8] = [], generation: UInt64, at start: Int,
-        path: String
-    ) throws(StorageError) -> [UInt8] {
-        var writer = ByteWriter(
-            capacity: records.reduce(header.count) { $0 + recordOverhead + $1.count })
-        writer.write(raw: header)
+        _ records: some Sequence<[UInt8]>, generation: UInt64, at start: Int, path: String,
+        into writer: inout ByteWriter
+    ) throws(StorageError) {
         for record in records {
             guard !record.isEmpty, record.count <= recordLimit else {
                 throw .tooLarge(path: path, size: record.count, limit: recordLimit)
@@ -213,7 +214,6 @@ extension LedgerFile {
             writer.write(checksum(record, generation: generation, at: offset))
             writer.write(raw: record)
         }
-        return writer.bytes
     }
 
     /// The whole records from the front, and the offset behind the last of them.

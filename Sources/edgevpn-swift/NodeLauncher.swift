@@ -21,6 +21,7 @@ enum NodeLauncher {
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
         logger.logLevel = config.logLevel
         OpenFileLimit.raise()
+        Heap.releaseLargeBlocks()
         // A terminal that closes, and `reload` of service managers: there is nothing to read anew.
         signal(SIGHUP, SIG_IGN)
         let ciphers = try choosePacketCiphers(config.cipherLibrary)

@@ -143,7 +143,7 @@ extension Node {
     }
 
     /// Every entry that the disk must hold, tombstones included.
-    package var durableLedgerEntries: [[UInt8]] { records.ledger.allEntries.map { $0.encode() } }
+    package var durableLedgerEntries: some Sequence<[UInt8]> { records.ledger.encodedEntries }
 
     /// Equal on two nodes whose ledgers are equal.
     package var ledgerDigest: Bytes32 { records.ledger.digest }

@@ -70,7 +70,7 @@ struct Machine {
             case .leases(let bytes): disk.leases = bytes
             case .leaseVoters(let bytes): disk.leaseVoters = bytes
             case .ledgerEntry(let bytes): disk.ledgerEntries.append(bytes)
-            case .ledgerShrank: disk.ledgerEntries = node.durableLedgerEntries
+            case .ledgerShrank: disk.ledgerEntries = Array(node.durableLedgerEntries)
             case .peerCache(let bytes): disk.peerCache = bytes
             case .dhtContacts(let bytes): disk.dhtContacts = bytes
             case .certificate, .timestamp: break
