@@ -13,7 +13,7 @@ import Testing
 
     @Test(arguments: [
         "1 a 10.0.0.1 server voter", "1 a ten server voter ready", "-1 a 10.0.0.1 agent - ready",
-        "10000000000000000 a 10.0.0.1 agent - ready",
+        "10000000000000000 a 10.0.0.1 agent - ready", "1 a 10.0.0.1 agent - ready now",
     ])
     func aLineOfAnotherShapeSpoilsTheList(line: String) {
         #expect(ProgramDriver.nodes(inList: "2 b 10.0.0.2 agent - ready\n" + line) == nil)
