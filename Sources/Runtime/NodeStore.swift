@@ -223,7 +223,7 @@ package final class NodeStore {
     private func compactLedger(at now: BootInstant, from all: () -> some Sequence<[UInt8]>) {
         compactLedger(all())
         ledgerBudget.charge(bytes: ledger.size, at: now)
-        // So much has changed that whole pages of the heap are free.
+        // The entries that were replaced may have left whole pages free.
         Heap.trim()
     }
 
