@@ -126,18 +126,16 @@ let package = Package(
                     lifecycle,
                 ]),
         module("Simulator", values + cores + ["MeshNode"]),
+        // Yams is here for libyaml, which it contains.
+        module("YAML", ["Configuration", .product(name: "Yams", package: "Yams")]),
 
         // 6
         module("Configuration", values + ["ClusterPlan", "MeshNode", logging]),
         module("HTTPAPI", ["Configuration", "NetAddress"] + nio),
-        module("ClusterHost", values + ["ClusterPlan", "Configuration", "CProcess"] + x509),
         module(
-            "Kairos",
-            [
-                "MeshBase", "Configuration", "Consensus", "MeshNode",
-                // For libyaml, which is its other half.
-                .product(name: "Yams", package: "Yams"),
-            ]),
+            "ClusterHost",
+            values + ["ClusterPlan", "Configuration", "CProcess", "LinuxIO", "YAML"] + x509),
+        module("Kairos", ["MeshBase", "Configuration", "Consensus", "MeshNode", "YAML"]),
 
         // 7
         module(
@@ -235,6 +233,7 @@ let package = Package(
                 "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
                 logging,
             ]),
+        tests("YAMLTests", ["YAML", "Configuration"]),
         tests(
             "KairosTests",
             ["Kairos", "MeshBase", "Configuration", "ClusterPlan", "Consensus", "MeshNode"]),

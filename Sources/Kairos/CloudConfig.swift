@@ -1,4 +1,5 @@
 import Configuration
+import YAML
 
 /// A setting and where it stands.
 package struct Located<Value: Hashable & Sendable>: Hashable, Sendable {

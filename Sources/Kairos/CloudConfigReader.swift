@@ -1,4 +1,5 @@
 import Configuration
+import YAML
 
 /// Looks up values by the keys that lead to them, and collects what is wrong with them.
 struct CloudConfigReader {

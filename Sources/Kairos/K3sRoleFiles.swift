@@ -1,4 +1,5 @@
 import Configuration
+import YAML
 
 /// What a cloud-config tells K3s, as K3s' own files have it: a machine learns late whether it is a server
 /// or an agent.

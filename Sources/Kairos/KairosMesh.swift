@@ -1,6 +1,7 @@
 import Configuration
 import Consensus
 import MeshNode
+import YAML
 
 /// The section `p2p:` in this program's own terms.
 struct KairosMesh {

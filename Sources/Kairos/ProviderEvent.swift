@@ -1,5 +1,6 @@
 import Configuration
 import FoundationEssentials
+import YAML
 
 /// What Kairos' agent asks of a provider: the event's name as the only argument, this as JSON on standard
 /// input, and a ``ProviderAnswer`` on standard output (go-pluggable, `Event` and `EventResponse`).

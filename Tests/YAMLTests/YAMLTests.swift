@@ -1,6 +1,6 @@
 import Configuration
-import Kairos
 import Testing
+import YAML
 
 /// A value in the shortest form that shows what was read.
 private func shown(_ value: YAMLValue) -> String {

@@ -9,16 +9,24 @@ import Configuration
 package func readYAML(_ text: String, file: String, sections names: Set<String>)
     throws(ConfigProblem) -> [YAMLEntry]
 {
-    var reader = YAMLReader(text, file: file, sections: names)
-    return try reader.sections()
+    var reader = YAMLReader(text, file: file)
+    return try reader.sections(names)
+}
+
+/// Parses every document in `text`. An empty document is a null value.
+///
+/// - Parameter file: the name that error messages use for the text.
+package func readYAMLDocuments(_ text: String, file: String) throws(ConfigProblem) -> [YAMLValue] {
+    var reader = YAMLReader(text, file: file)
+    return try reader.documents()
 }
 
 /// Puts values together, each with its line.
 private struct YAMLReader: ~Copyable {
-    private let names: Set<String>
+    private var names: Set<String> = []
     private var events: YAMLEvents
     /// Whether the section that is being read is one of `names`.
-    private var isAskedFor = false
+    private var isAskedFor = true
 
     private struct Anchored {
         var value: YAMLValue
@@ -37,12 +45,22 @@ private struct YAMLReader: ~Copyable {
     /// A cloud-config is nested five times at most where it is read.
     private static let depthLimit = 32
 
-    init(_ text: String, file: String, sections names: Set<String>) {
-        self.names = names
+    init(_ text: String, file: String) {
         events = YAMLEvents(text, file: file)
     }
 
-    mutating func sections() throws(ConfigProblem) -> [YAMLEntry] {
+    mutating func documents() throws(ConfigProblem) -> [YAMLValue] {
+        var documents: [YAMLValue] = []
+        while let event = try events.next() {
+            documents.append(try value(event, depth: 0))
+            // The end of the document.
+            _ = try events.next()
+        }
+        return documents
+    }
+
+    mutating func sections(_ names: Set<String>) throws(ConfigProblem) -> [YAMLEntry] {
+        self.names = names
         guard let event = try events.next(), case .mapping = event.kind else { return [] }
         return try entries(depth: 0).filter { names.contains($0.key) }
     }
@@ -59,6 +77,7 @@ private struct YAMLReader: ~Copyable {
             // A plain null is nothing (YAML 1.2 section 10.3.2).
             let isNothing = isPlain && ["", "~", "null", "Null", "NULL"].contains(text)
             if !isNothing { value.content = .text(text) }
+            value.isPlain = isPlain
         case .list:
             var items: [YAMLValue] = []
             while let item = try events.next() {
@@ -73,6 +92,7 @@ private struct YAMLReader: ~Copyable {
                     fix: "write &\(name) before that value, further up, or put this one in quotes")
             }
             value.content = known.value.content
+            value.isPlain = known.value.isPlain
             count += known.count
             try check(depth + known.height, event.place)
         }
