@@ -15,7 +15,7 @@ package struct Datastore: Sendable {
     package var k3s: (@Sendable (DatastoreSetup) -> K3sSettings)?
 
     /// In the order in which they are named to people.
-    package static let all = [etcd, k3s, k0s, program]
+    package static let all = [etcd, k3s, kubeadm, k0s, program]
 
     package static var kinds: [DatastoreKind] { all.map(\.kind) }
 
@@ -42,6 +42,10 @@ package struct DatastoreSetup: Sendable {
     package var apiNames: @Sendable (IPAddress) -> [String]
     /// The command that units ask before they start; see ``UnitGate``.
     package var gate: [String]
+    /// The DNS zone of the mesh.
+    package var zone: String = ""
+    /// The shared API address of the mesh that a server's address belongs to.
+    package var apiAddress: @Sendable (IPAddress) -> IPAddress? = { _ in nil }
 
     package init(
         config: NodeConfig, stateDirectory: String?,

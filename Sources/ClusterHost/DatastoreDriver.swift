@@ -57,6 +57,13 @@ protocol DatastoreDriver: AnyObject {
     func checkSettings(_ record: HostRecord) throws(HostFailure)
     /// The program that is the datastore, in the foreground, and its arguments; no secrets.
     func command(_ record: HostRecord) throws(HostFailure) -> [String]
+    /// Runs the setup steps that need the started process, such as `kubeadm join`. Called after
+    /// every start.
+    func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure)
+    /// Clears away what a failed join left, so that a new grant can be used. The process has stopped.
+    func discardJoin() throws(HostFailure)
+    /// Brings this machine's pod network up to date, if the datastore does not do that itself.
+    func connectPods(of nodes: [K3sNode], _ record: HostRecord) throws(HostFailure)
     /// - Throws: with the reason while this machine's part does not serve yet.
     func checkReadiness(_ record: HostRecord) throws(HostFailure)
     /// Why the member that runs here is none any more, if so: it joins anew.
@@ -104,6 +111,9 @@ extension DatastoreDriver {
     func hasJoined(_ record: HostRecord) -> Bool { record.role == .server }
     func mayHoldVoidGrant(_ record: HostRecord) -> Bool { false }
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {}
+    func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {}
+    func discardJoin() throws(HostFailure) {}
+    func connectPods(of nodes: [K3sNode], _ record: HostRecord) throws(HostFailure) {}
     func settingsHash() throws(HostFailure) -> Bytes32? { nil }
     func checkSettings(_ record: HostRecord) throws(HostFailure) {}
     func checkHealth(_ record: HostRecord) throws(HostFailure) { try checkReadiness(record) }

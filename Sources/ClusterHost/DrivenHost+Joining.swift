@@ -84,8 +84,10 @@ extension DrivenHost {
         do throws(HostFailure) {
             let limit =
                 isNew || record.role == .agent ? settings.joinTimeout : DrivenHost.healthLimit
+            let deadline = bootTime + limit
+            try driver.completeStart(record, until: deadline)
             do throws(HostFailure) {
-                try waitUntilReady(record, until: bootTime + limit)
+                try waitUntilReady(record, until: deadline)
             } catch {
                 // The others may not be up yet; who joins must be seen to have joined.
                 guard isMember, service.isRunning, !mailbox.isInterrupted(within: 0)
@@ -107,6 +109,7 @@ extension DrivenHost {
             let hasTimedOut = service.isRunning && !mailbox.isInterrupted(within: 0)
             giveUpStart(ofMember: isMember)
             guard hasTimedOut, driver.mayHoldVoidGrant(record) else { throw error }
+            try driver.discardJoin()
             // Without a record the machine asks for admission again.
             removeFile(paths.record)
             report(.startFailed(.badGrant, reason: error.description))
@@ -131,6 +134,8 @@ extension DrivenHost {
             if record.role == .agent, !nodes.contains(where: { driver.isOwn($0, record) }) {
                 throw HostFailure("this machine is not listed")
             }
+            try storePodNetworks(of: nodes.first { driver.isOwn($0, record) })
+            try driver.connectPods(of: nodes, record)
             let voters = nodes.filter(\.isVoter)
             let addresses = voters.compactMap(\.ipv4).sorted()
             let known = record
@@ -158,6 +163,15 @@ extension DrivenHost {
             }
             report(.unobservable(reason: error.description))
         }
+    }
+
+    /// Writes the file from which the node advertises this machine's pod networks. The file moves
+    /// aside with the rest of the directory when the machine leaves the cluster.
+    private func storePodNetworks(of node: K3sNode?) throws(HostFailure) {
+        guard let node, !node.podNetworks.isEmpty else { return }
+        try updateFile(
+            paths.directory + "/" + PodNetworkFile.name,
+            Array(PodNetworkFile.text(node.podNetworks).utf8))
     }
 
     /// Stops what is no part of the cluster any more; the next start finds out the same and joins anew.

@@ -93,6 +93,7 @@ final class DrivenHost: DatastoreHost {
                 try driver.configure(record, servers: [])
                 try start(record, deadline: deadline, isBound: true, until: deadline)
             }
+            try driver.completeStart(record, until: deadline)
             try waitUntilReady(record, until: deadline)
             service.extend(to: deadline)
             let cluster = ClusterIdentity(

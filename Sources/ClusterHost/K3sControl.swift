@@ -9,6 +9,8 @@ struct K3sControl {
     let kubeconfig: String
     /// Ends a running command when readable.
     let interrupt: Int32
+    /// The arguments that come first in every kubectl command.
+    var leadingArguments: [String] = ["kubectl"]
 
     /// Milliseconds. K3s' etcd elects within ten seconds.
     static let limit = 15_000
@@ -136,7 +138,8 @@ struct K3sControl {
     /// Runs a word of `kubectl`.
     func run(_ words: [String], limit: Int) -> CommandOutput {
         call(
-            ["kubectl", "--kubeconfig", kubeconfig, "--request-timeout=\(limit / 1000)s"] + words,
+            leadingArguments + ["--kubeconfig", kubeconfig, "--request-timeout=\(limit / 1000)s"]
+                + words,
             limit: limit + 2_000)
     }
 

@@ -14,6 +14,8 @@ package struct K3sNode: Hashable, Sendable {
     /// It is being deleted and waits for a finalizer: for everybody but a machine of the same name
     /// it is gone.
     package var isLeaving = false
+    /// The Node's `spec.podCIDRs`.
+    package var podNetworks: [IPPrefix] = []
 
     package init(
         id: UInt64, name: String, ipv4: IPAddress?, isServer: Bool, isVoter: Bool, isReady: Bool,
@@ -46,7 +48,7 @@ extension K3sPlan {
         + "READY:.status.conditions[?(@.type==\"Ready\")].status,"
         + leavingColumn
 
-    package static let leavingColumn = "GONE:.metadata.deletionTimestamp"
+    package static let leavingColumn = "GONE:.metadata.deletionTimestamp,PODS:.spec.podCIDRs[*]"
 
     /// Reads what `kubectl get nodes` printed with ``nodeColumns``; `nil` when a line has another
     /// shape. Versions without the condition EtcdIsVoter label a server only once it votes.
@@ -54,7 +56,7 @@ extension K3sPlan {
         var nodes: [K3sNode] = []
         for line in text.split(separator: "\n") {
             let fields = line.split(separator: " ")
-            guard fields.count == 7, nodes.count < nodeLimit,
+            guard fields.count == 8, nodes.count < nodeLimit,
                 let id = UInt64(fields[1].filter { $0 != "-" }.prefix(16), radix: 16)
             else { return nil }
             let address = fields[2].split(separator: ",").lazy.compactMap { IPAddress(String($0)) }
@@ -65,6 +67,7 @@ extension K3sPlan {
                     id: id, name: String(fields[0].prefix(253)), ipv4: address, isServer: isServer,
                     isVoter: isServer && (fields[4] == "True" || fields[4] == "<none>"),
                     isReady: fields[5] == "True", isLeaving: fields[6] != "<none>"))
+            nodes[nodes.count - 1].podNetworks = PodNetworkFile.networks(in: fields[7])
         }
         return nodes
     }

@@ -95,7 +95,7 @@ extension Netlink {
         }
     }
 
-    private func withRoute(
+    func withRoute(
         _ prefix: IPPrefix, _ index: UInt32, _ operation: String,
         _ body: (OpaquePointer) throws(NetlinkError) -> Void
     ) throws(NetlinkError) {

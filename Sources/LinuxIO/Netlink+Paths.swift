@@ -16,6 +16,8 @@ package struct RouteHops: Hashable, Sendable {
     package var isAutomatic: Bool
     /// A node made it and takes it away again.
     package var isMarked: Bool
+    /// A node added it for another machine's pods.
+    var isPodRoute: Bool
 }
 
 extension Netlink {
@@ -67,6 +69,7 @@ extension RouteHops {
             }
         }
         isMarked = rtnl_route_get_protocol(route) == Netlink.routeMark
+        isPodRoute = rtnl_route_get_protocol(route) == Netlink.podRouteMark
         isAutomatic = [RTPROT_KERNEL, RTPROT_RA].contains(Int32(rtnl_route_get_protocol(route)))
     }
 }

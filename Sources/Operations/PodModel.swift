@@ -37,15 +37,16 @@ package struct PodModel: Codable, Hashable, Sendable {
         case .missing:
             state = .unreached
             reason = "this machine has no route to them"
-            fix = "look whether K3s runs here and on \(machine); it writes the route within seconds"
+            fix =
+                "check that Kubernetes is running here and on \(machine); the route then appears within seconds"
         case .reserved:
             state = .unreached
             reason = "the mesh has these addresses itself, or no pod can have them"
             fix = "a cluster on this mesh needs another `cluster-cidr`"
         case .elsewhere(let address):
             state = .unreached
-            reason = "K3s here sends them to \(address), which is not \(machine)'s address"
-            fix = "restart K3s here and on \(machine)"
+            reason = "Kubernetes here sends them to \(address), which is not \(machine)'s address"
+            fix = "restart Kubernetes here and on \(machine)"
         case .unclaimed(let isOld):
             state = .unreached
             reason =
@@ -55,7 +56,7 @@ package struct PodModel: Codable, Hashable, Sendable {
             fix =
                 isOld
                 ? "update edgevpn-swift on \(machine)"
-                : "look whether K3s runs there and /run/flannel/subnet.env names them"
+                : "check that Kubernetes is running on \(machine) and that its Node has a podCIDR"
         }
     }
 

@@ -125,6 +125,24 @@ package struct LinkTopology: Sendable {
         return Set(chosen.map(\.index))
     }
 
+    /// The bridges that pods are attached to, and their ports. No peer can be discovered there, and
+    /// workloads have no business receiving the node's announcements.
+    ///
+    /// - Parameter networks: this machine's pod networks.
+    package func podLinks(_ networks: [IPPrefix]) -> Set<UInt32> {
+        let bridges = links.values.filter { link in
+            link.name == Self.podBridge
+                || link.kind == .bridge && role(of: link.index) != .uplink
+                    && link.addresses.contains { address in
+                        networks.contains { $0.contains(address) }
+                    }
+        }
+        return Set(bridges.flatMap { [$0.index] + (ports[$0.index] ?? []) })
+    }
+
+    /// The CNI bridge plugin's default name, which exists before the pod network is known.
+    private static let podBridge = "cni0"
+
     /// - Parameter above: the devices above it, which lead here; a loop of them leads nowhere.
     private func role(
         of index: UInt32, above: Set<UInt32>, _ egress: (IPAddress) -> UInt32?

@@ -20,12 +20,14 @@ struct NetworkView {
     /// Whether there is a device that can change where it leads without an announcement.
     var changesSilently: Bool
 
-    /// - Parameter overlay: the name of the mesh's device.
-    init(_ netlink: Netlink, overlay: String?) throws(NetlinkError) {
+    /// - Parameters:
+    ///   - overlay: the name of the mesh's device.
+    ///   - podNetworks: this machine's own.
+    init(_ netlink: Netlink, overlay: String?, podNetworks: [IPPrefix] = []) throws(NetlinkError) {
         let own = overlay.flatMap { netlink.index(of: $0) }
         let interfaces = try netlink.interfaces()
         let all = try netlink.routesOfAllTables()
-        pods = LocalPods(all, overlay: own)
+        pods = LocalPods(networks: podNetworks, among: all, overlay: own)
         // The mesh's own datagrams do not take them.
         let exits = all.filter { $0.isMarked && $0.destination.length == 0 }
         exitRoutes = InternetFamilies(
@@ -37,6 +39,7 @@ struct NetworkView {
         let topology = LinkTopology(
             links: interfaces.map { NetworkLink($0) }, routes: routes, own: own, egress: egress)
         let announced = topology.announced
+        let podLinks = topology.podLinks(podNetworks)
         let usable = interfaces.filter {
             $0.isUp && !$0.isLoopback && topology.role(of: $0.index) != .overlay
         }
@@ -46,7 +49,8 @@ struct NetworkView {
                     index: interface.index, name: interface.name,
                     addresses: interface.addresses.map(\.ip),
                     prefixes: interface.addresses.map(\.prefix),
-                    isMulticast: interface.canMulticast && !interface.isPointToPoint,
+                    isMulticast: interface.canMulticast && !interface.isPointToPoint
+                        && !podLinks.contains(interface.index),
                     isAnnounced: announced.contains(interface.index))
             },
             overlay: OverlayDestinations(routes: routes, topology: topology, egress: egress))

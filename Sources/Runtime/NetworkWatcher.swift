@@ -1,4 +1,5 @@
 import LinuxIO
+import NetAddress
 
 /// Notices when links, addresses or routes of the machine change.
 final class NetworkWatcher {
@@ -16,8 +17,8 @@ final class NetworkWatcher {
     /// The networks as they are now; `nil` when the kernel does not answer.
     ///
     /// - Parameter overlay: the name of the mesh's device.
-    func look(overlay: String?) -> NetworkView? {
+    func look(overlay: String?, podNetworks: [IPPrefix]) -> NetworkView? {
         guard let netlink = try? Netlink() else { return nil }
-        return try? NetworkView(netlink, overlay: overlay)
+        return try? NetworkView(netlink, overlay: overlay, podNetworks: podNetworks)
     }
 }

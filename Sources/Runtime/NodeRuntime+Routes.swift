@@ -3,6 +3,9 @@ import NetAddress
 
 /// Networks behind members, as the kernel sees them.
 extension NodeRuntime {
+    /// This machine's own pod networks.
+    var podNetworks: [IPPrefix] { LocalPods.ownNetworks(stateDirectory: store.directory.path) }
+
     /// Has the kernel send what is for these networks into the mesh. By then the packet threads know
     /// whom to give it.
     func setNetworks() {

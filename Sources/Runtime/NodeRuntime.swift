@@ -199,7 +199,9 @@ package actor NodeRuntime {
     /// - Parameter isNew: whether links or addresses changed; a link that was away and is back looks
     ///   as before.
     private func refreshNetwork(isNew: Bool = true) {
-        guard let found = changes.look(overlay: interface?.name) else { return }
+        guard let found = changes.look(overlay: interface?.name, podNetworks: podNetworks) else {
+            return
+        }
         let former = network
         network = found
         interface?.device.setNeeded(!found.dependents.isEmpty)
@@ -375,6 +377,7 @@ package actor NodeRuntime {
     /// Feeds what a host command came to.
     package func report(_ report: HostReport) {
         step(.host(report))
+        if let network, network.pods.networks != podNetworks { refreshNetwork(isNew: false) }
         publish()
     }
 

@@ -117,7 +117,9 @@ package final class NodeService: Service {
         configuration.internet = (try? InternetFamilies.current()) ?? []
         configuration.canOpenSockets = true
         configuration.keepsFoundingLog = config.foundingLog != nil
-        configuration.pods = device.flatMap { LocalPods.current(on: $0.name) } ?? LocalPods()
+        configuration.pods =
+            device.flatMap { LocalPods.current(on: $0.name, stateDirectory: store.directory.path) }
+            ?? LocalPods()
         if token.soleFounder == identity.node {
             configuration.wantedServers =
                 (try? ServerCountFile.load(meshID: token.meshID, in: store.directory))

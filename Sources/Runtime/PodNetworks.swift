@@ -1,22 +1,32 @@
+import ClusterPlan
 import LinuxIO
 import MeshNode
 import NetAddress
 
 /// What Kubernetes has set up for pods on this machine, as files and the kernel's routes tell it.
 extension LocalPods {
-    /// What flannel leaves for the plugin that gives pods their addresses. It is there before the
-    /// first pod, stays while the node restarts, and without it no pod gets an address: so it says
-    /// what this machine's pods have, whoever made it and whatever their bridge is called.
+    /// Written by flannel. It covers a cluster that the operator runs on the mesh without `--cluster`.
     private static let subnetFile = "/run/flannel/subnet.env"
+
+    /// Reads this machine's pod networks: its Node's `podCIDRs` as the cluster driver last saw them,
+    /// or else flannel's.
+    static func ownNetworks(stateDirectory: String?) -> [IPPrefix] {
+        let stored = stateDirectory.flatMap {
+            SystemFile.text("\($0)/cluster/\(PodNetworkFile.name)")
+        }
+        return stored.map { PodNetworkFile.networks(in: $0) }
+            ?? networks(inSubnetFile: SystemFile.text(subnetFile) ?? "")
+    }
 
     /// What is set up now.
     ///
     /// - Parameters:
+    ///   - networks: this machine's own.
     ///   - routes: of all tables.
     ///   - overlay: the mesh's device.
-    init(_ routes: [RouteHops], overlay: UInt32?) {
+    init(networks: [IPPrefix], among routes: [RouteHops], overlay: UInt32?) {
         self.init(
-            networks: LocalPods.networks(inSubnetFile: SystemFile.text(Self.subnetFile) ?? ""),
+            networks: networks,
             routes: routes.compactMap { route in
                 guard !route.isMarked, route.hops.count == 1, let hop = route.hops.first,
                     hop.interface == overlay, let gateway = hop.gateway
@@ -26,11 +36,13 @@ extension LocalPods {
     }
 
     /// - Parameter overlay: the name of the mesh's device.
-    static func current(on overlay: String) -> LocalPods? {
+    static func current(on overlay: String, stateDirectory: String) -> LocalPods? {
         guard let netlink = try? Netlink(), let routes = try? netlink.routesOfAllTables() else {
             return nil
         }
-        return LocalPods(routes, overlay: netlink.index(of: overlay))
+        return LocalPods(
+            networks: ownNetworks(stateDirectory: stateDirectory), among: routes,
+            overlay: netlink.index(of: overlay))
     }
 
     /// The networks that flannel's file names: `FLANNEL_SUBNET=10.42.1.1/24`, and the same with

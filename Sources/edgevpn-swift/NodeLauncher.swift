@@ -59,7 +59,7 @@ enum NodeLauncher {
             node.firewall = firewall
             services.append(firewall)
         }
-        if let sharing = RouteService(config, logger) {
+        if let sharing = RouteService(config, stateDirectory: setup.stateDirectory, logger) {
             node.sharing = sharing
             services.append(sharing)
         }
@@ -145,11 +145,16 @@ enum NodeLauncher {
     ) -> DatastoreSetup {
         let places = K3sPlaces(
             dataDirectory: config.k3sDataDirectory, configDirectory: config.k3sConfigDirectory)
-        return DatastoreSetup(
+        var setup = DatastoreSetup(
             config: config,
             stateDirectory: try? StateLocation.find(chosen: config.stateDirectory).path,
             apiNames: apiNames(hostname: config.hostname, zone: zone, token: token),
             gate: places.gate(stateDirectory: config.stateDirectory))
+        setup.zone = zone
+        setup.apiAddress = { [length = token.ipv4Plan.length] server in
+            IPPrefix(server, length: length).flatMap { Node.serviceAddress(in: $0) }
+        }
+        return setup
     }
 
     /// Under which the Kubernetes API is reached besides the name that this machine had when it became a

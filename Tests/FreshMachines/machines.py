@@ -7,7 +7,8 @@ import contextlib, os, pathlib, re, shutil, signal, struct, subprocess, sys, tem
 CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-# Runs as the first process of a machine: $1 is its root, $2 its name, $3 a terminal for its console.
+# Runs as the first process of a machine: $1 is its root, $2 its name, $3 a terminal for its console,
+# $4 its cgroup v1 controllers.
 STARTER = r"""
 set -e
 mount --rbind "$1" "$1"
@@ -18,7 +19,11 @@ mount -o remount,bind,ro proc/sys
 mount --bind proc/sys/net proc/sys/net
 mount -o remount,bind,rw proc/sys/net
 mount -t sysfs -o ro sysfs sys
-mount -t cgroup2 cgroup2 sys/fs/cgroup
+if [ -z "$4" ]; then mount -t cgroup2 cgroup2 sys/fs/cgroup; else mount -t tmpfs -o mode=755 tmpfs sys/fs/cgroup; fi
+for controller in $4; do
+    mkdir "sys/fs/cgroup/$controller"
+    mount -t cgroup -o "$controller" cgroup "sys/fs/cgroup/$controller"
+done
 mount -t tmpfs -o mode=755 tmpfs dev
 mkdir dev/net dev/pts dev/shm
 for device in null zero full random urandom tty net/tun; do
@@ -60,7 +65,9 @@ while True:
 class Site:
     """A LAN with machines; what it made is gone when it ends."""
 
-    def __init__(self, root):
+    def __init__(self, root, needs_controllers=False):
+        """Containers need cgroup controllers, which older hosts keep in cgroup v1 hierarchies."""
+        self.legacy_groups = legacy_groups() if needs_controllers else {}
         self.root = pathlib.Path(root).resolve()
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="ev-site-%d-" % os.getpid()))
         self.lan = "evs%d" % os.getpid()
@@ -158,21 +165,28 @@ class Machine:
                       "address add 192.168.77.%d/24 dev eth0" % self.number,
                       "route add default via 192.168.77.254"):
             run("ip", "-n", self.namespace, *words.split())
-        group = control_group() / self.namespace
-        group.mkdir(exist_ok=True)
+        for group in self.groups():
+            group.mkdir(exist_ok=True)
+            if self.site.legacy_groups.get("cpuset") == group.parent:
+                for name in ("cpuset.cpus", "cpuset.mems"):
+                    (group / name).write_text((group.parent / name).read_text())
         log = open(self.directory / "log", "ab")
         screen, self.terminal = os.openpty()
         threading.Thread(target=self.watch, args=[screen], daemon=True).start()
         # Whatever ends this process ends the machine.
         parent = subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", "sh", "-c", 'echo $$ >"$0/cgroup.procs"; exec "$@"', str(group),
+            ["setpriv", "--pdeathsig", "KILL", "sh", "-c", 'for group in $0; do echo $$ >"$group/cgroup.procs"; done; exec "$@"',
+             " ".join(map(str, self.groups())),
              *self.clock, "ip", "netns", "exec", self.namespace,
              "unshare", "--pid", "--fork", "--kill-child", "--mount", "--uts", "--ipc", "--cgroup",
              "--propagation", "private", "sh", "-c", STARTER, "machine", str(self.files), self.name,
-             os.ttyname(self.terminal)],
+             os.ttyname(self.terminal), " ".join(name for name in self.site.legacy_groups if "=" not in name)],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
             env={"PATH": PATH})
         self.parent = parent
+
+    def groups(self):
+        return [parent / self.namespace for parent in [control_group(), *self.site.legacy_groups.values()]]
 
     def watch(self, screen):
         """Keeps what the console shows, until nobody has it open."""
@@ -223,7 +237,8 @@ class Machine:
             os.close(self.terminal)
         run("ip", "-n", self.site.lan, "link", "del", "to-" + self.name)
         run("ip", "netns", "del", self.namespace)
-        remove_groups(control_group() / self.namespace)
+        for group in self.groups():
+            remove_groups(group)
 
     def remove(self):
         if pathlib.Path("/run/netns", self.namespace).exists():
@@ -259,13 +274,21 @@ def remove_stale():
         owner = re.match(r"evs(\d+)(-|$)", place.name)
         if owner and not pathlib.Path("/proc", owner[1]).exists():
             run("ip", "netns", "del", place.name)
-            remove_groups(control_group() / place.name)
+            for parent in [control_group(), *legacy_groups().values()]:
+                remove_groups(parent / place.name)
 
 
 def control_group():
     """The root of the unified hierarchy, which older setups have beside the others."""
     unified = pathlib.Path("/sys/fs/cgroup/unified")
     return unified if unified.exists() else pathlib.Path("/sys/fs/cgroup")
+
+
+def legacy_groups():
+    """This process's group in each cgroup v1 hierarchy, by controller."""
+    lines = [line.split(":", 2) for line in pathlib.Path("/proc/self/cgroup").read_text().splitlines()]
+    return {name: pathlib.Path("/sys/fs/cgroup", name.removeprefix("name="), path.lstrip("/"))
+            for _, name, path in lines if name}
 
 
 def remove_groups(group):

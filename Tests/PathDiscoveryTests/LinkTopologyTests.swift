@@ -161,6 +161,20 @@ private func roles(_ example: Case) {
     }
 }
 
+@Test(
+    "A pod bridge and its ports are pod links, and another bridge is not",
+    arguments: [
+        ("cni0", "10.9.0.1", true), ("kube-bridge", "10.42.1.1", true),
+        ("virbr0", "192.168.122.1", false),
+    ])
+func podBridges(_ name: String, _ address: String, _ isPodLink: Bool) {
+    let bridge = NetworkLink(index: other, kind: .bridge, addresses: [ip(address)], name: name)
+    let topology = LinkTopology(
+        links: links + [bridge, NetworkLink(index: more, kind: .veth, master: other)],
+        routes: routes, own: mesh, egress: egress(routes))
+    #expect(topology.podLinks([block("10.42.1.0/24")]) == (isPodLink ? [other, more] : []))
+}
+
 @Test("Without a device of the mesh no device depends on it")
 func noMeshDevice() {
     let cable = NetworkLink(index: other, kind: .veth, lower: more, addresses: [ip("10.0.1.9")])

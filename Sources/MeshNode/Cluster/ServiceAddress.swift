@@ -36,8 +36,10 @@ extension Cluster {
     mutating func chooseServiceServer(in plan: IPPrefix, _ context: inout StepContext) {
         guard serviceAddress(in: plan) != nil else { return }
         let servers = coordinator.readyServers
+        // `kubeadm init` connects to this address before any server is ready.
+        let isBootstrapping = summary?.phase == .starting && summary?.isOwner == true
         let chosen: NodeID? =
-            if servers.contains(node) {
+            if servers.contains(node) || isBootstrapping {
                 node
             } else if let serviceServer, servers.contains(serviceServer) {
                 serviceServer

@@ -23,11 +23,12 @@ package actor RouteService: Service {
     private static let problemInterval = Duration.seconds(20)
 
     /// `nil` without a device.
-    package init?(_ config: NodeConfig, _ logger: Logger) {
+    package init?(_ config: NodeConfig, stateDirectory: String?, _ logger: Logger) {
         guard let interface = config.interfaceName else { return nil }
         sharing = RouteSharing(
             interface: interface, networks: config.offeredNetworks, isExit: config.offersExit,
-            masquerades: config.masqueradesRoutes, tell: { logger.notice("\($0)") })
+            masquerades: config.masqueradesRoutes, stateDirectory: stateDirectory,
+            tell: { logger.notice("\($0)") })
         offers =
             config.offeredNetworks.map(\.description) + (config.offersExit ? ["the Internet"] : [])
         self.logger = logger

@@ -18,6 +18,7 @@ package struct RouteSharing: Sendable {
     private let networks: [IPPrefix]
     private let isExit: Bool
     private let masquerades: Bool
+    private let stateDirectory: String?
     private let tell: @Sendable (String) -> Void
 
     /// - Parameters:
@@ -26,12 +27,13 @@ package struct RouteSharing: Sendable {
     ///   - tell: one sentence for the log, about what was changed.
     package init(
         interface: String, networks: [IPPrefix], isExit: Bool = false, masquerades: Bool,
-        tell: @escaping @Sendable (String) -> Void
+        stateDirectory: String? = nil, tell: @escaping @Sendable (String) -> Void
     ) {
         self.interface = interface
         self.networks = networks
         self.isExit = isExit
         self.masquerades = masquerades
+        self.stateDirectory = stateDirectory
         self.tell = tell
     }
 
@@ -147,7 +149,7 @@ package struct RouteSharing: Sendable {
     private func filter(_ networks: [IPPrefix], ipv4: Bool) -> [Problem] {
         let ruleset = RouteRuleset(
             interface: interface, networks: networks,
-            pods: LocalPods.current(on: interface)?.networks ?? [], masquerades: masquerades)
+            pods: LocalPods.ownNetworks(stateDirectory: stateDirectory), masquerades: masquerades)
         guard let reason = load(ruleset.script(ipv4: ipv4)) else { return [] }
         guard masquerades else {
             return [

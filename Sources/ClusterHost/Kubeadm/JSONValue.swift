@@ -1,0 +1,76 @@
+import YAML
+
+/// A JSON document that can be written as a Swift literal. kubeadm and CNI both read JSON.
+package indirect enum JSONValue: Hashable, Sendable {
+    case string(String)
+    /// A number, a Boolean or `null`, as JSON writes it.
+    case literal(String)
+    case array([JSONValue])
+    case object([String: JSONValue])
+
+    /// Converts a YAML value. Unquoted numbers, `true` and `false` keep their types.
+    init(_ value: YAMLValue) {
+        switch value.content {
+        case .null: self = .literal("null")
+        case .text(let text):
+            self = value.isPlain && Self.isLiteral(text) ? .literal(text) : .string(text)
+        case .list(let items): self = .array(items.map(JSONValue.init))
+        case .mapping(let entries):
+            let pairs = entries.map { ($0.key, JSONValue($0.value)) }
+            self = .object(Dictionary(pairs, uniquingKeysWith: { first, _ in first }))
+        }
+    }
+
+    private static func isLiteral(_ text: String) -> Bool {
+        ["true", "false"].contains(text) || Int(text).map { "\($0)" } == text
+            || Double(text).map { $0.isFinite && "\($0)" == text } == true
+    }
+
+    package subscript(_ key: String) -> JSONValue? {
+        guard case .object(let members) = self else { return nil }
+        return members[key]
+    }
+
+    package var string: String? {
+        guard case .string(let text) = self else { return nil }
+        return text
+    }
+
+    /// One line, with sorted keys.
+    package var text: String {
+        switch self {
+        case .literal(let text): text
+        case .string(let text): Self.quoted(text)
+        case .array(let items): "[" + items.map(\.text).joined(separator: ", ") + "]"
+        case .object(let members):
+            "{"
+                + members.sorted { $0.key < $1.key }
+                .map { "\(Self.quoted($0.key)): \($0.value.text)" }.joined(separator: ", ") + "}"
+        }
+    }
+
+    private static func quoted(_ text: String) -> String {
+        let escaped = text.unicodeScalars.map { scalar -> String in
+            switch scalar.value {
+            case 0x22, 0x5C: "\\\(scalar)"
+            case ..<0x10: "\\u000" + String(scalar.value, radix: 16)
+            case ..<0x20: "\\u00" + String(scalar.value, radix: 16)
+            default: String(scalar)
+            }
+        }
+        return "\"" + escaped.joined() + "\""
+    }
+}
+
+extension JSONValue: ExpressibleByStringInterpolation, ExpressibleByIntegerLiteral,
+    ExpressibleByBooleanLiteral, ExpressibleByArrayLiteral, ExpressibleByDictionaryLiteral
+{
+    package init(stringLiteral value: String) { self = .string(value) }
+    package init(integerLiteral value: Int) { self = .literal("\(value)") }
+    package init(booleanLiteral value: Bool) { self = .literal("\(value)") }
+    package init(arrayLiteral elements: JSONValue...) { self = .array(elements) }
+
+    package init(dictionaryLiteral elements: (String, JSONValue)...) {
+        self = .object(Dictionary(elements, uniquingKeysWith: { _, last in last }))
+    }
+}

@@ -1,0 +1,57 @@
+import ClusterPlan
+import Configuration
+import NetAddress
+
+extension Datastore {
+    /// Upstream Kubernetes, set up by kubeadm, with etcd on the control-plane nodes.
+    package static let kubeadm: Datastore = {
+        var kind = DatastoreKind("kubeadm")
+        kind.isKubernetes = true
+        // Kubernetes puts a Node's name into the label `kubernetes.io/hostname`, which takes 63.
+        kind.nameLimit = 63
+        kind.serverPorts = [2379, 2380, 6443, 10250]
+        kind.agentPorts = [10250]
+        return Datastore(kind: kind, check: checkKubeadm) { setup in
+            .driven { KubeadmDriver(setup: setup, directory: $0, interrupt: $1) }
+        }
+    }()
+}
+
+private func checkKubeadm(_ setup: DatastoreSetup) throws(DatastoreObstacle) {
+    let missing = ["kubeadm", "kubelet", "kubectl", "nft"].filter { locateProgram($0) == nil }
+    guard missing.isEmpty else {
+        try DatastoreObstacle.checkMode(of: missing, for: Datastore.kubeadm.kind)
+        throw DatastoreObstacle(
+            message: "--cluster kubeadm: \(missing.joined(separator: ", ")) not found",
+            fix: "install kubeadm, kubelet, kubectl and nftables, or pass --role none")
+    }
+    // The rest matters only for setup, and must not keep a member of the cluster off the mesh.
+    guard let state = setup.stateDirectory, !fileExists(state + "/cluster/record") else { return }
+    do throws(ConfigProblem) {
+        _ = try KubeadmConfiguration.load()
+    } catch {
+        throw DatastoreObstacle(
+            message: "\(error.path)\(error.line.map { ":\($0)" } ?? ""): \(error.message)",
+            fix: error.fix)
+    }
+    let oldest = KubeadmProgram.oldestMinorVersion
+    if let version = try? KubeadmProgram(interrupt: -1).version(), version.minor < oldest {
+        throw DatastoreObstacle(
+            message: "--cluster kubeadm: kubeadm \(version.text) is too old",
+            fix: "install Kubernetes 1.\(oldest) or later, or pass --role none")
+    }
+}
+
+extension KubeadmConfiguration {
+    /// Reads the operator's file, if there is one.
+    static func load() throws(ConfigProblem) -> KubeadmConfiguration {
+        let file = KubeadmFiles.overrides
+        var text = ""
+        do throws(HostFailure) {
+            if fileExists(file) { text = try readText(file) }
+        } catch {
+            throw ConfigProblem(path: file, message: "\(error)", fix: "fix or remove the file")
+        }
+        return try KubeadmConfiguration(overrides: text, file: file)
+    }
+}

@@ -1,0 +1,208 @@
+import ClusterPlan
+import Glibc
+import MeshBase
+import NetAddress
+
+/// Upstream Kubernetes: servers are control-plane nodes with stacked etcd, and agents are workers.
+///
+/// The process that ``DrivenHost`` starts is the kubelet. kubeadm runs once, right after that.
+final class KubeadmDriver: DatastoreDriver {
+    let name: String = "kubelet"
+    let kind: String = "kubeadm/1"
+    let logName: String = "kubelet.log"
+    let datesAuthority: Bool = true
+    let place: any JoinersPlace
+
+    /// These ports speak plain HTTP, so probing them leaves no TLS errors in the logs.
+    private static let kubeletHealthPort: UInt16 = 10248
+    private static let etcdMetricsPort: UInt16 = 2381
+    private static let loopback: IPAddress = .v4(0x7F00_0001)
+
+    private let kubeadm: KubeadmSetup
+    private let etcd: StackedEtcd
+    private let directory: String
+    private let interface: String
+    private let interrupt: Int32
+    private let usesSystemd: Bool
+    private var heartbeats: KubeletHeartbeats = KubeletHeartbeats()
+
+    init(setup: DatastoreSetup, directory: String, interrupt: Int32) {
+        kubeadm = KubeadmSetup(setup: setup, directory: directory, interrupt: interrupt)
+        etcd = StackedEtcd(directory: directory, interrupt: interrupt)
+        self.directory = directory
+        self.interrupt = interrupt
+        interface = setup.config.interfaceName ?? ""
+        usesSystemd = setup.config.initSystem != .supervise && systemdKnows(unit: "kubelet")
+        place = KubernetesPlace(Self.kubectl(directory: directory, interrupt: interrupt))
+    }
+
+    func service(child: SupervisedService) -> any InitSystem {
+        KubeletService(
+            child: usesSystemd ? nil : child, record: HostPaths(directory: directory).record
+        ) {
+            let tasks = "/run/containerd/io.containerd.runtime.v2.task/k8s.io"
+            for task in directoryEntries(tasks) {
+                if let id = pid_t((try? readText("\(tasks)/\(task)/init.pid")) ?? "") {
+                    kill(id, SIGKILL)
+                }
+            }
+        }
+    }
+
+    // MARK: - Data
+
+    func holdsData() -> Bool {
+        fileExists(KubeadmFiles.writeAheadLog) || fileExists(KubeadmFiles.kubeletKubeconfig)
+    }
+
+    func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8] {
+        try readFile(KubeadmFiles.authority)
+    }
+
+    func lossOfMember(_ record: HostRecord) -> String? {
+        fileExists(KubeadmFiles.writeAheadLog)
+            ? removal(record) : "the etcd data on this machine is lost"
+    }
+
+    /// A removed etcd member exits, and only the other members can tell why.
+    func removal(_ record: HostRecord) -> String? {
+        guard record.role == .server,
+            !answers(Self.loopback, port: Self.etcdMetricsPort),
+            let server = record.reachableServer(port: EtcdPlan.clientPort),
+            let members = try? etcd.members(at: server),
+            !members.contains(where: { $0.ipv4 == record.address })
+        else { return nil }
+        return "this server was removed from the cluster"
+    }
+
+    /// A running kubelet does not register its Node again.
+    func lossOfAgent(_ record: HostRecord) -> String? {
+        guard kubeadm.isFinished, let nodes = try? nodes(record),
+            !nodes.contains(where: { isOwn($0, record) })
+        else { return nil }
+        return "this machine's Node was deleted"
+    }
+
+    func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
+        // Without a record, what is on this machine is not the mesh's.
+        guard record != nil else { return }
+        PodNetwork.remove(interface: interface)
+        try KubeadmFiles.moveAside(into: "fenced-g\(generation)")
+    }
+
+    // MARK: - Starting
+
+    func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
+        try kubeadm.prepareInit(record)
+    }
+
+    func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure) {
+        try kubeadm.prepareJoin(record, secret: secret)
+    }
+
+    func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
+        guard record.phase == .joining, !kubeadm.isFinished, kubeadm.mustResumeJoin(record) else {
+            return
+        }
+        try kubeadm.prepareResumption(record)
+    }
+
+    func command(_ record: HostRecord) -> [String] { KubeletService.command }
+
+    func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
+        guard !kubeadm.isFinished else { return }
+        if record.phase == .founding {
+            try kubeadm.runInit(record, kubectl(.server), until: deadline)
+        } else {
+            try kubeadm.runJoin(record, kubectl(.server), until: deadline)
+        }
+    }
+
+    func hasJoined(_ record: HostRecord) -> Bool { kubeadm.isFinished }
+
+    func mayHoldVoidGrant(_ record: HostRecord) -> Bool {
+        !kubeadm.isFinished && !kubeadm.mustResumeJoin(record)
+    }
+
+    func discardJoin() throws(HostFailure) { try kubeadm.discardJoin() }
+
+    /// Nothing to change: the kubelet starts only after ``lossOfMember(_:)`` has found the data.
+    func settle(_ record: HostRecord) {}
+
+    // MARK: - Running
+
+    func checkReadiness(_ record: HostRecord) throws(HostFailure) {
+        if record.role == .server { try kubectl(.server).checkReadiness() }
+        guard answers(Self.loopback, port: Self.kubeletHealthPort) else {
+            throw HostFailure("the kubelet does not accept connections")
+        }
+    }
+
+    func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
+        let nodes = try kubectl(record.role).nodes(own: nil)
+        guard record.role == .server else { return nodes }
+        return StackedEtcd.combine(nodes, with: try etcd.members(at: record.address))
+    }
+
+    func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool { node.name == record.name }
+
+    func connectPods(of nodes: [K3sNode], _ record: HostRecord) throws(HostFailure) {
+        let network = PodNetwork(of: record.name, among: nodes, subnet: try kubeadm.podSubnet())
+        try network?.apply(interface: interface, directory: directory)
+    }
+
+    // MARK: - Other machines
+
+    func grant(
+        _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole
+    ) throws(HostFailure) -> [UInt8]? {
+        let secret = try kubeadm.grant(record, to: joiner, role: role, kubectl(.server)).encoded
+        guard secret.count <= DatastoreGrant.secretLimit else {
+            throw HostFailure("\(KubeadmFiles.authority) is too large for a grant")
+        }
+        return secret
+    }
+
+    /// The member goes first: without its Node it would still count toward the quorum.
+    func remove(_ node: K3sNode, _ record: HostRecord) throws(HostFailure) {
+        for member in try etcd.members(at: record.address)
+        where StackedEtcd.isMember(member, of: node) {
+            try etcd.remove(member.id, at: record.address)
+        }
+        let kubectl = kubectl(.server)
+        try kubectl.removeAgentTokens(of: node.name)
+        let result = kubectl.run(
+            ["delete", "node", node.name, "--ignore-not-found", "--wait=false"],
+            limit: K3sControl.limit)
+        guard result.succeeded else { throw HostFailure("delete node: \(result.problem)") }
+    }
+
+    func takesConnections(_ node: K3sNode) -> Bool {
+        node.ipv4.map { answers($0, port: UInt16(K3sPlan.apiPort)) } ?? true
+    }
+
+    func isSilent(_ node: K3sNode, at now: BootInstant) -> Bool {
+        heartbeats.isSilent(
+            node.name, renewal: kubectl(.server).leaseRenewal(of: node.name), at: now)
+    }
+
+    private func kubectl(_ role: DatastoreRole) -> K3sControl {
+        Self.kubectl(role, directory: directory, interrupt: interrupt)
+    }
+
+    /// A server queries its own API server, because the shared address may lead to another one.
+    private static func kubectl(
+        _ role: DatastoreRole = .server, directory: String, interrupt: Int32
+    ) -> K3sControl {
+        let local = [
+            "--server=https://127.0.0.1:\(K3sPlan.apiPort)", "--tls-server-name=kubernetes",
+        ]
+        return K3sControl(
+            program: "kubectl",
+            kubeconfig: role == .server
+                ? KubeadmFiles.adminKubeconfig : KubeadmFiles.kubeletKubeconfig,
+            interrupt: interrupt,
+            leadingArguments: ["--cache-dir=\(directory)/kubectl-cache"]
+                + (role == .server ? local : []))
+    }
+}

@@ -1,0 +1,52 @@
+/// Where kubeadm, the kubelet and etcd keep their files. kubeadm cannot be told other places for
+/// most of them.
+enum KubeadmFiles {
+    /// The operator's kubeadm documents; optional.
+    static let overrides: String = "/etc/edgevpn/kubeadm.yaml"
+
+    private static let kubernetes: String = "/etc/kubernetes"
+    static let kubelet: String = "/var/lib/kubelet"
+    private static let etcd: String = "/var/lib/etcd"
+
+    static let authority: String = kubernetes + "/pki/ca.crt"
+    static let etcdCertificates: String = kubernetes + "/pki/etcd"
+    static let adminKubeconfig: String = kubernetes + "/admin.conf"
+    static let kubeletKubeconfig: String = kubernetes + "/kubelet.conf"
+    static let bootstrapKubeconfig: String = kubernetes + "/bootstrap-kubelet.conf"
+    static let kubeletConfiguration: String = kubelet + "/config.yaml"
+    static let kubeletFlags: String = kubelet + "/kubeadm-flags.env"
+    /// Exists once the cluster has issued the kubelet's certificate.
+    static let kubeletCertificate: String = kubelet + "/pki/kubelet-client-current.pem"
+    static let writeAheadLog: String = etcd + "/member/wal"
+
+    /// What kubeadm creates, by directory, with the data last. The operator's static pods and other
+    /// files are not listed, and each directory may be a mount point.
+    private static let created: [(directory: String, names: [String])] = [
+        (
+            kubernetes,
+            ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"].map {
+                "manifests/\($0).yaml"
+            } + [
+                "pki", "admin.conf", "super-admin.conf", "controller-manager.conf",
+                "scheduler.conf", "bootstrap-kubelet.conf", "kubelet.conf",
+            ]
+        ),
+        (kubelet, ["config.yaml", "instance-config.yaml", "kubeadm-flags.env", "pki"]),
+        (etcd, ["member"]),
+    ]
+
+    /// Moves what kubeadm created into a subdirectory `name` of each of its directories.
+    static func moveAside(into name: String) throws(HostFailure) {
+        for (directory, names) in created {
+            let present = names.filter { fileExists("\(directory)/\($0)") }
+            guard !present.isEmpty else { continue }
+            let backup = "\(directory)/\(name)"
+            try ClusterHost.moveAside(backup, suffix: ".earlier")
+            try makeDirectory(backup)
+            for file in present {
+                try makeDirectories(parentDirectory("\(backup)/\(file)"))
+                try move("\(directory)/\(file)", to: "\(backup)/\(file)")
+            }
+        }
+    }
+}

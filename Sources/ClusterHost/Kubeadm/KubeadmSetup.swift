@@ -1,0 +1,248 @@
+import CProcess
+import ClusterPlan
+import Cryptography
+import Glibc
+import MeshBase
+import NetAddress
+
+/// Takes a machine through `kubeadm init` or `kubeadm join`, and issues grants for other machines.
+/// Every step can be repeated after a crash.
+struct KubeadmSetup {
+    let setup: DatastoreSetup
+    /// The executor's.
+    let directory: String
+    /// Stops a running command when readable.
+    let interrupt: Int32
+
+    /// Image pulls on a slow link. Finished layers are kept for the next attempt.
+    private static let preflightLimit: Duration = .seconds(480)
+
+    private var kubeadm: KubeadmProgram { KubeadmProgram(interrupt: interrupt) }
+    private var initFile: String { directory + "/kubeadm-init.yaml" }
+    /// Secret; removed once the machine has joined.
+    private var joinFile: String { directory + "/kubeadm-join.yaml" }
+    private var discoveryFile: String { directory + "/kubeadm-discovery.yaml" }
+    private var podSubnetFile: String { directory + "/pod-subnet" }
+    private var finishedMarker: String { directory + "/kubeadm-finished" }
+
+    var isFinished: Bool { fileExists(finishedMarker) }
+
+    func podSubnet() throws(HostFailure) -> IPPrefix {
+        let text = String(try readText(podSubnetFile).prefix { !$0.isWhitespace })
+        guard let subnet = IPPrefix(text) else {
+            throw HostFailure("\(podSubnetFile) is damaged; copy it from another machine")
+        }
+        return subnet
+    }
+
+    // MARK: - The first server
+
+    func prepareInit(_ record: HostRecord) throws(HostFailure) {
+        guard !isFinished else { return }
+        try writeInitFile(record, to: initFile)
+        try writeFile(podSubnetFile, Array((try configuration().podSubnet + "\n").utf8))
+        // The checks reject the files of an earlier attempt, which passed them already.
+        guard !fileExists(KubeadmFiles.adminKubeconfig) else { return }
+        try kubeadm.run(
+            ["init", "phase", "preflight", "--config", initFile], limit: Self.preflightLimit)
+    }
+
+    func runInit(_ record: HostRecord, _ kubectl: K3sControl, until deadline: BootInstant)
+        throws(HostFailure)
+    {
+        try kubeadm.run(
+            ["init", "--config", initFile, "--skip-phases=preflight", "--skip-token-print"],
+            limit: deadline - now)
+        // Each machine routes to the other Nodes' pods, and since Kubernetes 1.32 a kubelet may read
+        // only its own Node.
+        let name = "edgevpn-swift:read-nodes"
+        for arguments in [
+            ["clusterrole", name, "--verb=get,list", "--resource=nodes"],
+            ["clusterrolebinding", name, "--clusterrole=\(name)", "--group=system:nodes"],
+        ] {
+            let result = kubectl.run(["create"] + arguments, limit: K3sControl.limit)
+            guard result.succeeded || result.errors.contains("already exists") else {
+                throw HostFailure("create \(arguments[0]): \(result.problem)")
+            }
+        }
+        try finish(record, kubectl)
+    }
+
+    /// Labels a server as K3s does, which is how workers recognize it.
+    private func finish(_ record: HostRecord, _ kubectl: K3sControl) throws(HostFailure) {
+        if record.role == .server {
+            let result = kubectl.run(
+                ["label", "--overwrite", "node", record.name, "node-role.kubernetes.io/etcd=true"],
+                limit: K3sControl.limit)
+            guard result.succeeded else { throw HostFailure("label node: \(result.problem)") }
+        }
+        try writeFile(finishedMarker, [])
+    }
+
+    // MARK: - Grants
+
+    /// Creates a bootstrap token, which replaces the joiner's earlier ones.
+    func grant(
+        _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole, _ kubectl: K3sControl
+    ) throws(HostFailure) -> KubeadmGrant {
+        try kubectl.removeAgentTokens(of: joiner.name)
+        let output = try kubeadm.run([
+            "token", "create", "--kubeconfig", KubeadmFiles.adminKubeconfig, "--ttl",
+            KubeadmGrant.lifetime, "--description", K3sBootstrapToken.description(of: joiner.name),
+        ])
+        guard let token = K3sBootstrapToken(output.prefix { !$0.isWhitespace }) else {
+            throw HostFailure("`kubeadm token create` printed no token")
+        }
+        return KubeadmGrant(
+            token: token,
+            certificateKey: role == .server ? try uploadCertificates(record, token, kubectl) : nil,
+            podSubnet: try podSubnet(), authority: try readFile(KubeadmFiles.authority))
+    }
+
+    /// Stores the CA keys, encrypted with a new key, in a Secret that is deleted with `token`.
+    ///
+    /// - Returns: the key.
+    private func uploadCertificates(
+        _ record: HostRecord, _ token: K3sBootstrapToken, _ kubectl: K3sControl
+    ) throws(HostFailure) -> String {
+        let key = (0..<32).map { _ in UInt8.random(in: .min ... .max) }.hex
+        let file = directory + "/kubeadm-upload.yaml"
+        try writeInitFile(record, to: file, certificateKey: key)
+        defer { removeFile(file) }
+        try kubeadm.run([
+            "init", "phase", "upload-certs", "--upload-certs", "--skip-certificate-key-print",
+            "--config", file,
+        ])
+        // kubeadm would keep the Secret for two hours. A token's first six characters are public.
+        let owner = "bootstrap-token-" + token.text.prefix(6)
+        let uid = kubectl.run(
+            ["-n", "kube-system", "get", "secret", owner, "-o", "jsonpath={.metadata.uid}"],
+            limit: K3sControl.limit)
+        guard uid.succeeded else { throw HostFailure("get secret: \(uid.problem)") }
+        let reference: JSONValue = [
+            "apiVersion": "v1", "kind": "Secret", "name": .string(owner),
+            "uid": .string(uid.output),
+        ]
+        let patch: JSONValue = ["metadata": ["ownerReferences": [reference]]]
+        let patched = kubectl.run(
+            [
+                "-n", "kube-system", "patch", "secret", "kubeadm-certs", "--type=merge", "-p",
+                patch.text,
+            ], limit: K3sControl.limit)
+        guard patched.succeeded else { throw HostFailure("patch secret: \(patched.problem)") }
+        return key
+    }
+
+    // MARK: - Joining
+
+    func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure) {
+        guard let grant = KubeadmGrant(decoding: secret, role: record.role),
+            let server = record.endpoints.first
+        else { throw HostFailure("the grant is malformed") }
+        guard sha256(grant.authority) == record.cluster.caHash else {
+            throw HostFailure("the CA in the grant is not the one that the mesh certified")
+        }
+        if fileExists(joinFile) { try discardJoin() }
+        try writeFile(podSubnetFile, Array("\(grant.podSubnet)\n".utf8))
+        try writeFile(
+            discoveryFile, Array(KubeadmConfiguration.discoveryText(grant, server: server).utf8))
+        let text = try configuration().joinText(
+            record.identity, grant, discoveryFile: discoveryFile)
+        try writeFile(joinFile, Array(text.utf8))
+    }
+
+    /// Whether an interrupted join got so far that it must be continued. A server's etcd member may
+    /// already count toward the quorum.
+    func mustResumeJoin(_ record: HostRecord) -> Bool {
+        fileExists(
+            record.role == .server ? KubeadmFiles.writeAheadLog : KubeadmFiles.kubeletCertificate)
+    }
+
+    func runJoin(_ record: HostRecord, _ kubectl: K3sControl, until deadline: BootInstant)
+        throws(HostFailure)
+    {
+        if !mustResumeJoin(record) {
+            try kubeadm.run(["join", "--config", joinFile], limit: deadline - now)
+        } else if record.role == .server {
+            try resumeServerJoin(record, until: deadline)
+        }
+        try finish(record, kubectl)
+        removeFile(joinFile)
+        // Only a server may delete its token. Any other token expires by itself.
+        if record.role == .server { try? kubectl.removeAgentTokens(of: record.name) }
+    }
+
+    func discardJoin() throws(HostFailure) {
+        try KubeadmFiles.moveAside(into: "unfinished-join")
+        removeFile(joinFile)
+    }
+
+    /// Lets the kubelet of an interrupted server start, even though its token may have expired, by
+    /// signing its bootstrap credentials with the CA key that this machine already has.
+    func prepareResumption(_ record: HostRecord) throws(HostFailure) {
+        guard !fileExists(KubeadmFiles.kubeletCertificate) else { return }
+        try writeInitFile(record, to: initFile, isLocal: true)
+        removeFile(KubeadmFiles.kubeletKubeconfig)
+        try kubeadm.run(["init", "phase", "kubeconfig", "kubelet", "--config", initFile])
+        try move(KubeadmFiles.kubeletKubeconfig, to: KubeadmFiles.bootstrapKubeconfig)
+    }
+
+    /// The steps of `kubeadm join` that follow the first start of etcd. kubeadm cannot repeat them.
+    private func resumeServerJoin(_ record: HostRecord, until deadline: BootInstant)
+        throws(HostFailure)
+    {
+        let etcd = StackedEtcd(directory: directory, interrupt: interrupt)
+        var events = pollfd(fd: interrupt, events: Int16(POLLIN), revents: 0)
+        while true {
+            do throws(HostFailure) {
+                guard let server = record.reachableServer(port: EtcdPlan.clientPort) else {
+                    throw HostFailure("no other etcd member is reachable")
+                }
+                let own = try etcd.members(at: server).first { $0.ipv4 == record.address }
+                if let own, own.isLearner { try etcd.promote(own.id, at: server) }
+                break
+            } catch {
+                guard now < deadline, poll(&events, 1, 1_000) <= 0 else { throw error }
+            }
+        }
+        try writeInitFile(record, to: initFile)
+        try kubeadm.run(
+            ["init", "phase", "mark-control-plane", "--config", initFile], limit: deadline - now)
+        guard fileExists(KubeadmFiles.kubeletCertificate) else {
+            throw HostFailure("the kubelet has no certificate yet")
+        }
+        removeFile(KubeadmFiles.bootstrapKubeconfig)
+    }
+
+    // MARK: - Configuration
+
+    private func writeInitFile(
+        _ record: HostRecord, to file: String, isLocal: Bool = false, certificateKey: String? = nil
+    ) throws(HostFailure) {
+        guard let address = setup.apiAddress(record.address) else {
+            throw HostFailure("the mesh's IPv4 range has no room for the shared API address")
+        }
+        let endpoint = KubeadmConfiguration.Endpoint(address: address, zone: setup.zone)
+        let text = try configuration().initText(
+            record.identity, version: try kubeadm.version().text,
+            endpoint: isLocal ? nil : endpoint, certificateKey: certificateKey)
+        try writeFile(file, Array(text.utf8))
+    }
+
+    private func configuration() throws(HostFailure) -> KubeadmConfiguration {
+        do {
+            return try KubeadmConfiguration.load()
+        } catch {
+            throw HostFailure(error.description)
+        }
+    }
+
+    private var now: BootInstant { BootInstant(nanoseconds: cprocess_boot_time()) }
+}
+
+extension HostRecord {
+    /// Another server that accepts connections on `port`.
+    func reachableServer(port: Int) -> IPAddress? {
+        endpoints.first { $0 != address && answers($0, port: UInt16(port)) }
+    }
+}

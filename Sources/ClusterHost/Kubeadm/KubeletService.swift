@@ -1,0 +1,94 @@
+import Glibc
+import MeshBase
+
+/// Runs the kubelet: as `kubelet.service` if systemd has that unit, and otherwise as a supervised
+/// child. Stopping the service also stops its pods, because the control plane is among them.
+///
+/// The unit gets a drop-in that lets it start only while a permit exists below /run. So after a
+/// boot the kubelet, and with it etcd, waits until the node has checked the data on this machine.
+final class KubeletService: InitSystem {
+    /// `nil` if systemd runs the kubelet.
+    private let child: SupervisedService?
+    /// The host record. Without it, a kubelet on this machine is not the mesh's.
+    private let record: String
+    private let stopPods: () -> Void
+
+    private static let unit: String = "kubelet.service"
+    private static let permit: String = "/run/edgevpn-kubelet-permit"
+    private static let dropIn: String = "/etc/systemd/system/\(unit).d/90-edgevpn.conf"
+
+    /// What the supervised child runs in place of the unit that kubeadm's packages install. kubeadm
+    /// writes the kubelet's files only after this has started.
+    static let command: [String] = [
+        "sh", "-c",
+        """
+        until [ -s \(KubeadmFiles.kubeletFlags) ] && [ -s \(KubeadmFiles.kubeletConfiguration) ] &&
+            { [ -s \(KubeadmFiles.kubeletKubeconfig) ] || [ -s \(KubeadmFiles.bootstrapKubeconfig) ]; }
+        do sleep 1; done
+        . \(KubeadmFiles.kubeletFlags)
+        exec kubelet --config \(KubeadmFiles.kubeletConfiguration) \
+        --kubeconfig \(KubeadmFiles.kubeletKubeconfig) \
+        --bootstrap-kubeconfig \(KubeadmFiles.bootstrapKubeconfig) $KUBELET_KUBEADM_ARGS
+        """,
+    ]
+
+    init(child: SupervisedService?, record: String, stopPods: @escaping () -> Void) {
+        self.child = child
+        self.record = record
+        self.stopPods = stopPods
+    }
+
+    func start(_ order: ServiceOrder) throws(HostFailure) {
+        if let child { return try child.start(order) }
+        let text = "[Unit]\nConditionPathExists=\(Self.permit)\n"
+        if try updateFile(Self.dropIn, Array(text.utf8)) {
+            chmod(Self.dropIn, 0o644)
+            try systemctl("daemon-reload")
+        }
+        try writeFile(Self.permit, [])
+        try systemctl("start", "--no-block", Self.unit)
+    }
+
+    func release() throws(HostFailure) { try child?.release() }
+
+    func extend(to deadline: BootInstant) { child?.extend(to: deadline) }
+
+    func stop() {
+        guard fileExists(record) else { return }
+        if let child {
+            child.stop()
+        } else {
+            removeFile(Self.permit)
+            try? systemctl("stop", Self.unit)
+        }
+        stopPods()
+    }
+
+    func adopt(unit: String) -> Bool { child?.adopt(unit: unit) ?? isRunning }
+
+    /// The unit restarts in a loop until kubeadm has written its files, which counts as running.
+    var isRunning: Bool {
+        if let child { return child.isRunning }
+        guard fileExists(Self.permit) else { return false }
+        let shown = run(["show", "--property=ActiveState,Job", Self.unit]).output
+        let lines = Set(shown.split(separator: "\n"))
+        return lines.isDisjoint(with: ["ActiveState=inactive", "ActiveState=failed"])
+            || !lines.contains("Job=")
+    }
+
+    var processID: pid_t? { child?.processID }
+
+    func forget() { child?.forget() }
+
+    private func systemctl(_ arguments: String...) throws(HostFailure) {
+        let result = run(arguments)
+        guard result.succeeded else {
+            throw HostFailure("systemctl \(arguments[0]): \(result.problem)")
+        }
+    }
+
+    private func run(_ arguments: [String]) -> CommandOutput {
+        runCommand(
+            [locateProgram("systemctl") ?? "systemctl"] + arguments, limit: 90_000, interrupt: -1)
+    }
+}

@@ -1,0 +1,108 @@
+import ClusterPlan
+import LinuxIO
+import NetAddress
+
+/// The pod network of a kubeadm cluster: a bridge on each machine and a route through the mesh to
+/// every other Node's `podCIDR`. There is no second overlay, so pods get the mesh's full MTU.
+package struct PodNetwork: Hashable, Sendable {
+    /// This machine's `podCIDR`.
+    package let own: IPPrefix
+    /// The other Nodes' networks, each with that Node's address in the mesh.
+    package let routes: [IPPrefix: IPAddress]
+    private let subnet: IPPrefix
+
+    static let configurationFile: String = "/etc/cni/net.d/10-edgevpn.conflist"
+    private static let table: String = "ip edgevpn-pods"
+
+    /// Returns `nil` until Kubernetes has assigned this machine a `podCIDR`.
+    ///
+    /// - Parameter subnet: the cluster's pod subnet. A kubelet can register its Node with any
+    ///   `podCIDR`, so networks outside the subnet are ignored.
+    package init?(of name: String, among nodes: [K3sNode], subnet: IPPrefix) {
+        func network(of node: K3sNode) -> IPPrefix? {
+            node.podNetworks.first { subnet.contains($0.address) && $0.length >= subnet.length }
+        }
+        guard let own = nodes.first(where: { $0.name == name }).flatMap(network) else { return nil }
+        var routes: [IPPrefix: IPAddress] = [:]
+        for node in nodes {
+            guard let network = network(of: node), !network.overlaps(own) else { continue }
+            routes[network] = routes[network] ?? node.ipv4
+        }
+        self.own = own
+        self.routes = routes
+        self.subnet = subnet
+    }
+
+    /// Brings the kernel and the CNI configuration in line with this network.
+    ///
+    /// - Parameters:
+    ///   - interface: the mesh's.
+    ///   - directory: holds the nftables script.
+    func apply(interface: String, directory: String) throws(HostFailure) {
+        let mtuText = try readText("/sys/class/net/\(interface)/mtu").prefix(while: \.isNumber)
+        let script = directory + "/pods.nft"
+        try updateFile(script, Array(ruleset.utf8))
+        let loaded = Self.nft(["-f", script])
+        guard loaded.succeeded else {
+            throw HostFailure("cannot masquerade pod traffic: nft failed: \(loaded.problem)")
+        }
+        try updateFile(Self.configurationFile, Array(configuration(mtu: String(mtuText)).utf8))
+        try Self.setRoutes(routes, interface: interface)
+    }
+
+    /// Removes what ``apply(interface:directory:)`` added.
+    static func remove(interface: String) {
+        removeFile(configurationFile)
+        _ = nft(["delete table \(table)"])
+        try? setRoutes([:], interface: interface)
+    }
+
+    /// Uses only the reference CNI plugins, which every kubeadm installation has.
+    private func configuration(mtu: String) -> String {
+        let bridge: JSONValue = [
+            "type": "bridge", "bridge": "cni0", "isDefaultGateway": true, "hairpinMode": true,
+            "mtu": .literal(mtu),
+            "ipam": [
+                "type": "host-local", "ranges": [[["subnet": "\(own)"]]],
+            ],
+        ]
+        let list: JSONValue = [
+            "cniVersion": "0.4.0", "name": "edgevpn",
+            "plugins": [bridge, ["type": "portmap", "capabilities": ["portMappings": true]]],
+        ]
+        return list.text + "\n"
+    }
+
+    /// Pods keep their addresses among themselves and use the machine's for everything else.
+    private var ruleset: String {
+        """
+        table \(Self.table)
+        flush table \(Self.table)
+        table \(Self.table) {
+            chain postrouting {
+                type nat hook postrouting priority srcnat + 10
+                ip saddr \(own) ip daddr != { \(subnet), 224.0.0.0/4 } masquerade
+            }
+        }
+
+        """
+    }
+
+    private static func nft(_ arguments: [String]) -> CommandOutput {
+        runCommand([locateProgram("nft") ?? "nft"] + arguments, limit: 10_000, interrupt: -1)
+    }
+
+    private static func setRoutes(_ routes: [IPPrefix: IPAddress], interface: String)
+        throws(HostFailure)
+    {
+        do throws(NetlinkError) {
+            let netlink = try Netlink()
+            guard let index = netlink.index(of: interface) else { return }
+            // `status` and `doctor` report each missing route. One Node with an address outside
+            // the mesh must not make this machine unhealthy.
+            try? netlink.setPodRoutes(routes, on: index)
+        } catch {
+            throw HostFailure("cannot route to other machines' pods: \(error)")
+        }
+    }
+}

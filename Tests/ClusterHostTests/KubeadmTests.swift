@@ -1,0 +1,185 @@
+import ClusterHost
+import ClusterPlan
+import Configuration
+import Foundation
+import MeshBase
+import NetAddress
+import Testing
+
+private func ip(_ text: String) throws -> IPAddress { try #require(IPAddress(text)) }
+private func network(_ text: String) throws -> IPPrefix { try #require(IPPrefix(text)) }
+
+private func grant(certificateKey: String?) throws -> KubeadmGrant {
+    KubeadmGrant(
+        token: try #require(K3sBootstrapToken("abcdef.0123456789abcdef")),
+        certificateKey: certificateKey, podSubnet: try network("10.42.0.0/16"),
+        authority: Array("certificate".utf8))
+}
+
+private func node(_ name: String, _ address: String, pods: String = "") throws -> K3sNode {
+    var node = K3sNode(
+        id: 1, name: name, ipv4: try ip(address), isServer: true, isVoter: true, isReady: true)
+    node.podNetworks = PodNetworkFile.networks(in: pods)
+    return node
+}
+
+/// Tests/FreshMachines/kubernetes gives these files to the real kubeadm.
+@Suite struct KubeadmConfigurationTests {
+    private let machine = HostIdentity(
+        name: "alpha-1a2b3c", node: NodeID(.zero), ipv4: .v4(0x0A01_0005), ipv6: .v6(0, 1),
+        dnsName: "alpha.mesh.internal")
+
+    private func initText(_ overrides: String) throws -> String {
+        try KubeadmConfiguration(overrides: overrides, file: "kubeadm.yaml").initText(
+            machine, version: "v1.34.3",
+            endpoint: .init(address: try ip("10.1.255.254"), zone: "mesh.internal"))
+    }
+
+    @Test("The generated configuration puts the cluster on the mesh")
+    func defaults() throws {
+        let text = try initText("")
+        for part in [
+            #""controlPlaneEndpoint": "10.1.255.254:6443""#, #""advertiseAddress": "10.1.0.5""#,
+            #"{"name": "node-ip", "value": "10.1.0.5"}"#, #""certSANs": ["*.mesh.internal"]"#,
+            #""kubernetesVersion": "v1.34.3""#, #""podSubnet": "10.42.0.0/16""#, #""taints": []"#,
+        ] {
+            #expect(text.contains(part))
+        }
+        for document in text.split(separator: "---\n") {
+            #expect(try JSONSerialization.jsonObject(with: Data(document.utf8)) is [String: Any])
+        }
+    }
+
+    @Test("The operator's documents are merged over the generated ones, with their types")
+    func merging() throws {
+        let text = try initText(
+            """
+            ---
+            kind: ClusterConfiguration
+            networking: {podSubnet: 10.200.0.0/16}
+            apiServer:
+              certSANs: [k8s.example.org]
+            etcd:
+              local:
+                extraArgs: [{name: election-timeout, value: "5000"}]
+            ---
+            kind: InitConfiguration
+            nodeRegistration:
+            ---
+            apiVersion: kubelet.config.k8s.io/v1beta1
+            kind: KubeletConfiguration
+            maxPods: 50
+            failSwapOn: false
+            providerID: "a\\"b\\n"
+            ---
+            """)
+        for part in [
+            #""podSubnet": "10.200.0.0/16", "serviceSubnet": "10.43.0.0/16""#,
+            #""certSANs": ["*.mesh.internal", "k8s.example.org"]"#,
+            #""value": "400"}, {"name": "election-timeout", "value": "5000"}]"#,
+            #""maxPods": 50,"#, #""failSwapOn": false,"#, #""providerID": "a\"b\u000a""#,
+            #""name": "alpha-1a2b3c""#,
+        ] {
+            #expect(text.contains(part))
+        }
+    }
+
+    @Test(
+        "A file that would detach the cluster from the mesh is rejected with its line",
+        arguments: [
+            ("kind: ClusterConfiguration\ncontrolPlaneEndpoint: a:1", 2, "controlPlaneEndpoint"),
+            ("kind: JoinConfiguration\nnodeRegistration:\n  name: a", 3, "nodeRegistration.name"),
+            ("kind: ClusterConfiguration\nnetworking: {podSubnet: 'fd00::/48'}", 2, "IPv4"),
+            ("kind: InitConfiguration\napiVersion: kubeadm.k8s.io/v1beta3", 2, "v1beta4"),
+            ("kind: InitConfiguration\n---\nkind: InitConfiguration", 3, "duplicate"),
+            ("kind: KubeletConfiguration", 1, "apiVersion"),
+            ("maxPods: 50", 1, "kind"),
+            ("kind: InitConfiguration\nkind: JoinConfiguration", 2, "kind"),
+        ])
+    func rejection(_ text: String, _ line: Int, _ word: String) {
+        let problem = #expect(throws: ConfigProblem.self) {
+            try KubeadmConfiguration(overrides: text, file: "kubeadm.yaml")
+        }
+        #expect(problem?.line == line)
+        #expect(problem?.description.contains(word) == true)
+    }
+
+    @Test("Only a server's join configuration has a control plane", arguments: [true, false])
+    func joining(isServer: Bool) throws {
+        let text = try KubeadmConfiguration(overrides: "", file: "").joinText(
+            machine, try grant(certificateKey: isServer ? "00ff" : nil), discoveryFile: "/d")
+        #expect(text.contains(#""tlsBootstrapToken": "abcdef.0123456789abcdef""#))
+        #expect(text.contains(#""controlPlane": {"certificateKey": "00ff""#) == isServer)
+    }
+}
+
+@Suite struct KubeadmTests {
+    @Test("A grant opens only for the role that it was made for")
+    func grants() throws {
+        let server = try grant(certificateKey: String(repeating: "ab", count: 32))
+        let worker = try grant(certificateKey: nil)
+        #expect(KubeadmGrant(decoding: server.encoded, role: .server) == server)
+        #expect(KubeadmGrant(decoding: worker.encoded + [0, 0], role: .agent) == worker)
+        #expect(KubeadmGrant(decoding: server.encoded, role: .agent) == nil)
+        #expect(KubeadmGrant(decoding: worker.encoded, role: .server) == nil)
+        for count in worker.encoded.indices {
+            #expect(KubeadmGrant(decoding: Array(worker.encoded.prefix(count)), role: .agent) == nil)
+        }
+    }
+
+    @Test("A failure of kubeadm is reported with its cause, not its closing hint")
+    func causes() {
+        let hint = "To see the stack trace of this error execute with --v=5 or higher\n"
+        let preflight = """
+            \t[WARNING Hostname]: hostname "a" could not be reached
+            \t[ERROR Port-2379]: Port 2379 is in use
+            error: error execution phase preflight: preflight checks failed
+
+            """
+        #expect(
+            KubeadmProgram.cause(inErrors: preflight + hint)
+                == "[ERROR Port-2379]: Port 2379 is in use")
+        #expect(KubeadmProgram.cause(inErrors: "error: no CA\n" + hint) == "error: no CA")
+        #expect(KubeadmProgram.cause(inErrors: hint) == nil)
+    }
+
+    @Test("etcd's members decide which Nodes are servers, and a member without a Node is listed")
+    func members() throws {
+        let response = """
+            {"header": {"cluster_id": "1"}, "members": [
+            {"ID": "18446744073709551615", "name": "a-000001", "peerURLs": ["https://10.1.0.1:2380"]},
+            {"ID": "2", "name": "b-000002", "peerURLs": ["https://10.1.0.2:2380"]},
+            {"ID": "255", "peerURLs": ["https://10.1.0.3:2380"], "isLearner": true}]}
+            """
+        let members = try #require(StackedEtcd.members(inResponse: response))
+        #expect(members.map(\.id) == [.max, 2, 255])
+        var unreachable = try node("a-000001", "10.1.0.1")
+        unreachable.isReady = false
+        // A worker's kubelet can report any address.
+        let nodes = StackedEtcd.combine(
+            [unreachable, try node("w-000004", "10.1.0.2")], with: members)
+        #expect(nodes.map(\.name) == ["a-000001", "w-000004", "b-000002", "ff"])
+        #expect(nodes.map(\.isServer) == [true, false, true, true])
+        #expect(nodes.map(\.isVoter) == [true, false, true, false])
+        for text in ["", "{}", #"{"members": []}"#, #"{"members": [{"ID": "x"}]}"#] {
+            #expect(StackedEtcd.members(inResponse: text) == nil)
+        }
+    }
+
+    @Test("Routes lead only to other Nodes' podCIDRs inside the cluster's pod subnet")
+    func podRoutes() throws {
+        let nodes = [
+            try node("own", "10.1.0.1", pods: "10.42.0.0/24"),
+            try node("peer", "10.1.0.2", pods: "10.42.1.0/24"),
+            try node("new", "10.1.0.3"),
+            try node("lan", "10.1.0.4", pods: "192.168.1.0/25"),
+            try node("wide", "10.1.0.5", pods: "10.42.0.0/15"),
+            try node("thief", "10.1.0.6", pods: "10.42.0.128/25"),
+        ]
+        let subnet = try network("10.42.0.0/16")
+        let pods = try #require(PodNetwork(of: "own", among: nodes, subnet: subnet))
+        #expect(pods.own == (try network("10.42.0.0/24")))
+        #expect(pods.routes == [try network("10.42.1.0/24"): try ip("10.1.0.2")])
+        #expect(PodNetwork(of: "new", among: nodes, subnet: subnet) == nil)
+    }
+}
