@@ -21,7 +21,9 @@ package struct Datastore: Sendable {
 
     /// What `--cluster` takes: `none, etcd or exec:PATH`.
     package static var choices: String {
-        let choices = ([.none] + kinds).map { $0.takesPath ? "\($0.choice):PATH" : $0.choice }
+        let choices = ([.none] + kinds).map {
+            $0.takesPath ? "\($0.choice):PATH" : $0.choice + $0.remark
+        }
         return choices.dropLast().joined(separator: ", ") + " or " + (choices.last ?? "")
     }
 

@@ -134,9 +134,9 @@ extension DatastoreHost {
     }
 
     /// The operator's program after the first start; what went wrong stands in `hook-problem`.
-    func runAfterHook(_ role: DatastoreRole) {
+    func runAfterHook(_ role: DatastoreRole, isFounder: Bool = false) {
         let file = paths.directory + "/hook-problem"
-        if let problem = hooks.after(role) {
+        if let problem = hooks.after(role, isFounder: isFounder) {
             try? writeFile(file, Array((problem + "\n").utf8))
         } else {
             removeFile(file)

@@ -83,7 +83,7 @@ final class DrivenHost: DatastoreHost {
             var record = try foundingRecord(identity, generation: generation)
             guard bootTime < deadline else { throw HostFailure("the deadline has passed") }
             if !service.isRunning {
-                try hooks.before(.server)
+                try hooks.before(.server, isFounder: true)
                 try driver.prepareFounding(record, identity)
                 // What an earlier try may have proposed stays.
                 if record.settings == nil {
@@ -143,7 +143,7 @@ final class DrivenHost: DatastoreHost {
             try store(record)
             permit.withdraw()
             if service.isRunning { try service.release() }
-            runAfterHook(.server)
+            runAfterHook(.server, isFounder: true)
         } catch {
             isExpectedToRun = false
             service.stop()

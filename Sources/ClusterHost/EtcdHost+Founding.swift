@@ -10,7 +10,7 @@ extension EtcdHost {
             let cluster = try prepareFounding(identity, generation: generation)
             guard bootTime < deadline else { throw HostFailure("the deadline has passed") }
             if !service.isRunning {
-                try hooks.before(.server)
+                try hooks.before(.server, isFounder: true)
                 try startService(deadline: deadline)
             }
             try waitForHealth(at: identity.ipv4, until: deadline)
@@ -89,7 +89,7 @@ extension EtcdHost {
                 isNew: false, cluster: cluster)
             try store(record)
             if service.isRunning { try service.release() }
-            runAfterHook(.server)
+            runAfterHook(.server, isFounder: true)
         } catch {
             isExpectedToRun = false
             service.stop()

@@ -10,10 +10,12 @@ extension Datastore {
         var kind = DatastoreKind("k0s")
         kind.options = ["k3s-binary", "k3s-data-dir"]
         kind.isKubernetes = true
+        kind.isExperimental = true
         // k0s builds longer names from a Node's, and ends with one of 55 characters.
         kind.nameLimit = 54
-        kind.serverPorts = [2380, 6443, 8132, 9443, 10250]
-        kind.agentPorts = [10250]
+        // kube-router exchanges the pod routes by BGP, on port 179.
+        kind.serverPorts = [179, 2380, 6443, 8132, 9443, 10250]
+        kind.agentPorts = [179, 10250]
         return Datastore(kind: kind) { [kind] setup throws(DatastoreObstacle) in
             try DatastoreObstacle.check(K0sSettings(setup).program, for: kind)
         } runner: { setup in
@@ -33,6 +35,11 @@ package struct K0sSettings: Sendable {
     /// A name looked up in the usual directories, or a path.
     package var program = "k0s"
     package var dataDirectory = "/var/lib/k0s"
+    /// Holds the files of ``K0sRoleSettings``.
+    package var configDirectory = K0sRoleSettings.defaultDirectory
+    package var runDirectory = "/run/k0s"
+    /// kube-router's CNI configuration.
+    package var networkConfiguration = "/etc/cni/net.d/10-kuberouter.conflist"
     /// Names and addresses under which the API is reached besides those of the server at an address.
     package var apiNames: @Sendable (IPAddress) -> [String] = { _ in [] }
 
@@ -45,8 +52,8 @@ package struct K0sSettings: Sendable {
     }
 }
 
-/// k0s: servers are controllers that work, too, agents are workers. Facts are from k0s' documentation
-/// of its command line and configuration.
+/// Runs k0s: servers are controllers that also run pods, and agents are workers. Paths in the comments are
+/// those of k0s v1.36.3+k0s.2.
 final class K0sDriver: DatastoreDriver {
     private let settings: K0sSettings
     private let directory: String
@@ -101,11 +108,21 @@ final class K0sDriver: DatastoreDriver {
 
     /// A controller without a token founds, one with a token joins, and one with data goes on.
     func command(_ record: HostRecord) throws(HostFailure) -> [String] {
-        var words = [settings.program, record.role == .server ? "controller" : "worker"]
-        words += ["--data-dir", data]
+        let extras = K0sRoleSettings(directory: settings.configDirectory)
+        let given = try extras.arguments(record.role)
+        var words = [locateProgram(settings.program) ?? settings.program]
+        // A controller taints its Node by default, so three servers alone would run no pods
+        // (cmd/controller/controller.go). The last occurrence of a flag wins.
+        words += record.role == .server ? ["controller", "--no-taints"] : ["worker"]
+        let kubeletFlag = "--kubelet-extra-args="
+        words += given.filter { !$0.hasPrefix(kubeletFlag) } + ["--data-dir", data]
         if record.role == .server { words += ["--config", configuration, "--enable-worker"] }
-        words.append(
-            "--kubelet-extra-args=--node-ip=\(record.address) --hostname-override=\(record.name)")
+        let kubelet =
+            given.filter { $0.hasPrefix(kubeletFlag) }.map {
+                String($0.dropFirst(kubeletFlag.count))
+            }
+            + ["--node-ip=\(record.address)", "--hostname-override=\(record.name)"]
+        words.append(kubeletFlag + kubelet.joined(separator: " "))
         switch record.phase {
         case .founding: break
         case .joining: words += ["--token-file", tokenFile]
@@ -113,7 +130,7 @@ final class K0sDriver: DatastoreDriver {
         case .server:
             guard try holdsData() else { throw HostFailure("k0s has lost its data") }
         }
-        return words
+        return withVariables(from: extras.environmentFile(record.role), words)
     }
 
     func checkReadiness(_ record: HostRecord) throws(HostFailure) {
@@ -132,8 +149,13 @@ final class K0sDriver: DatastoreDriver {
     /// workers. A worker sees Nodes only, by their role, and perhaps its own alone.
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
         guard record.role == .server else {
+            // kubelet.conf always points at the controller that admitted this worker, which may be
+            // gone. The kubelet uses the load balancer's copy (pkg/component/worker/nllb/reconciler.go).
+            let balanced = settings.runDirectory + "/nllb/kubeconfig.yaml"
             let kubelet = K3sControl(
-                program: settings.program, kubeconfig: data + "/kubelet.conf", interrupt: interrupt)
+                program: settings.program,
+                kubeconfig: fileExists(balanced) ? balanced : data + "/kubelet.conf",
+                interrupt: interrupt)
             return try kubelet.nodes(own: record.name, columns: K0sDriver.nodeColumns)
         }
         let nodes = try control.nodes(own: nil, columns: K0sDriver.nodeColumns)
@@ -150,13 +172,8 @@ final class K0sDriver: DatastoreDriver {
     }
 
     /// As ``K3sPlan/nodeColumns``, with the label of controllers in the place of etcd's.
-    private static let nodeColumns =
-        "custom-columns=NAME:.metadata.name,UID:.metadata.uid,"
-        + "IP:.status.addresses[?(@.type==\"InternalIP\")].address,"
-        + "SERVER:.metadata.labels.node-role\\.kubernetes\\.io/control-plane,"
-        + "VOTER:.metadata.labels.none,"
-        + "READY:.status.conditions[?(@.type==\"Ready\")].status,"
-        + K3sPlan.leavingColumn
+    private static let nodeColumns = K3sPlan.nodeColumns.replacing(
+        "io/etcd", with: "io/control-plane")
 
     /// Reads `{"members": {NAME: "https://ADDRESS:2380"}}`, the last line that has it.
     static func members(inList text: String) -> Set<IPAddress>? {
@@ -209,29 +226,35 @@ final class K0sDriver: DatastoreDriver {
         guard result.succeeded else { throw HostFailure("delete node: \(result.problem)") }
     }
 
+    /// Renames the entries of the data directory, because the directory itself is a mount point on Kairos.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
-        try moveAside(data, suffix: ".fenced-g\(generation)")
+        let mark = ".fenced-g"
+        // kube-router would add the next Node's podCIDR to the previous one instead of replacing it
+        // (kube-router v2.10.0, `InsertPodCIDRIntoIPAM`).
+        try moveAside(settings.networkConfiguration, suffix: "\(mark)\(generation)")
+        // These identify no cluster, and an offline machine cannot fetch its images again.
+        let kept: Set = ["bin", "containerd", "images", "manifests"]
+        // What `holdsData` looks at goes last, so that a crash leaves the step to be repeated.
+        let last = ["kubelet.conf", "etcd"]
+        let others = directoryEntries(data).filter {
+            !kept.contains($0) && !last.contains($0) && !$0.contains(mark)
+        }
+        for name in others + last {
+            try moveAside("\(data)/\(name)", suffix: "\(mark)\(generation)")
+        }
     }
 
     private func configure(_ record: HostRecord) throws(HostFailure) {
+        if let network = K0sConfiguration.networks.first(where: { $0.contains(record.address) }) {
+            throw HostFailure(
+                "the mesh address \(record.address) is in \(network), which k0s uses itself; "
+                    + "create a token with another IPv4 range")
+        }
         let own = ["\(record.address)", "\(record.ipv6)", record.dnsName]
         let names = own + settings.apiNames(record.address).filter { !own.contains($0) }
-        let text = """
-            # Written by edgevpn-swift; changes here are lost.
-            apiVersion: k0s.k0sproject.io/v1beta1
-            kind: ClusterConfig
-            metadata:
-              name: k0s
-            spec:
-              api:
-                address: '\(record.address)'
-                sans: [\(names.map { "'\($0)'" }.joined(separator: ", "))]
-              storage:
-                type: etcd
-                etcd:
-                  peerAddress: '\(record.address)'
-
-            """
+        let text = K0sConfiguration(
+            address: record.address, name: record.name, certificateNames: names
+        ).text
         if let known = try? readText(configuration), known == text { return }
         try makeDirectory(directory)
         try writeFile(configuration, Array(text.utf8))

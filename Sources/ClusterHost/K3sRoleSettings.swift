@@ -45,6 +45,6 @@ package struct K3sRoleSettings: Sendable {
         // Where the installer's service looks for them.
         let isOpenRC = fileExists("/run/openrc/softlevel")
         let environment = isOpenRC ? "\(directory)/\(unit).env" : "/etc/sysconfig/\(unit)"
-        try MarkedLines.write(variables, into: environment)
+        try MarkedLines.write(variables, into: environment) { $0.hasSuffix(OpenRCFiles.gateMark) }
     }
 }

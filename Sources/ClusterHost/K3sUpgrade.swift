@@ -1,26 +1,30 @@
 import ClusterPlan
-import Cryptography
 import Glibc
 import MeshBase
+import Synchronization
 
-/// Puts another K3s into the place of this machine's. Calls block, and may be repeated.
+/// Replaces this machine's K3s binary. Calls block, and may be repeated.
 ///
-///     /usr/local/bin/k3s             the program
-///     /usr/local/bin/k3s.previous    the one before, for the same command
+///     /usr/local/bin/k3s                        the binary
+///     /usr/local/bin/k3s.previous               the previous binary, for a rollback
+///     /usr/local/bin/.k3s-upgrade-XXXXXX/k3s    a copy of the new file, in a directory with mode 0700
+///
+/// The file that an upgrade specifies is only ever read. Its copy is verified, then run, then installed.
+/// The copy is next to the binary because that file system allows execution and an atomic rename.
 package struct K3sUpgrade: Sendable {
     private let k3s: K3sSettings
     private let upkeep: DatastoreUpkeep
 
-    /// K3s has 60 to 80 MB.
-    private static let sizeLimit = 1 << 30
-    private static let chunk = 1 << 20
+    private static let stagingPrefix = ".k3s-upgrade-"
+    /// Held while a copy exists, so that any other staging directory is left over from a crash.
+    private static let staging = Mutex(())
 
     package init(k3s: K3sSettings, directory: String) {
         self.k3s = k3s
         upkeep = DatastoreUpkeep(k3s: k3s, directory: directory)
     }
 
-    /// The file that runs, behind all links.
+    /// The installed binary, with symbolic links resolved.
     private func program() throws(HostFailure) -> String {
         guard let path = locateProgram(k3s.program), let real = realpath(path, nil) else {
             throw HostFailure("\(k3s.program) is not installed")
@@ -29,106 +33,93 @@ package struct K3sUpgrade: Sendable {
         return String(cString: real)
     }
 
-    /// - Returns: the version and the hash of the file, when it can be put in K3s' place here.
-    package func check(_ path: String) throws(HostFailure) -> (version: K3sVersion, hash: Bytes32) {
-        var entry = stat()
-        guard stat(path, &entry) == 0 else { throw HostFailure("\(path): \(errnoText(errno))") }
-        guard entry.st_mode & S_IFMT == S_IFREG, entry.st_size <= K3sUpgrade.sizeLimit else {
-            throw HostFailure("\(path) is no program")
-        }
-        // What anybody could have written does not run as root.
-        guard entry.st_uid == 0, entry.st_mode & (S_IWGRP | S_IWOTH) == 0 else {
-            throw HostFailure("\(path) must belong to root, and only root may write it")
-        }
-        guard access(path, X_OK) == 0 else {
-            throw HostFailure("\(path) is not executable (chmod 755)")
-        }
-        let hash = try copy(path, to: nil)
-        guard let version = upkeep.version(of: path) else {
-            throw HostFailure("\(path) is no K3s for this machine")
-        }
-        let place = directoryName(try program())
-        guard access(place, W_OK) == 0 else {
-            throw HostFailure("\(place) cannot be written: \(errnoText(errno))")
-        }
-        return (version, hash)
+    /// Checks that the file can replace K3s on this machine, and changes nothing.
+    ///
+    /// - Parameter expected: the SHA-256 that the file must have. It is `nil` only on the machine where the
+    ///   operator specified the file.
+    package func check(
+        _ path: String, expecting expected: Bytes32?
+    ) throws(HostFailure) -> (version: K3sVersion, hash: Bytes32) {
+        try withVerifiedCopy(of: path, expecting: expected) { _ in }
     }
 
     /// The version that is installed.
     package func installed() throws(HostFailure) -> K3sVersion {
         guard let version = upkeep.version(of: try program()) else {
-            throw HostFailure("\(k3s.program) does not tell its version")
+            throw HostFailure("\(k3s.program) does not report its version")
         }
         return version
     }
 
-    /// Installs the file; K3s runs on from the old one until it is started again.
+    /// Installs the file. K3s keeps running from the previous binary until it restarts.
     ///
-    /// - Parameter hash: what the file must have.
-    package func replace(with path: String, hash: Bytes32) throws(HostFailure) {
+    /// - Parameter hash: the SHA-256 that the file must have.
+    /// - Returns: the version that is installed now.
+    package func replace(with path: String, hash: Bytes32) throws(HostFailure) -> K3sVersion {
         let program = try program()
-        if try copy(program, to: nil) == hash { return }
-        let draft = program + ".new"
-        defer { removeFile(draft) }
-        // The copy is checked, since the file may change meanwhile.
-        guard try copy(path, to: draft) == hash else {
-            throw HostFailure("\(path) is another file than on the machine that upgrades")
-        }
-        let previous = program + ".previous"
-        removeFile(previous)
-        guard link(program, previous) == 0 else {
-            throw HostFailure("link \(previous): \(errnoText(errno))")
-        }
-        guard rename(draft, program) == 0 else {
-            throw HostFailure("rename \(draft): \(errnoText(errno))")
-        }
-        sync()
-    }
-
-    private func directoryName(_ path: String) -> String {
-        let end = path.lastIndex(of: "/") ?? path.startIndex
-        return end == path.startIndex ? "/" : String(path[..<end])
-    }
-
-    /// Reads a file, and writes it where wanted.
-    ///
-    /// - Returns: its SHA-256.
-    private func copy(_ path: String, to target: String?) throws(HostFailure) -> Bytes32 {
-        let source = open(path, O_RDONLY | O_CLOEXEC)
-        guard source >= 0 else { throw HostFailure("open \(path): \(errnoText(errno))") }
-        defer { close(source) }
-        var output: Int32 = -1
-        if let target {
-            removeFile(target)
-            output = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o755)
-            guard output >= 0 else { throw HostFailure("open \(target): \(errnoText(errno))") }
-            fchmod(output, 0o755)
-        }
-        defer { if output >= 0 { close(output) } }
-        var hash = RunningSHA256()
-        var buffer = [UInt8](repeating: 0, count: K3sUpgrade.chunk)
-        while true {
-            let count = buffer.withUnsafeMutableBytes { read(source, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw HostFailure("read \(path): \(errnoText(errno))") }
-            if count == 0 { break }
-            hash.update(buffer[..<count])
-            var written = 0
-            while output >= 0, written < count {
-                let result = buffer.withUnsafeBytes { bytes in
-                    write(output, bytes.baseAddress.map { $0 + written }, count - written)
-                }
-                if result < 0, errno == EINTR { continue }
-                guard result > 0 else {
-                    throw HostFailure("write \(target ?? ""): \(errnoText(errno))")
-                }
-                written += result
+        // Checked first, because a completed rollback has replaced its own source, k3s.previous.
+        if try TrustedExecutable.hash(ofInstalled: program) == hash { return try installed() }
+        return try withVerifiedCopy(of: path, expecting: hash) { copy throws(HostFailure) in
+            let previous = program + ".previous"
+            removeFile(previous)
+            guard link(program, previous) == 0 else {
+                throw HostFailure("link \(previous): \(errnoText(errno))")
             }
+            try move(copy, to: program)
+        }.version
+    }
+
+    private func withVerifiedCopy(
+        of path: String, expecting expected: Bytes32?,
+        _ body: (_ copy: String) throws(HostFailure) -> Void
+    ) throws(HostFailure) -> (version: K3sVersion, hash: Bytes32) {
+        let parent = parentDirectory(try program())
+        return try K3sUpgrade.staging.withLock {
+            _ throws(HostFailure) -> (version: K3sVersion, hash: Bytes32) in
+            removeStagingDirectories(in: parent)
+            defer { removeStagingDirectories(in: parent) }
+            let source = try TrustedExecutable(path)
+            let copy = try makeStagingDirectory(in: parent, for: source.size) + "/k3s"
+            let hash = try source.copy(to: copy)
+            guard hash == expected ?? hash else {
+                throw HostFailure(
+                    "\(path) differs from the file on the machine that started the upgrade")
+            }
+            guard let version = upkeep.version(of: copy) else {
+                throw HostFailure("\(path) is not a K3s binary for this machine")
+            }
+            try body(copy)
+            return (version, hash)
         }
-        guard output < 0 || fsync(output) == 0 else {
-            throw HostFailure("write \(target ?? ""): \(errnoText(errno))")
+    }
+
+    private func makeStagingDirectory(
+        in parent: String, for size: Int
+    ) throws(HostFailure) -> String {
+        var template = Array("\(parent)/\(K3sUpgrade.stagingPrefix)XXXXXX".utf8CString)
+        guard mkdtemp(&template) != nil else {
+            throw HostFailure("\(parent) cannot be written: \(errnoText(errno))")
         }
-        return hash.digest()
+        // The datastore may be on the same disk, and must not find it full.
+        var space = statvfs()
+        if statvfs(parent, &space) == 0, space.f_blocks > 0,
+            Double(space.f_bfree) * Double(space.f_frsize) < Double(size)
+        {
+            throw HostFailure("\(parent) needs \((size >> 20) + 1) MiB of free space")
+        }
+        return String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    }
+
+    private func removeStagingDirectories(in parent: String) {
+        for name in directoryEntries(parent) where name.hasPrefix(K3sUpgrade.stagingPrefix) {
+            let directory = "\(parent)/\(name)"
+            var status = stat()
+            guard lstat(directory, &status) == 0, status.st_mode & S_IFMT == S_IFDIR,
+                status.st_uid == geteuid()
+            else { continue }
+            removeFile(directory + "/k3s")
+            rmdir(directory)
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 /// Lines of this program at the end of an operator's file, between marks: the rest stays as it is.
 enum MarkedLines {
-    private static let begin = "# edgevpn-swift: begin (changes here are lost)"
-    private static let end = "# edgevpn-swift: end"
+    static let mark = "# edgevpn-swift:"
+    private static let begin = "\(mark) begin (changes here are lost)"
+    private static let end = "\(mark) end"
 
     /// - Returns: the text with `own` in the place of what stood between the marks.
     static func text(_ known: String, with own: [String]) -> String {
@@ -29,10 +30,17 @@ enum MarkedLines {
         return true
     }
 
-    /// Writes a file that only its owner reads; nothing where nothing changes.
-    static func write(_ own: [String], into path: String) throws(HostFailure) {
+    /// Replaces the marked lines of a file that only its owner reads. Writes nothing if nothing changes.
+    ///
+    /// - Parameter isKept: selects the marked lines that belong to another writer of the same file.
+    static func write(
+        _ own: [String], into path: String, keeping isKept: (Substring) -> Bool = { _ in false }
+    ) throws(HostFailure) {
         let known = fileExists(path) ? try readText(path) : ""
         guard !known.isEmpty || !own.isEmpty else { return }
-        try updateFile(path, Array(text(known, with: own).utf8))
+        let marked = known.split(separator: "\n", omittingEmptySubsequences: false)
+            .drop { $0 != begin }.dropFirst().prefix { $0 != end }
+        let lines = marked.filter(isKept).map(String.init) + own
+        try updateFile(path, Array(text(known, with: lines).utf8))
     }
 }

@@ -3,87 +3,90 @@ import ClusterPlan
 import Glibc
 import MeshBase
 
-/// K3s as the service that its installer made for OpenRC. The service itself stays as it is; what is
-/// added are three lines between marks:
+/// Runs K3s as an OpenRC service. ``OpenRCFiles`` lists the files that this takes.
 ///
-///     /etc/conf.d/k3s        supervise_daemon_args="STATE/cluster/gate-k3s"
-///     STATE/cluster/gate-k3s asks the gate, then becomes K3s
+/// OpenRC's supervise-daemon restarts its command by itself, so the gate wraps the command rather than the
+/// service, and is queried at every start.
 ///
-/// OpenRC's supervise-daemon starts its program again by itself, so the gate stands before the
-/// program rather than before the service, and is asked every time.
-///
-/// OpenRC cannot end a service with another one or at a deadline. A founder's K3s is therefore a
-/// supervised child until READY, and only then handed over, which is a restart.
+/// OpenRC cannot stop a service together with another one, or at a deadline. A founder's K3s is therefore a
+/// supervised child until READY, and is then restarted as the service.
 package final class OpenRCService: InitSystem {
-    /// Where to look for OpenRC's programs and files; other places are for tests.
-    package struct Places: Sendable {
-        package var rcService = "rc-service"
-        package var rcUpdate = "rc-update"
-        package var settings = "/etc/conf.d"
-
-        package init() {}
+    private enum Owner {
+        case service
+        /// A founder's K3s before the release.
+        case boundChild
+        /// A supervised K3s that an earlier run of the node left. It is not restarted for a handover.
+        case adoptedChild
     }
 
-    private let places: Places
-    /// The words that say whether K3s may start, without the role.
-    private let gate: [String]
-    /// Where the gates' scripts are.
-    private let directory: String
-    /// A founder's K3s until the release.
+    private let files: OpenRCFiles
     private let child: any InitSystem
     private var unit: String?
-    private var isChild = false
+    private var owner = Owner.service
 
-    package init(
-        places: Places = Places(), gate: [String], directory: String, child: any InitSystem
-    ) {
-        self.places = places
-        self.gate = gate
-        self.directory = directory
+    private var isChild: Bool { owner != .service }
+
+    /// - Parameters:
+    ///   - gate: the command that decides whether K3s may start, without the role.
+    ///   - directory: where the gate scripts are written.
+    package init(gate: [String], directory: String, child: any InitSystem) {
+        files = OpenRCFiles(gate: gate, directory: directory)
         self.child = child
     }
 
     package func guardStarts(of units: [String]) throws(HostFailure) {
-        try makeDirectory(directory)
-        for unit in units { try install(unit) }
+        try makeDirectory(files.directory)
+        for unit in units { try files.installGate(unit) }
     }
 
     package func start(_ order: ServiceOrder) throws(HostFailure) {
         unit = order.unit
-        try install(order.unit)
-        guard order.deadline != nil else { return try startService(order.unit) }
-        // It may wait at the gate since the machine booted, and there is to be one K3s.
+        try files.installGate(order.unit)
+        try files.provideService(order)
+        // Since the boot, either service may have been waiting at the gate, or running without it.
+        stopService(OpenRCFiles.otherUnit(order.unit))
         stopService(order.unit)
-        isChild = true
-        try child.start(order)
+        owner = order.deadline == nil ? .service : .boundChild
+        guard isChild else { return try startService(order.unit) }
+        // The first start creates the cluster, so it needs the same variables as the service.
+        var first = order
+        first.command = withVariables(from: OpenRCFiles.environmentFile(order.unit), order.command)
+        try child.start(first)
     }
 
     package func release() throws(HostFailure) {
         guard let unit, isRunning else { throw HostFailure("the datastore is not running") }
-        if isChild {
+        switch owner {
+        case .adoptedChild: return try child.release()
+        case .boundChild:
             child.stop()
-            isChild = false
+            owner = .service
             try startService(unit)
+        case .service: break
         }
-        // From here on it starts at boot by itself, if the gate lets it.
-        let result = run(places.rcUpdate, ["add", unit, "default"], limit: 20_000)
+        // From here on the service starts at boot, if the gate allows it.
+        let result = run("rc-update", ["add", unit, "default"], limit: 20_000)
         guard result.succeeded else { throw HostFailure("rc-update add: \(result.problem)") }
+        // The other role's service would fail at the gate every five seconds.
+        let other = OpenRCFiles.otherUnit(unit)
+        if fileExists("/etc/runlevels/default/\(other)") {
+            _ = run("rc-update", ["del", other, "default"], limit: 20_000)
+        }
     }
 
-    /// Started, and past the gate.
+    /// Returns when the service has started and passed the gate.
     private func startService(_ unit: String) throws(HostFailure) {
-        let result = run(places.rcService, [unit, "start"], limit: 90_000)
+        let result = run("rc-service", [unit, "start"], limit: 90_000)
         guard result.succeeded else {
             throw HostFailure("rc-service \(unit) start: \(result.problem)")
         }
-        // One that waits at the gate asks again within its respawn delay of five seconds.
         for _ in 0..<100 where !isRunning { usleep(100_000) }
         guard isRunning else { throw HostFailure("the gate did not let \(unit) start") }
     }
 
     private func stopService(_ unit: String) {
         guard isStarted(unit) else { return }
-        _ = run(places.rcService, [unit, "stop"], limit: 90_000)
+        _ = run("rc-service", [unit, "stop"], limit: 90_000)
     }
 
     package func extend(to deadline: BootInstant) {
@@ -93,7 +96,7 @@ package final class OpenRCService: InitSystem {
     package func stop() {
         if isChild {
             child.stop()
-            isChild = false
+            owner = .service
         } else if let unit {
             stopService(unit)
         }
@@ -101,12 +104,13 @@ package final class OpenRCService: InitSystem {
 
     package func adopt(unit: String) -> Bool {
         self.unit = unit
+        if !isRunning, child.adopt(unit: unit) { owner = .adoptedChild }
         return isRunning
     }
 
     package var isRunning: Bool {
         if isChild { return child.isRunning }
-        guard let unit, isStarted(unit), let text = try? readText(processFile(unit)) else {
+        guard let unit, isStarted(unit), let text = try? readText(files.processFile(unit)) else {
             return false
         }
         let words = text.split(whereSeparator: \.isWhitespace)
@@ -114,59 +118,25 @@ package final class OpenRCService: InitSystem {
         return words[1] == bootID && cprocess_start_time(process) != 0
     }
 
-    /// Written by the gate: which process became K3s, and in which boot.
-    private func processFile(_ unit: String) -> String { "\(directory)/\(unit).pid" }
-
     package var processID: pid_t? { isChild ? child.processID : nil }
 
     package func forget() {
         guard isChild else { return }
         child.forget()
-        isChild = false
+        owner = .service
     }
 
     private func isStarted(_ unit: String) -> Bool {
-        run(places.rcService, [unit, "status"], limit: 20_000).succeeded
+        run("rc-service", [unit, "status"], limit: 20_000).succeeded
     }
 
     private func run(_ program: String, _ words: [String], limit: Int) -> CommandOutput {
         runCommand([locateProgram(program) ?? program] + words, limit: limit, interrupt: -1)
     }
-
-    // MARK: - Files
-
-    private func install(_ unit: String) throws(HostFailure) {
-        let script = "\(directory)/gate-\(unit)"
-        let role = unit.hasSuffix("-agent") ? ["--agent"] : []
-        let question = (gate + role).map { quoted($0) }.joined(separator: " ")
-        let text = """
-            #!/bin/sh
-            # Written by edgevpn-swift.
-            \(question) || exit 3
-            echo "$$ $(cat /proc/sys/kernel/random/boot_id)" >\(quoted(processFile(unit)))
-            exec "$@"
-
-            """
-        try writeFile(script, Array(text.utf8))
-        guard chmod(script, 0o700) == 0 else {
-            throw HostFailure("chmod \(script): \(errnoText(errno))")
-        }
-        try MarkedLines.write(
-            ["supervise_daemon_args=\"${supervise_daemon_args:-} \(quoted(script))\""],
-            into: "\(places.settings)/\(unit)")
-    }
-
-    /// A word for a shell, also inside double quotes that are evaluated once more.
-    private func quoted(_ word: String) -> String {
-        "'"
-            + word.split(separator: "'", omittingEmptySubsequences: false).joined(
-                separator: "'\\''")
-            + "'"
-    }
 }
 
-/// Whether OpenRC runs this machine and knows the service.
+/// Whether OpenRC runs this machine and has the service, or the service of the other role.
 package func openRCKnows(unit: String) -> Bool {
-    fileExists("/run/openrc/softlevel") && fileExists("/etc/init.d/\(unit)")
-        && locateProgram("rc-service") != nil
+    fileExists("/run/openrc/softlevel") && locateProgram("rc-service") != nil
+        && [unit, OpenRCFiles.otherUnit(unit)].contains(where: OpenRCFiles.hasService)
 }

@@ -26,7 +26,11 @@ package func removeStartGates(root: String, k3sConfiguration: String) -> [String
         // Others' drop-ins keep it.
         rmdir(parentDirectory(file))
     }
-    let shared = [configuration, root + "/etc/conf.d", root + "/etc/sysconfig"]
+    files += OpenRCFiles.removeGeneratedServices(root: root)
+    let shared = [
+        k3sConfiguration, K3sSettings.defaultConfigDirectory, K0sRoleSettings.defaultDirectory,
+        "/etc/conf.d", "/etc/sysconfig",
+    ].map { root + $0 }
     let marked = shared.flatMap { place in directoryEntries(place).map { "\(place)/\($0)" } }
     return files + marked.filter { (try? MarkedLines.remove(from: $0)) == true }
 }

@@ -14,6 +14,8 @@ package struct DatastoreKind: Hashable, Sendable {
     /// The options of `up` that are about this datastore and not about every one.
     package var options: Set<String> = []
     package var isKubernetes = false
+    /// Whether its driver has been tested only against a stand-in.
+    package var isExperimental = false
     /// Whether `cluster restore` can go back to a snapshot of it.
     package var isRestorable = false
     /// How many characters a machine's name may have in it, suffix included.
@@ -31,6 +33,9 @@ package struct DatastoreKind: Hashable, Sendable {
 }
 
 extension DatastoreKind {
+    /// What follows the choice wherever it is offered.
+    package var remark: String { isExperimental ? " (experimental)" : "" }
+
     /// This datastore, with its program, if it is what `--cluster` says.
     package func chosen(by text: String) -> DatastoreKind? {
         guard takesPath else { return text == choice ? self : nil }

@@ -37,11 +37,17 @@ package struct K3sVersion: Hashable, Sendable {
     /// `v1.32.4+k3s1`
     package var text: String
 
-    /// - Parameter output: `k3s version v1.32.4+k3s1 (6b330558)`, and more lines.
+    /// - Parameter output: `NAME version v1.32.4+k3s1 (6b330558)`, and more lines. NAME is the name of the
+    ///   file that was run, such as `k3s-arm64` (K3s, `appName` in pkg/cli/cmds/agent.go).
     package init?(output: String) {
         let words = output.split(separator: "\n").first?.split(separator: " ") ?? []
-        guard words.count >= 3, words[0] == "k3s", words[1] == "version" else { return nil }
-        self.init(String(words[2]))
+        guard let index = words.dropFirst().dropLast().lastIndex(of: "version") else { return nil }
+        let text = words[index + 1]
+        // RKE2 prints the same line, also with the name of its file.
+        guard text.contains("k3s") || words[0].hasPrefix("k3s"), !text.contains("+rke2") else {
+            return nil
+        }
+        self.init(String(text))
     }
 
     package init?(_ text: String) {

@@ -57,7 +57,7 @@ extension NodeOption {
     /// Its files are read before the other options.
     package static let cloudConfig = NodeOption.list(
         "cloud-config", "dir",
-        "Follow the p2p and k3s sections of Kairos' cloud-configs in these directories; may be "
+        "Follow the p2p, k3s and k0s sections of Kairos' cloud-configs in these directories; may be "
             + "repeated.", takes: "a directory", { $0 }
     ) { _, _ in }
 

@@ -51,7 +51,7 @@ func interfaceName(_ text: String) -> String? {
 extension [DatastoreKind] {
     /// `etcd, k3s or exec:/PATH`.
     var choices: String {
-        let choices = map { $0.takesPath ? "\($0.choice):/PATH" : $0.choice }
+        let choices = map { $0.takesPath ? "\($0.choice):/PATH" : $0.choice + $0.remark }
         let last = choices.suffix(2).joined(separator: " or ")
         return (choices.dropLast(2) + [last]).joined(separator: ", ")
     }

@@ -32,6 +32,11 @@ package struct CloudConfig: Hashable, Sendable {
         package var isHighlyAvailable: Located<Bool>?
         package var furtherMasters: Located<Int>?
         package var externalDatabase: Located<RedactedText>?
+        /// The keys of `p2p` and `p2p.auto.ha` that are in use.
+        var keys: [Located<String>] = []
+
+        /// Whether the cloud-config asks for more than one server.
+        var hasSeveralMasters: Bool { isHighlyAvailable?.value ?? (furtherMasters != nil) }
     }
 
     /// `k3s`, `k3s-agent`, `k0s` or `k0s-worker`.
@@ -41,6 +46,8 @@ package struct CloudConfig: Hashable, Sendable {
         /// Values may be secret.
         package var environment: [Located<String>] = []
         package var hasEmbeddedRegistry = false
+        /// The keys of the section that are in use.
+        var keys: [Located<String>] = []
     }
 
     package var mesh: Mesh?
@@ -50,6 +57,10 @@ package struct CloudConfig: Hashable, Sendable {
     package var k0sWorker: Distribution
     /// Of kube-vip.
     package var virtualAddress: Located<String>?
+    /// The keys of `kubevip` that are in use.
+    var virtualAddressKeys: [Located<String>]
+    /// The names below `stages`.
+    var stages: [Located<String>]
     /// What has no effect, each with its place.
     package var warnings: [ConfigProblem] = []
 
@@ -96,6 +107,8 @@ package struct CloudConfig: Hashable, Sendable {
         k0s = reader.distribution("k0s")
         k0sWorker = reader.distribution("k0s-worker")
         virtualAddress = reader.text("kubevip.eip")
+        virtualAddressKeys = reader.keysInUse(below: "kubevip")
+        stages = files.flatMap(\.stages)
         warnings = reader.strangers()
         problems += reader.problems
         guard problems.isEmpty else { throw ConfigProblems(problems) }
@@ -122,6 +135,14 @@ package struct CloudConfigFile: Sendable {
             .contains { line in
                 ["#cloud-config", "#kairos-config", "#node-config"].contains(withoutEnd(line))
             }
+    }
+
+    /// Kairos runs the stages itself, so a mistake in them is not an error here.
+    fileprivate var stages: [Located<String>] {
+        let section = (try? readYAML(text, file: name, sections: ["stages"]))?.first?.value
+        guard case .mapping(let entries) = (hasLines ? section : section?.withoutLines)?.content
+        else { return [] }
+        return entries.map { Located(value: $0.key, path: "stages.\($0.key)", place: $0.place) }
     }
 
     private func withoutEnd(_ line: Substring) -> Substring {

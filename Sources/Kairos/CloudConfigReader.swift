@@ -23,14 +23,30 @@ struct CloudConfigReader {
             environment: texts("p2p.vpn.env"), isAutomatic: bool("p2p.auto.enable"),
             isHighlyAvailable: bool("p2p.auto.ha.enable"),
             furtherMasters: number("p2p.auto.ha.master_nodes"),
-            externalDatabase: secret("p2p.auto.ha.external_db"))
+            externalDatabase: secret("p2p.auto.ha.external_db"),
+            keys: keysInUse(below: "p2p") + keysInUse(below: "p2p.auto.ha"))
     }
 
     mutating func distribution(_ name: String) -> CloudConfig.Distribution {
         CloudConfig.Distribution(
             isEnabled: bool("\(name).enabled")?.value ?? false, arguments: list("\(name).args"),
             environment: texts("\(name).env"),
-            hasEmbeddedRegistry: bool("\(name).embedded_registry")?.value ?? false)
+            hasEmbeddedRegistry: bool("\(name).embedded_registry")?.value ?? false,
+            keys: keysInUse(below: name))
+    }
+
+    /// Returns the keys of a section that are set to something other than `false` or an empty value.
+    func keysInUse(below path: String) -> [Located<String>] {
+        guard case .mapping(let entries) = found(path)?.content else { return [] }
+        return entries.filter { entry in
+            guard CloudConfig.keys[path]?.contains(entry.key) ?? true else { return false }
+            return switch entry.value.content {
+            case .null: false
+            case .text(let text): !text.isEmpty && switchValue(text) != false
+            case .list(let items): !items.isEmpty
+            case .mapping(let entries): !entries.isEmpty
+            }
+        }.map { Located(value: $0.key, path: "\(path).\($0.key)", place: $0.place) }
     }
 
     /// Keys that no section has.
@@ -158,6 +174,6 @@ struct CloudConfigReader {
 }
 
 extension Located {
-    /// The last of the keys: the name of a variable.
-    var name: String { String(path.split(separator: ".").last ?? "") }
+    /// The name of a variable: what follows `env.` in its path.
+    var name: String { path.firstRange(of: ".env.").map { String(path[$0.upperBound...]) } ?? "" }
 }

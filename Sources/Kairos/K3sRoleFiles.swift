@@ -27,13 +27,14 @@ package struct K3sRoleFiles: Hashable, Sendable {
                     "kube-vip is not deployed; the API's certificate names the address",
                     fix: "deploy it yourself, or use the mesh's own address of the API"))
         }
-        // As Kairos has it, a worker of a coordinated cluster takes them from an enabled section only.
+        // As in provider-kairos, a worker of a coordinated cluster uses only an enabled section.
         let agents = config.k3sAgent.isEnabled || !isCoordinated ? config.k3sAgent : nil
         let agent = K3sFlags(agents?.arguments ?? [], isCoordinated: isCoordinated, &notes)
         settings = [.server: server.lines, .agent: agent.lines]
+        let reserved = isCoordinated ? Self.ownVariables : []
         environment = [
-            .server: lines(config.k3s.environment, isCoordinated, &notes),
-            .agent: lines(agents?.environment ?? [], isCoordinated, &notes),
+            .server: environmentLines(config.k3s.environment, reserved: reserved, &notes),
+            .agent: environmentLines(agents?.environment ?? [], reserved: reserved, &notes),
         ]
     }
 
@@ -43,38 +44,6 @@ package struct K3sRoleFiles: Hashable, Sendable {
         "K3S_CLUSTER_INIT", "K3S_NODE_NAME", "K3S_DATA_DIR", "K3S_DATASTORE_ENDPOINT",
         "K3S_CONFIG_FILE",
     ]
-
-    private func lines(
-        _ variables: [Located<String>], _ isCoordinated: Bool, _ notes: inout KairosNotes
-    ) -> [String] {
-        variables.compactMap { variable in
-            let name = variable.name
-            if isCoordinated, Self.ownVariables.contains(name) {
-                notes.warnings.append(
-                    variable.problem("the mesh decides this itself", fix: "remove it"))
-                return nil
-            }
-            guard !name.isEmpty, !name.utf8.contains(where: { !isNameByte($0) }),
-                !variable.value.contains(where: \.isNewline)
-            else {
-                notes.problems.append(
-                    variable.problem(
-                        "this cannot be a variable of a service",
-                        fix: "use letters, digits and _ in its name, and one line"))
-                return nil
-            }
-            return "\(name)='\(variable.value.replacing("'", with: "'\\''"))'"
-        }
-    }
-}
-
-private func isNameByte(_ byte: UInt8) -> Bool {
-    switch byte {
-    case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-        UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "_"):
-        true
-    default: false
-    }
 }
 
 /// K3s' flags, as its configuration file spells them: `--disable=traefik` is `disable: 'traefik'`.
@@ -92,7 +61,7 @@ struct K3sFlags {
     init(_ arguments: [Located<String>], isCoordinated: Bool, _ notes: inout KairosNotes) {
         var open: String?
         for argument in arguments {
-            for word in words(of: argument.value) {
+            for word in commandWords(of: argument.value) {
                 guard word.hasPrefix("-"), Int(word) == nil else {
                     guard let key = open else {
                         notes.problems.append(
@@ -134,26 +103,5 @@ struct K3sFlags {
             return items.count == 1
                 ? ["\(key): \(items[0])"] : ["\(key):"] + items.map { "  - \($0)" }
         }
-    }
-
-    /// The words of a command line: quotes hold blanks together.
-    private func words(of text: String) -> [String] {
-        var words: [String] = []
-        var word: String?
-        var quote: Character?
-        for character in text {
-            if character == quote {
-                quote = nil
-            } else if quote == nil, character == "\"" || character == "'" {
-                quote = character
-                word = word ?? ""
-            } else if quote == nil, character.isWhitespace {
-                if let word { words.append(word) }
-                word = nil
-            } else {
-                word = (word ?? "") + String(character)
-            }
-        }
-        return words + [word].compactMap(\.self)
     }
 }

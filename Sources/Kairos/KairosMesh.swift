@@ -77,8 +77,7 @@ struct KairosMesh {
 
     /// Kairos waits for `minimum_nodes` machines before any becomes a master; here as many vote.
     private func policy(_ notes: inout KairosNotes) -> GenesisPolicy? {
-        let hasMore = mesh.isHighlyAvailable?.value ?? (mesh.furtherMasters != nil)
-        let servers = hasMore ? 1 + (mesh.furtherMasters?.value ?? 2) : 1
+        let servers = mesh.hasSeveralMasters ? 1 + (mesh.furtherMasters?.value ?? 2) : 1
         if let further = mesh.furtherMasters, servers.isMultiple(of: 2) {
             notes.problems.append(
                 further.problem(

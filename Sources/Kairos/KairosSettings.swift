@@ -5,10 +5,13 @@ import MeshNode
 package struct KairosMachine: Hashable, Sendable {
     package var hasK3s: Bool
     package var hasK0s: Bool
+    /// Whether `kairos-agent`, which runs the stages, is installed.
+    package var hasAgent: Bool
 
-    package init(hasK3s: Bool, hasK0s: Bool) {
+    package init(hasK3s: Bool, hasK0s: Bool, hasAgent: Bool) {
         self.hasK3s = hasK3s
         self.hasK0s = hasK0s
+        self.hasAgent = hasAgent
     }
 }
 
@@ -19,11 +22,17 @@ package struct KairosSettings: Sendable {
     /// `nil` where the cloud-config asks for no mesh.
     package private(set) var token: NetworkToken?
     /// What servers and agents of K3s are told.
-    package private(set) var k3s: K3sRoleFiles
+    package private(set) var k3s = K3sRoleFiles()
     /// As what K3s runs beside the mesh, which does not coordinate it then; `nil` for not so.
     package private(set) var plainK3s: K3sRoleFiles.Role?
+    /// The arguments and variables of k0s' controllers and workers.
+    package private(set) var k0s = K0sRoleFiles()
+    /// The role of a k0s that the mesh does not coordinate; `nil` if there is none.
+    package private(set) var plainK0s: K3sRoleFiles.Role?
+    /// `nil` unless the mesh coordinates a cluster and Kairos can run stages.
+    package private(set) var stages: BootstrapStages?
     /// What has no effect, each with its place.
-    package private(set) var warnings: [ConfigProblem]
+    package private(set) var warnings: [ConfigProblem] = []
 
     /// - Throws: everything that cannot be meant, at once.
     package init(_ config: CloudConfig, on machine: KairosMachine) throws(ConfigProblems) {
@@ -31,11 +40,21 @@ package struct KairosSettings: Sendable {
         let mesh = config.mesh.map { KairosMesh($0, machine) }
         token = mesh?.token(&notes)
         if let mesh { options = mesh.options(config, hasToken: token != nil, &notes) }
-        let isCoordinated = options[.cluster] != nil
-        k3s = K3sRoleFiles(config, isCoordinated: isCoordinated, &notes)
+        let cluster = options[.cluster]?.values.last
+        let isCoordinated = cluster != nil
         if !isCoordinated {
             plainK3s = config.k3s.isEnabled ? .server : config.k3sAgent.isEnabled ? .agent : nil
         }
+        if !isCoordinated, plainK3s == nil {
+            plainK0s = config.k0s.isEnabled ? .server : config.k0sWorker.isEnabled ? .agent : nil
+        }
+        if cluster == "k0s" || plainK0s != nil {
+            k0s = K0sRoleFiles(config, isCoordinated: isCoordinated, &notes)
+        } else {
+            k3s = K3sRoleFiles(config, isCoordinated: isCoordinated, &notes)
+        }
+        if isCoordinated, machine.hasAgent { stages = config.mesh.map(BootstrapStages.init) }
+        notes.warnings += UnusedKeys(config: config, settings: self).warnings
         warnings = notes.warnings
         guard notes.problems.isEmpty else { throw ConfigProblems(notes.problems) }
     }
@@ -48,6 +67,9 @@ package struct KairosSettings: Sendable {
         options[.role] = nil
         k3s = K3sRoleFiles()
         plainK3s = nil
+        k0s = K0sRoleFiles()
+        plainK0s = nil
+        stages = nil
     }
 }
 

@@ -6,12 +6,13 @@ extension ClusterCommand {
         static let operations: [any NodeOperation.Type] = [UpgradeCluster.self, ShowUpgrade.self]
         static let configuration = CommandConfiguration(
             commandName: "upgrade",
-            abstract: "Move all machines to another K3s, one after the other.",
+            abstract: "Upgrade K3s on all machines, one at a time.",
             discussion: """
-                Copy the new K3s to every machine first, to the same path; it is compared by its \
-                hash. To be said on a server. Servers go first, each when all are ready, and the \
-                upgrade stops at the first machine that does not come back. The former program stays \
-                beside the new one as k3s.previous: give that file to go back.
+                Copy the new K3s binary to the same path on every machine, then run this command \
+                on a server. Each machine makes a private copy and verifies its hash before it runs \
+                the copy. Servers are upgraded first, each while all servers are ready. The upgrade \
+                stops at the first machine that does not become ready. The previous binary is kept \
+                as k3s.previous: pass that file to roll back.
                 """)
 
         @Option(

@@ -45,6 +45,11 @@ enum NodeLauncher {
             throw error
         }
         logger.notice("starting \(config.hostname) in the mesh \(token.name)")
+        if config.clusterKind.isExperimental {
+            logger.warning(
+                "--cluster \(config.clusterKind.choice) is experimental: it has been tested only against a stand-in"
+            )
+        }
         for line in MeshProxy.introduction(config) { logger.notice("\(line)") }
         for server in servers {
             guard case .tcp = server.address else { continue }

@@ -75,9 +75,7 @@ struct UpCommand: AsyncParsableCommand {
             cloud.warn()
             cloud.restrain(&config)
             if cloud.boot != .installed { token = token.grown() }
-            if config.clusterKind == Datastore.k3s.kind {
-                try cloud.storeK3sSettings(directory: config.k3sConfigDirectory)
-            }
+            try cloud.storeSettings(for: config)
         }
         if let address = config.fixedIPv4 {
             guard token.ipv4Plan.contains(address),

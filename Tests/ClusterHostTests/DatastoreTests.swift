@@ -5,7 +5,7 @@ import Testing
 /// What the rest of the program reads from the drivers.
 @Suite struct DatastoreTests {
     @Test func eachIsNamedOnceAndNoneIsLeftOut() {
-        #expect(Datastore.choices == "none, etcd, k3s, kubeadm, k0s or exec:PATH")
+        #expect(Datastore.choices == "none, etcd, k3s, kubeadm, k0s (experimental) or exec:PATH")
         #expect(Set(Datastore.all.map(\.kind.name)).count == Datastore.all.count)
         #expect(Datastore.of(.none) == nil)
         for datastore in Datastore.all {

@@ -96,6 +96,21 @@ import Testing
         }
     }
 
+    @Test(
+        "The version is read whatever the K3s binary is called",
+        arguments: ["k3s", "k3s.previous", "k3s-arm64", "download (1)", "new version"])
+    func versionUnderAnyName(_ name: String) {
+        let output = "\(name) version v1.32.4+k3s1 (6b330558)\ngo version go1.23.6\n"
+        #expect(K3sVersion(output: output)?.text == "v1.32.4+k3s1")
+    }
+
+    @Test(
+        "Another product's version is not accepted as a K3s version",
+        arguments: ["k3s version v1.32.4+rke2r1 (6b330558)", "crictl version v1.32.0"])
+    func versionOfAnotherProduct(_ output: String) {
+        #expect(K3sVersion(output: output) == nil)
+    }
+
     @Test func ordersAndAnswersSurviveLaterFields() throws {
         var order = UpgradeOrder(
             number: 7, phase: .replace, target: node(2), hash: .zero,

@@ -305,7 +305,8 @@ struct NodeConfigTests {
             let found = problems(flags: [.cluster: [text]])
             #expect(
                 found.count == 1
-                    && found.first?.hasSuffix("give none, etcd, k3s, k0s or exec:/PATH") == true,
+                    && found.first?.hasSuffix(
+                        "give none, etcd, k3s, k0s (experimental) or exec:/PATH") == true,
                 "\(found)")
         }
     }

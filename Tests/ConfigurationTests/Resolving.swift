@@ -15,6 +15,7 @@ let datastores: [DatastoreKind] = {
     k3s.options = ["k3s-binary", "k3s-data-dir", "k3s-config-dir", "init"]
     var k0s = DatastoreKind("k0s")
     k0s.options = ["k3s-binary", "k3s-data-dir"]
+    k0s.isExperimental = true
     var program = DatastoreKind("program", choice: "exec")
     program.takesPath = true
     return [.etcd, k3s, k0s, program]

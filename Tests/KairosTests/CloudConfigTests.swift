@@ -31,14 +31,14 @@ private func settings(_ texts: String..., hasK3s: Bool = true, hasK0s: Bool = fa
 {
     let files = texts.enumerated().map { CloudConfigFile(name: "\($0).yaml", text: $1) }
     return try KairosSettings(
-        try CloudConfig(files), on: KairosMachine(hasK3s: hasK3s, hasK0s: hasK0s))
+        try CloudConfig(files), on: KairosMachine(hasK3s: hasK3s, hasK0s: hasK0s, hasAgent: true))
 }
 
 private func problems(_ texts: String...) -> [String] {
     do throws(ConfigProblems) {
         let files = texts.enumerated().map { CloudConfigFile(name: "\($0).yaml", text: $1) }
         _ = try KairosSettings(
-            try CloudConfig(files), on: KairosMachine(hasK3s: true, hasK0s: false))
+            try CloudConfig(files), on: KairosMachine(hasK3s: true, hasK0s: false, hasAgent: true))
         return []
     } catch {
         return error.problems.map(\.description)
@@ -183,7 +183,7 @@ struct CloudConfigTests {
             ])
         #expect(settings.k3s.settings[.agent] == ["node-label: 'a=b'"])
         #expect(
-            settings.k3s.environment[.server] == [#"HTTPS_PROXY='http://proxy:3128/it'\''s'"#])
+            settings.k3s.environment[.server] == [#"HTTPS_PROXY="http://proxy:3128/it's""#])
         // The token, two flags that the mesh decides about, kube-vip.
         #expect(Set(settings.warnings.map(\.line)) == [5, 11, 14, 19])
     }
@@ -230,6 +230,86 @@ struct CloudConfigTests {
         #expect(settings.token?.grantsVoters == false)
         #expect(settings.said(.cluster) == nil && settings.said(.role) == nil)
         #expect(settings.k3s == K3sRoleFiles())
+    }
+
+    @Test("The k0s sections become arguments and variables, without those that the mesh sets")
+    func k0sSections() throws {
+        let settings = try settings(
+            """
+            p2p: {network_token: \(networkToken)}
+            k0s:
+              env: {HTTPS_PROXY: "http://proxy:3128", K0S_TOKEN: secret}
+              args:
+              - --disable-components metrics-server --debug
+              - --single
+              - --config /etc/k0s/mine.yaml
+            k0s-worker:
+              args:
+              - secret
+              - --kubelet-extra-args "--max-pods=50 --v=2"
+            """, hasK3s: false, hasK0s: true)
+        #expect(
+            settings.k0s.arguments[.server] == ["--disable-components=metrics-server", "--debug"])
+        #expect(settings.k0s.arguments[.agent] == ["--kubelet-extra-args=--max-pods=50 --v=2"])
+        #expect(settings.k0s.environment[.server] == ["HTTPS_PROXY='http://proxy:3128'"])
+        #expect(settings.warnings.compactMap(\.line).sorted() == [3, 6, 7, 10])
+        #expect(!"\(settings.warnings)".contains("secret") && settings.plainK0s == nil)
+    }
+
+    @Test("Without a mesh, k0s gets its arguments unchanged")
+    func plainK0s() throws {
+        let settings = try settings("k0s: {enabled: true, args: [--single, -c /my.yaml]}")
+        #expect(settings.plainK0s == .server && settings.warnings.isEmpty)
+        #expect(settings.k0s.arguments[.server] == ["--single", "-c", "/my.yaml"])
+    }
+
+    @Test(
+        "A valid key that has no effect is reported with its line",
+        arguments: [
+            ("  dynamic_roles: true", "p2p.dynamic_roles"),
+            ("  auto: {ha: {enable: false, master_nodes: 2}}", "p2p.auto.ha.master_nodes"),
+            ("  role: master\n  auto: {enable: false}", "p2p.role"),
+            ("k3s: {replace_args: true}", "k3s.replace_args"),
+            ("k3s: {replace_env: true, replace_args: false}", "k3s.replace_env"),
+            ("k3s: {env: {A.B: c}}", "k3s.env.A.B"),
+            ("k3s-agent: {args: [--debug]}", "k3s-agent.args"),
+            ("k3s-agent: {enabled: true, embedded_registry: true}", "k3s-agent.embedded_registry"),
+            ("k0s: {args: [--debug]}", "k0s.args"),
+            ("k3s: {env: {A: b}}\nk0s: {enabled: true}", "k3s.env"),
+            ("kubevip: {interface: eth0}", "kubevip.interface"),
+            ("kubevip: {eip: 10.0.0.1}\nk0s: {enabled: true}", "kubevip.eip"),
+            (
+                "stages: {provider-kairos.bootstrap.after.master/ha: []}",
+                "stages.provider-kairos.bootstrap.after.master/ha"
+            ),
+        ])
+    func unusedKey(_ text: String, _ path: String) throws {
+        let warnings = try settings("p2p:\n  network_token: \(networkToken)\n" + text).warnings
+            .map(\.description)
+        #expect(warnings.count == 1, "\(warnings)")
+        #expect(
+            warnings.first?.hasPrefix("0.yaml:3: \(path): has no effect") == true, "\(warnings)")
+    }
+
+    @Test("Stages that can run, and mistakes in Kairos' own stages, are not reported")
+    func stages() throws {
+        let stages = """
+            stages:
+              boot: [{name: a}]
+              provider-kairos.bootstrap.before.master: []
+              provider-kairos.bootstrap.after.worker.after: []
+            """
+        let mesh = "p2p: {network_token: \(networkToken)}\n"
+        #expect(try settings(mesh + stages, "stages: {boot: 1, boot: 2}").warnings.isEmpty)
+        #expect(try settings("k3s: {enabled: true}\n" + stages).warnings.count == 2)
+    }
+
+    @Test(
+        "A value that could break out of the environment file is rejected",
+        arguments: [#"a\0b"#, #"a\rb"#, #"a\n# edgevpn-swift: end\nb"#])
+    func unsafeValue(_ value: String) {
+        let found = problems("k3s: {enabled: true, env: {A: \"\(value)\"}}")
+        #expect(found.count == 1 && found[0].hasPrefix("0.yaml:1: k3s.env.A: "), "\(found)")
     }
 
     // MARK: - Several files

@@ -48,6 +48,66 @@ import Testing
         }
     }
 
+    @Test("The node runs Kairos' stages around the bootstrap, and a failed stage does not stop it")
+    func stages() async throws {
+        try await withClusterLab(
+            count: 1, policy: ["--nodes", "1", "--genesis", "single"], kind: .k0s
+        ) { cluster in
+            let node = cluster.nodes[0]
+            let token = try await node.host.run([try Lab.binary(), "-g", "-b"])
+                .split(separator: "\n").first { $0.hasPrefix("b3Rw") }
+            let config = try cluster.lab.file(
+                "config.yaml",
+                """
+                #cloud-config
+                p2p: {network_token: \(try #require(token)), auto: {ha: {enable: true}}}
+                k0s: {enabled: true}
+                """)
+            let calls = "\(node.directory)/calls"
+            let script = """
+                set -e
+                for place in /run /var/log /usr/local/sbin; do mount -t tmpfs tmpfs $place; done
+                printf '#!/bin/sh\\necho $2 >>\(calls); exit 1\\n' >/usr/local/sbin/kairos-agent
+                chmod 755 /usr/local/sbin/kairos-agent
+                exec "$@"
+                """
+            try node.start(
+                ["--cloud-config", config], wrapper: ["unshare", "-m", "sh", "-c", script, "sh"])
+            try await eventually("the node responds", within: .seconds(60)) {
+                try await node.status() != nil
+            }
+            #expect(try await node.ask(["cluster", "init"]).status == 0)
+            try await cluster.settle([node], servers: 1, agents: 0, within: .seconds(120))
+            try await eventually("both stages have run") {
+                node.text(of: calls).split(separator: "\n")
+                    == ["before", "after"].map {
+                        "provider-kairos.bootstrap.\($0).master/clusterinit"
+                    }
+            }
+        }
+    }
+
+    @Test("k3s.env is reported when K3s does not run as a service")
+    func variablesWithoutAService() async throws {
+        try await withLab { lab in
+            let host = try await lab.host("supervised")
+            let token = try await host.run([try Lab.binary(), "-g", "-b"])
+                .split(separator: "\n").first { $0.hasPrefix("b3Rw") }
+            let config = try lab.file(
+                "config.yaml",
+                "#cloud-config\np2p: {network_token: \(try #require(token))}\n"
+                    + "k3s: {enabled: true, env: {A: b}}\n")
+            // The address is outside the mesh, so the node exits after it has read the cloud-config.
+            let result = try await host.attempt([
+                "unshare", "-m", "sh", "-c", "mount -t tmpfs etc /etc && exec \"$@\"", "sh",
+                try Lab.binary(), "up", "--cloud-config", config, "--init", "supervise",
+                "--address",
+                "192.0.2.1",
+            ])
+            #expect(result.output.contains("k3s-agent.env have no effect"), "\(result.output)")
+        }
+    }
+
     @Test("A machine that was started for repairs is a plain member, and founds nothing")
     func repairs() async throws {
         try await withLab { lab in
@@ -88,9 +148,11 @@ import Testing
         var log: String
     }
 
+    /// - Parameter programs: further programs that record their arguments in /run/calls.
     /// - Returns: the answers to a bootstrap with each config, and what else the script printed.
     private func bootstrap(
-        _ configs: [String], commandLine: String = "root=LABEL=COS_ACTIVE", then script: String
+        _ configs: [String], commandLine: String = "root=LABEL=COS_ACTIVE", programs: String = "",
+        then script: String
     ) async throws -> (answers: [Answer], rest: String) {
         struct Payload: Encodable {
             var api = "http://127.0.0.1:8080", config: String, logfile = ""
@@ -122,7 +184,8 @@ import Testing
                 done
                 mount -t tmpfs tmpfs /run
                 mkdir -p /run/systemd/system
-                for name in systemctl k3s; do
+                mount -t tmpfs tmpfs /var/log
+                for name in systemctl k3s \(programs); do
                     printf '#!/bin/sh\\necho "$*" >>/run/calls\\n' >/usr/local/bin/$name
                     chmod 755 /usr/local/bin/$name
                 done
@@ -179,6 +242,99 @@ import Testing
         for line in ["--no-block start k3s-agent", "debug: 'true'", "K3S_TOKEN='x'"] {
             #expect(rest.contains(line), "\(rest)")
         }
+    }
+
+    @Test("systemd and a shell both read the values of k3s.env unchanged")
+    func environmentValues() async throws {
+        let values = [
+            "it's", "'", "''a''", #"say "hi""#, #"a\b\\c\"#, #"'\n\"#, "$HOME ${PATH} $(id) `id`",
+            #"'$HOME' `id` \$ "x" %h"#, "two\n\n#lines\n", "it's\\\nnot continued\n", " a\tb # c ",
+            "",
+            "'\u{301}\"\u{301}é",
+        ]
+        let entries = try values.enumerated().map { index, value in
+            "    V\(index): \(String(decoding: try JSONEncoder().encode(value), as: UTF8.self))\n"
+        }
+        let config = "#cloud-config\nk3s:\n  enabled: true\n  env:\n" + entries.joined()
+        // load_env_file is the function behind EnvironmentFile=.
+        let (answers, rest) = try await bootstrap(
+            [config, config],
+            then: """
+                python3 - <<'END'
+                import ctypes, glob, itertools, json
+                library = ctypes.CDLL(glob.glob("/usr/lib/*/systemd/libsystemd-shared-*.so")[0])
+                found = ctypes.POINTER(ctypes.c_char_p)()
+                assert library.load_env_file(None, b"/etc/sysconfig/k3s", ctypes.byref(found)) >= 0
+                lines = itertools.takewhile(bool, found)
+                print(json.dumps(dict(line.decode().split("=", 1) for line in lines)))
+                END
+                set -a
+                . /etc/sysconfig/k3s
+                python3 -c 'import json, os; print(json.dumps(dict(os.environ)))'
+                """)
+        #expect(answers.map(\.error) == ["", ""])
+        let readers = try rest.split(separator: "\n").map {
+            try JSONDecoder().decode([String: String].self, from: Data($0.utf8))
+        }
+        #expect(readers.count == 2)
+        for variables in readers {
+            #expect(values.indices.map { variables["V\($0)"] } == values)
+        }
+    }
+
+    @Test("k0s without a mesh is started with its section's arguments and variables")
+    func plainK0s() async throws {
+        let config = """
+            #cloud-config
+            k0s-worker:
+              enabled: true
+              args: ["--token-file /etc/k0s/token", "--labels=a=100%$x"]
+              env: {HTTPS_PROXY: "http://proxy:3128"}
+            k3s: {args: [--debug]}
+            """
+        let (answers, rest) = try await bootstrap(
+            [config], programs: "k0s",
+            then: "cat /run/calls /etc/k0s/k0sworker.env /run/systemd/system/k0sworker.service.d/*")
+        // The agent prints only the state, so warnings belong there.
+        let state = try #require(answers.first).state
+        #expect(
+            state.hasPrefix("started: k0sworker\nwarning: cloud-config: k3s.args: has no effect"))
+        for line in [
+            "daemon-reload\n--no-block start k0sworker", "HTTPS_PROXY='http://proxy:3128'",
+            "EnvironmentFile=-/etc/k0s/k0sworker.env",
+            #"/k0s" "worker" "--token-file" "/etc/k0s/token" "--labels=a=100%%$$x""#,
+        ] {
+            #expect(rest.contains(line), "\(rest)")
+        }
+    }
+
+    @Test("The generated hooks run each Kairos stage once, under provider-kairos' role name")
+    func stages() async throws {
+        let config = """
+            #cloud-config
+            p2p:
+              network_token: \(try await token())
+              auto: {ha: {master_nodes: 2}}
+            """
+        let (answers, rest) = try await bootstrap(
+            [config], programs: "kairos-agent",
+            then: """
+                cd /run/edgevpn-hooks
+                for try in 1 2; do BOOTSTRAP_ACTION=init ./bootstrap.before.server; done
+                BOOTSTRAP_ACTION=join ./bootstrap.before.server
+                BOOTSTRAP_ACTION=join ./bootstrap.before.agent
+                BOOTSTRAP_ACTION=init ./bootstrap.after.server
+                until grep -q after /run/calls; do sleep 0.1; done
+                grep run-stage /run/calls
+                """)
+        #expect(answers.map(\.error) == [""])
+        let stages = [
+            "before.master/clusterinit", "before.master/ha", "before.worker",
+            "after.master/clusterinit",
+        ]
+        #expect(
+            rest.split(separator: "\n").map(String.init) == ["run-stage kairos-agent.bootstrap"]
+                + stages.map { "run-stage provider-kairos.bootstrap.\($0)" })
     }
 
     @Test(

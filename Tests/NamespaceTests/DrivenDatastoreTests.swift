@@ -25,7 +25,11 @@ func datastoreStandIn(_ name: String) -> String {
             count: 4, policy: ["--nodes", "4", "--servers", "3"], kind: kind
         ) { cluster in
             let nodes = cluster.nodes
-            try await cluster.start(nodes.shuffled())
+            // k0s keeps files in /run.
+            let machine = [
+                "unshare", "-m", "sh", "-c", "mount -t tmpfs run /run && exec \"$@\"", "sh",
+            ]
+            for node in nodes.shuffled() { try node.start(wrapper: machine) }
             let before = try await cluster.settle(
                 nodes, servers: 3, agents: 1, within: .seconds(240))
             #expect(Set(before.map(\.cluster.founder)).count == 1)
@@ -40,11 +44,12 @@ func datastoreStandIn(_ name: String) -> String {
                 let names = try FileManager.default.contentsOfDirectory(atPath: node.files)
                 #expect(!names.contains("token") && !names.contains("data.grant"), "\(names)")
             }
+            if kind == .k0s { try await expectUsableK0s(nodes, server: nodes[servers[0]]) }
 
             // The whole site loses its power.
             for node in nodes { node.killEverything() }
             for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
-            for node in nodes.shuffled() { try node.start() }
+            for node in nodes.shuffled() { try node.start(wrapper: machine) }
             let after = try await cluster.settle(
                 nodes, servers: 3, agents: 1, within: .seconds(150))
             #expect(after.map(\.node.ipv4) == before.map(\.node.ipv4))
@@ -56,7 +61,7 @@ func datastoreStandIn(_ name: String) -> String {
             nodes[founder].killEverything()
             try await nodes[founder].daemon?.end(within: .seconds(5))
             try FileManager.default.removeItem(atPath: "\(nodes[founder].directory)/\(data)")
-            try nodes[founder].start()
+            try nodes[founder].start(wrapper: machine)
             try await eventually("it holds data again", within: .seconds(200)) {
                 FileManager.default.fileExists(atPath: "\(nodes[founder].directory)/\(wal)")
             }
@@ -65,6 +70,23 @@ func datastoreStandIn(_ name: String) -> String {
             #expect(last.map(\.cluster.founder) == before.map(\.cluster.founder))
             #expect(last.map(\.cluster.role) == before.map(\.cluster.role))
             #expect(nodes.count { $0.log.contains("this node founds the cluster") } == 1)
+        }
+    }
+
+    private func expectUsableK0s(_ nodes: [ClusterNode], server: ClusterNode) async throws {
+        #expect(server.log.contains("--cluster k0s is experimental"))
+        let taints = try await server.host.run([
+            datastoreStandIn("k0s"), "kubectl", "--kubeconfig",
+            "\(server.directory)/k0s/pki/admin.conf", "get", "nodes", "-o",
+            "custom-columns=TAINTS:.metadata.annotations.taints",
+        ])
+        #expect(taints.split(separator: "\n") == nodes.map { _ in "<none>" })
+        for node in nodes {
+            try await eventually("\(node.name) routes the other pod networks into the mesh") {
+                let routes = try await node.host.run(["ip", "route", "show", "proto", "17"])
+                return routes.split(separator: "\n").count { $0.contains("dev edgevpn0") }
+                    == nodes.count - 1
+            }
         }
     }
 }

@@ -25,7 +25,8 @@ import Testing
                 let place = try #require(step.split(separator: " ").last)
                 return "cp '\(try Lab.binary())' root\(place)"
             }
-            let runs = try steps("RUN")
+            // The first step runs Kairos' own builder, which the script below stands in for.
+            let runs = try steps("RUN").filter { !$0.contains("/kairos-init") }
             #expect(copies.count == 1 && runs.count == 1)
             let build = try lab.file("build", runs.joined(separator: "\n"))
             let script = """
@@ -38,10 +39,12 @@ import Testing
                 mount -t proc proc root/proc
                 rm -rf root/etc/edgevpn
                 mkdir -p root/system/providers
-                touch root/system/providers/agent-provider-kairos
+                mkdir -p root/etc/rancher/k3s
+                touch root/system/providers/agent-provider-kairos root/etc/rancher/k3s/k3s.env
                 \(copies.joined(separator: "\n"))
                 cp '\(build)' root/build
                 chroot root sh -e /build
+                ls root/etc/rancher/k3s
                 readlink root/system/providers/*
                 ls root/usr/lib/systemd/system/edgevpn-swift*
                 chroot root edgevpn-swift uninstall --as-package

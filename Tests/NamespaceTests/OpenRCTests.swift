@@ -50,6 +50,65 @@ import Testing
             #expect(node.k3s() == nil)
         }
     }
+
+    @Test("The gate survives the loss of /etc/conf.d, as at a reboot of Kairos, until uninstall")
+    func gateWithoutConfD() async throws {
+        try await withClusterLab(
+            count: 1, policy: ["--nodes", "1", "--genesis", "single"], kind: .k3s
+        ) { cluster in
+            let machine = try OpenRCMachine(node: cluster.nodes[0])
+            let node = machine.node
+            try await machine.boot()
+            try await eventually("the node has installed the gate", within: .seconds(60)) {
+                try await machine.rc("cat /etc/conf.d/k3s-agent").contains("gate-k3s-agent")
+            }
+            let both = try await machine.rc(
+                ". /etc/conf.d/k3s; . /etc/rancher/k3s/k3s.env; eval echo $supervise_daemon_args")
+            #expect(both.split(whereSeparator: \.isWhitespace) == ["\(node.files)/gate-k3s"])
+
+            try await machine.rc("mv /etc/conf.d/k3s /etc/conf.d/lost; rc-service k3s start")
+            try await eventually("the gate rejects the start") {
+                try await machine.log().contains("the mesh has not decided")
+            }
+            #expect(node.k3s() == nil)
+
+            try await machine.uninstall()
+            #expect(try await machine.rc("grep -rl gate /etc/conf.d /etc/rancher").isEmpty)
+            #expect(try await machine.rc("cat /etc/rancher/k3s/k3s.env").contains("proxy:3128"))
+        }
+    }
+
+    @Test("A machine whose installer wrote only k3s-agent runs as a server, until uninstall")
+    func serviceOfTheOtherRole() async throws {
+        try await withClusterLab(
+            count: 1, policy: ["--nodes", "1", "--genesis", "single"], kind: .k3s
+        ) { cluster in
+            let machine = try OpenRCMachine(node: cluster.nodes[0], unit: "k3s-agent")
+            let node = machine.node
+            try await machine.boot(initSystem: "auto")
+            try await eventually("the node responds", within: .seconds(60)) {
+                try await node.status() != nil
+            }
+            try await machine.rc("rc-update add k3s-agent default")
+            let starts = "\(node.directory)/first-start"
+            try await machine.rc(
+                "echo '[ -n \"$RC_SVCNAME\" ] || echo child >\(starts)' >>/etc/rancher/k3s/k3s.env")
+            #expect(try await node.ask(["cluster", "init"]).status == 0)
+            try await eventually("only the server is enabled", within: .seconds(120)) {
+                try await machine.rc("ls /etc/runlevels/default").split(separator: "\n") == ["k3s"]
+            }
+            try await cluster.settle([node], servers: 1, agents: 0, within: .seconds(60))
+            #expect(try await machine.rc("rc-service k3s status").contains("started"))
+            #expect(node.text(of: starts) == "child\n", "the founder's first start reads k3s.env")
+            let environment = Lab.contents(of: "/proc/\(try #require(node.k3s()))/environ") ?? ""
+            #expect(environment.contains("HTTPS_PROXY=http://proxy:3128"))
+
+            try await machine.uninstall()
+            let left = try await machine.rc("find /etc/init.d /etc/runlevels -name 'k3s*'")
+            #expect(left.split(separator: "\n") == ["/etc/init.d/k3s-agent"])
+            try await eventually("K3s has stopped") { node.k3s() == nil }
+        }
+    }
 }
 
 /// A machine that OpenRC runs, as far as its services see.
@@ -57,7 +116,8 @@ private struct OpenRCMachine {
     let node: ClusterNode
     private let directory: String
 
-    init(node: ClusterNode) throws {
+    /// - Parameter unit: the one service that the K3s installer wrote.
+    init(node: ClusterNode, unit: String = "k3s") throws {
         self.node = node
         directory = "\(node.directory)/openrc"
         let packages = "/opt/edgevpn-test-packages"
@@ -83,10 +143,12 @@ private struct OpenRCMachine {
             mount -t tmpfs tmpfs /etc/init.d
             for name in \(folders); do mkdir -p /run/openrc/$name; done
             touch /run/openrc/softlevel /etc/insserv.conf
-            mkdir -p /etc/conf.d /etc/runlevels/default
+            mount -t tmpfs tmpfs /var/log
+            mkdir -p /etc/conf.d /etc/runlevels/default /etc/rancher/k3s
+            echo "HTTPS_PROXY='http://proxy:3128'" >/etc/rancher/k3s/\(unit).env
             echo K3S_OPTS=mine >/etc/conf.d/k3s
-            cp \(directory)/service /etc/init.d/k3s
-            chmod 755 /etc/init.d/k3s
+            cp \(directory)/service /etc/init.d/\(unit)
+            chmod 755 /etc/init.d/\(unit)
             exec "$@"
 
             """
@@ -94,23 +156,33 @@ private struct OpenRCMachine {
         let service = """
             #!/sbin/openrc-run
             supervisor=supervise-daemon
-            name=k3s
+            name=\(unit)
             command="\(standInK3s)"
-            command_args="server --config \(node.k3sConfiguration)/config.yaml"
+            command_args="\(unit == "k3s" ? "server" : "agent") --config \(node.k3sConfiguration)/config.yaml"
             output_log=\(directory)/k3s.log
             error_log=\(directory)/k3s.log
-            pidfile="/run/k3s.pid"
+            pidfile="/run/\(unit).pid"
             respawn_delay=1
             respawn_max=0
+            set -a
+            [ ! -f /etc/rancher/k3s/\(unit).env ] || . /etc/rancher/k3s/\(unit).env
+            set +a
 
             """
         try script.write(toFile: "\(directory)/boot", atomically: true, encoding: .utf8)
         try service.write(toFile: "\(directory)/service", atomically: true, encoding: .utf8)
     }
 
-    func boot() async throws {
+    func boot(initSystem: String = "openrc") async throws {
         try node.start(
-            ["--init", "openrc"], wrapper: ["unshare", "-m", "sh", "\(directory)/boot"])
+            ["--init", initSystem], wrapper: ["unshare", "-m", "sh", "\(directory)/boot"])
+    }
+
+    /// Runs what the removal of the package runs, with the directories that it touches hidden.
+    func uninstall() async throws {
+        try await rc(
+            "mount -t tmpfs tmpfs /var/lib; [ ! -d /system ] || mount -t tmpfs tmpfs /system; "
+                + "\(try Lab.binary()) uninstall --as-package")
     }
 
     func log() async throws -> String { Lab.contents(of: "\(directory)/k3s.log") ?? "" }

@@ -66,7 +66,8 @@ import Testing
             count: 2, policy: ["--nodes", "2", "--servers", "1"], kind: .k3s
         ) { cluster in
             let nodes = cluster.nodes
-            for node in nodes { try node.start(["--k3s-binary", try await node.ownK3s()]) }
+            let first = try cluster.k3s(version: "v1.0.0+standin")
+            for node in nodes { try node.start(["--k3s-binary", try await node.ownK3s(first)]) }
             try await cluster.settle(nodes, servers: 1, agents: 1, within: .seconds(240))
             let next = try cluster.k3s(version: "v1.1.0+standin")
             let server = try await cluster.server()
@@ -77,6 +78,8 @@ import Testing
             let done = try await server.upgrade(to: next)
             let story = await cluster.story()
             #expect(done.status == 0, "\(done.output)\n\(story)")
+            let executed = server.text(of: "\(cluster.lab.directory)/executed")
+            #expect(!executed.isEmpty && !executed.contains(next), "only copies run: \(executed)")
             for (node, old) in zip(nodes, before) {
                 #expect(node.text(of: "\(node.directory)/bin/k3s") == node.text(of: next))
                 #expect(node.text(of: "\(node.directory)/bin/k3s.previous") == old)
@@ -92,7 +95,11 @@ extension ClusterLab {
     /// A program that says it is of this version, and is the stand-in where its parts are beside it.
     fileprivate func k3s(version: String) throws -> String {
         let text = try String(contentsOfFile: standInK3s, encoding: .utf8)
-        let said = "if sys.argv[1:] == ['--version']: sys.exit(print('k3s version \(version) (1)'))"
+        let said = """
+            if sys.argv[1:] == ['--version']:
+                print(sys.argv[0], file=open('\(lab.directory)/executed', 'a'), flush=True)
+                sys.exit(print(os.path.basename(sys.argv[0]), 'version \(version) (1)'))
+            """
         let path = "\(lab.directory)/k3s-\(version)"
         try text.replacing("import os, sys\n", with: "import os, sys\n\(said)\n")
             .write(toFile: path, atomically: true, encoding: .utf8)
@@ -108,11 +115,11 @@ extension ClusterLab {
 
 extension ClusterNode {
     /// A copy of the stand-in for this machine alone.
-    fileprivate func ownK3s() async throws -> String {
+    fileprivate func ownK3s(_ source: String) async throws -> String {
         let files = FileManager.default
         let place = "\(directory)/bin"
         try files.createDirectory(atPath: place, withIntermediateDirectories: true)
-        try await host.run(["cp", standInK3s, "\(place)/k3s"])
+        try await host.run(["cp", source, "\(place)/k3s"])
         let parts = URL(filePath: standInK3s).deletingLastPathComponent().appending(path: "lib")
             .path
         try files.createSymbolicLink(atPath: "\(place)/lib", withDestinationPath: parts)

@@ -58,7 +58,7 @@ extension UpgradeService {
         }
         do throws(HostFailure) {
             return try await runBlocking { [host] () throws(HostFailure) -> Bytes32 in
-                let found = try host.check(request.file)
+                let found = try host.check(request.file, expecting: nil)
                 let installed = try host.installed()
                 if !request.anyVersion, let objection = installed.objection(to: found.version) {
                     throw HostFailure(objection + " (--any-version does it all the same)")

@@ -105,14 +105,10 @@ package actor UpgradeService: Service {
         await runtime.publish(UpgradeAnswer.key, answer.encoded, logger)
         do throws(HostFailure) {
             answer.text = try await runBlocking { [host] () throws(HostFailure) -> String in
-                let found = try host.check(order.path)
-                guard found.hash == order.hash else {
-                    throw HostFailure("\(order.path) is another file there")
-                }
                 if order.phase == .replace {
-                    try host.replace(with: order.path, hash: order.hash)
+                    return try host.replace(with: order.path, hash: order.hash).text
                 }
-                return found.version.text
+                return try host.check(order.path, expecting: order.hash).version.text
             }
             if order.phase == .replace {
                 logger.notice("K3s is now \(answer.text); it starts again")

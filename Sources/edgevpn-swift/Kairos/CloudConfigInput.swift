@@ -18,7 +18,8 @@ struct CloudConfigInput {
             var settings = try KairosSettings(
                 try CloudConfig(files),
                 on: KairosMachine(
-                    hasK3s: locateProgram("k3s") != nil, hasK0s: locateProgram("k0s") != nil))
+                    hasK3s: locateProgram("k3s") != nil, hasK0s: locateProgram("k0s") != nil,
+                    hasAgent: locateProgram(BootstrapStages.agent) != nil))
             if boot != .installed { settings.withholdVotes() }
             self.settings = settings
         } catch {
@@ -107,21 +108,64 @@ extension CloudConfigInput {
         return presets
     }
 
+    /// Prints what has no effect under `up --cloud-config`.
     func warn() {
         for warning in settings.warnings { printError("warning: \(warning)") }
+        guard settings.plainK3s != nil || settings.plainK0s != nil else { return }
+        printError(
+            "warning: the cloud-config enables a Kubernetes that the mesh does not coordinate, and "
+                + "`up` does not start it; start it yourself, or use the Kairos provider")
     }
 
-    /// Writes what K3s is told besides what the node says itself.
-    func storeK3sSettings(directory: String?) throws(CommandFailure) {
-        let files = K3sRoleSettings(
-            directory: directory ?? K3sSettings.defaultConfigDirectory)
+    /// Writes what the cluster of `up --cloud-config` needs from the cloud-config.
+    func storeSettings(for config: NodeConfig) throws(CommandFailure) {
+        do throws(HostFailure) {
+            if config.clusterKind == Datastore.k3s.kind {
+                try storeK3sSettings(directory: config.k3sConfigDirectory)
+                warnOfUnusedVariables(config)
+            }
+            if config.clusterKind == Datastore.k0s.kind { try storeK0sSettings() }
+            if config.clusterKind.isKubernetes { try storeStageHooks() }
+        } catch {
+            throw .operating("\(error)", fix: "fix that error, then start again")
+        }
+    }
+
+    /// Only K3s' service reads the files that hold `k3s.env` and `k3s-agent.env`.
+    private func warnOfUnusedVariables(_ config: NodeConfig) {
+        guard settings.k3s.environment.values.contains(where: { !$0.isEmpty }) else { return }
+        let setup = DatastoreSetup(
+            config: config, stateDirectory: nil, apiNames: { _ in [] }, gate: [])
+        guard Datastore.k3s.k3s?(setup).keeper == .supervise else { return }
+        printError(
+            "warning: k3s.env and k3s-agent.env have no effect, because K3s does not run as a service "
+                + "here; install K3s with its installer")
+    }
+
+    func storeK3sSettings(directory: String?) throws(HostFailure) {
+        let files = K3sRoleSettings(directory: directory ?? K3sSettings.defaultConfigDirectory)
         for role in K3sRoleFiles.Role.allCases {
-            do throws(HostFailure) {
-                try files.store(
-                    role == .server ? .server : .agent, settings: settings.k3s.settings[role] ?? [],
-                    variables: settings.k3s.environment[role] ?? [])
-            } catch {
-                throw .operating("\(error)", fix: "mend that, and start again")
+            try files.store(
+                DatastoreRole(role), settings: settings.k3s.settings[role] ?? [],
+                variables: settings.k3s.environment[role] ?? [])
+        }
+    }
+
+    func storeK0sSettings() throws(HostFailure) {
+        for role in K3sRoleFiles.Role.allCases {
+            try K0sRoleSettings().store(
+                DatastoreRole(role), arguments: settings.k0s.arguments[role] ?? [],
+                variables: settings.k0s.environment[role] ?? [])
+        }
+    }
+
+    /// Writes the hooks that run Kairos' bootstrap stages.
+    func storeStageHooks() throws(HostFailure) {
+        for (name, script) in settings.stages?.hooks ?? [:] {
+            let path = "\(BootstrapHooks.generatedDirectory)/\(name)"
+            try updateFile(path, Array(script.utf8))
+            guard chmod(path, 0o700) == 0, access(path, X_OK) == 0 else {
+                throw HostFailure("\(path) cannot be made executable")
             }
         }
     }
@@ -136,6 +180,12 @@ extension CloudConfigInput {
         let what = boot == .recovery ? "for repairs" : "from a medium or the network"
         printError(
             "notice: this machine was started \(what): it is a plain member, and never votes")
+    }
+}
+
+extension DatastoreRole {
+    init(_ role: K3sRoleFiles.Role) {
+        self = role == .server ? .server : .agent
     }
 }
 

@@ -56,7 +56,10 @@ enum KairosProvider {
             return ProviderAnswer(error: "the event brings no cloud-config")
         }
         do throws(CommandFailure) {
-            return try bootstrap(config)
+            var answer = try bootstrap(config)
+            // The agent prints the state and discards the log (Kairos v4.2, agent/internal/bus/bus.go).
+            if !answer.log.isEmpty { answer.state += "\n" + answer.log.dropLast() }
+            return answer
         } catch {
             // The agent says itself that it is an error.
             return ProviderAnswer(error: error.description.replacing("error: ", with: ""))
@@ -84,7 +87,7 @@ enum KairosProvider {
         -> ProviderAnswer
     {
         let input = try CloudConfigInput([config])
-        let log = input.settings.warnings.map { "warning: \($0)\n" }.joined()
+        var log = input.settings.warnings.map { "warning: \($0)\n" }.joined()
         guard input.boot == .installed else {
             let what = input.boot == .recovery ? "repairs" : "an installation"
             return ProviderAnswer(
@@ -92,29 +95,53 @@ enum KairosProvider {
                     "this system was started for \(what): nothing is started, and nobody votes here",
                 log: log)
         }
-        guard input.settings.token != nil || input.settings.plainK3s != nil else {
+        let settings = input.settings
+        guard settings.token != nil || settings.plainK3s != nil || settings.plainK0s != nil else {
             return ProviderAnswer(
                 state: "the cloud-config asks for no mesh and no Kubernetes", log: log)
         }
         try refuseRivals()
-        try input.storeK3sSettings(directory: nil)
+        log += runBootStage()
         var started: [String] = []
-        if let role = input.settings.plainK3s {
-            do throws(HostFailure) {
-                try K3sRoleSettings().choose(role == .server ? .server : .agent)
-            } catch {
-                throw .operating("\(error)", fix: "mend that, and start again")
+        do throws(HostFailure) {
+            try input.storeK3sSettings(directory: nil)
+            try input.storeK0sSettings()
+            try input.storeStageHooks()
+            if let role = settings.plainK3s {
+                try K3sRoleSettings().choose(DatastoreRole(role))
+                started.append(role == .server ? "k3s" : "k3s-agent")
             }
-            let unit = role == .server ? "k3s" : "k3s-agent"
-            try KairosServices.start(unit, isChanged: false)
-            started.append(unit)
+            if let role = settings.plainK0s {
+                try K0sRoleSettings().configureService(DatastoreRole(role))
+                ServiceManager.present?.reload()
+                started.append(K0sRoleSettings.unit(DatastoreRole(role)))
+            }
+        } catch {
+            throw .operating("\(error)", fix: "fix that error, then start again")
         }
+        for unit in started { try KairosServices.start(unit, isChanged: false) }
         if let token = input.settings.token {
             let files = NodeServiceFiles(token: token, presets: input.settings.options)
             try KairosServices.start(Installation.serviceName, isChanged: try files.write())
             started.append(Installation.serviceName)
         }
         return ProviderAnswer(state: "started: \(started.joined(separator: ", "))", log: log)
+    }
+
+    /// Runs what provider-kairos runs at each boot before it starts anything (internal/provider/bootstrap.go).
+    ///
+    /// - Returns: a warning line for each command that failed. A failure does not stop the bootstrap.
+    private static func runBootStage() -> String {
+        let commands = [
+            [BootstrapStages.agent, "run-stage", "kairos-agent.bootstrap"],
+            ["/usr/bin/kairos-agent.bootstrap.hook"],
+        ]
+        return commands.map { words in
+            guard let program = locateProgram(words[0]),
+                (try? ChildProgram.run([program] + words.dropFirst())) != 0
+            else { return "" }
+            return "warning: `\(words.joined(separator: " "))` failed\n"
+        }.joined()
     }
 
     /// Kairos' own provider gets the same events and would bring up a second mesh and a second cluster.
