@@ -82,10 +82,24 @@ package func superviseDatastore(_ arguments: [String]) -> Int32 {
         return 2
     }
     return withCStrings(Array(list[3...])) { argv in
-        withCStrings(childEnvironment) { envp in
+        withCStrings(childEnvironment + receiveEnvironment()) { envp in
             cprocess_supervise(parent, deadline, list[2], argv, envp)
         }
     }
+}
+
+/// The size of the message with a datastore's variables. `NO_PROXY` can list many networks.
+let environmentLimit = 1 << 16
+
+/// Reads the variables that ``SupervisedService`` queued on the control socket before the start.
+private func receiveEnvironment() -> [String] {
+    var message = [UInt8](repeating: 0, count: environmentLimit)
+    guard recv(0, &message, 1, Int32(MSG_PEEK | MSG_DONTWAIT)) == 1,
+        message[0] == UInt8(CPROCESS_ENVIRONMENT)
+    else { return [] }
+    let received = recv(0, &message, environmentLimit, 0)
+    return message.prefix(max(received, 0)).dropFirst().split(separator: 0)
+        .map { String(decoding: $0, as: UTF8.self) }
 }
 
 /// The first argument that makes the command a supervisor.

@@ -21,6 +21,12 @@ protocol DatastoreDriver: AnyObject {
     /// Whether the authority of a new cluster is valid from the clock's present time on, and not for
     /// ever.
     var datesAuthority: Bool { get }
+    /// How long a machine that the cluster has accepted may take to become ready before its first
+    /// start is aborted. The executor's `joinTimeout` applies if that is longer.
+    var firstStartLimit: Duration { get }
+    /// Whether this machine has a server or an agent that no node set up. Checked only while there is
+    /// no record; such an installation is never gated, configured, stopped or moved.
+    var isForeign: Bool { get }
 
     /// Whether a datastore's data is on this machine.
     func holdsData() throws(HostFailure) -> Bool
@@ -57,6 +63,10 @@ protocol DatastoreDriver: AnyObject {
     func checkSettings(_ record: HostRecord) throws(HostFailure)
     /// The program that is the datastore, in the foreground, and its arguments; no secrets.
     func command(_ record: HostRecord) throws(HostFailure) -> [String]
+    /// Additional variables (`NAME=value`) for a supervised process. They may contain secrets.
+    func environment(_ record: HostRecord) -> [String]
+    /// Provides what the datastore needs from the host. Called before each start and at each probe.
+    func maintainHost(_ record: HostRecord)
     /// Runs the setup steps that need the started process, such as `kubeadm join`. Called after
     /// every start.
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure)
@@ -95,6 +105,10 @@ protocol DatastoreDriver: AnyObject {
 extension DatastoreDriver {
     var logName: String { "datastore.log" }
     var datesAuthority: Bool { false }
+    var firstStartLimit: Duration { .zero }
+    var isForeign: Bool { false }
+    func environment(_ record: HostRecord) -> [String] { [] }
+    func maintainHost(_ record: HostRecord) {}
     func unit(_ role: DatastoreRole) -> String { name }
     func service(child: SupervisedService) -> any InitSystem { child }
 

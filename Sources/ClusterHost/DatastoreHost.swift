@@ -122,12 +122,8 @@ extension DatastoreHost {
 
     var bootTime: BootInstant { BootInstant(nanoseconds: cprocess_boot_time()) }
 
-    /// The end of the datastore's log, for a person; it logs no secrets.
-    func lastLogLine() -> String {
-        guard let text = try? readFile(paths.log, limit: 2 << 20) else { return "no log" }
-        let lines = String(decoding: text.suffix(2000), as: UTF8.self).split(separator: "\n")
-        return lines.last.map { String($0.prefix(300)) } ?? "no log"
-    }
+    /// The line of the datastore's output that explains its last exit.
+    func lastLogLine() -> String { service.exitCause(logFile: paths.log) }
 
     var hooks: BootstrapHooks {
         BootstrapHooks(directory: settings.hookDirectory, interrupt: mailbox.interrupt)

@@ -24,7 +24,7 @@ extension DrivenHost {
         do throws(HostFailure) {
             var grant = try DatastoreGrant.open(delivery, role: role, with: settings.privateKey)
             defer { zeroize(&grant.secret) }
-            guard try !driver.holdsData() else {
+            guard try !driver.holdsData(), !isForeign else {
                 throw HostFailure("there is data of \(driver.name) that is not this mesh's")
             }
             try makeDirectory(paths.directory)
@@ -37,8 +37,8 @@ extension DrivenHost {
         } catch {
             return report(.startFailed(.badGrant, reason: error.description))
         }
+        isAfterHookDue = true
         restartExisting(servers: [])
-        if isExpectedToRun { runAfterHook(role) }
     }
 
     /// Goes on from what the record says.
@@ -89,6 +89,10 @@ extension DrivenHost {
             do throws(HostFailure) {
                 try waitUntilReady(record, until: deadline)
             } catch {
+                if !isMember, isStillStarting(record) {
+                    let reason = "\(driver.name) is still starting (\(error.description))"
+                    return report(.startFailed(.transient, reason: reason))
+                }
                 // The others may not be up yet; who joins must be seen to have joined.
                 guard isMember, service.isRunning, !mailbox.isInterrupted(within: 0)
                 else { throw error }
@@ -105,6 +109,8 @@ extension DrivenHost {
             try letGo()
             isExpectedToRun = true
             report(.running(record.cluster, record.role))
+            if isAfterHookDue { runAfterHook(record.role) }
+            isAfterHookDue = false
         } catch {
             let hasTimedOut = service.isRunning && !mailbox.isInterrupted(within: 0)
             giveUpStart(ofMember: isMember)
@@ -116,6 +122,15 @@ extension DrivenHost {
         }
     }
 
+    /// Whether a first start that is not ready yet should keep running, because the cluster has
+    /// accepted this machine. The next attempt then adopts the process.
+    private func isStillStarting(_ record: HostRecord) -> Bool {
+        guard let startedAt, bootTime - startedAt < driver.firstStartLimit, service.isRunning,
+            !mailbox.isInterrupted(within: 0), driver.removal(record) == nil
+        else { return false }
+        return record.role == .server ? (try? driver.holdsData()) == true : driver.hasJoined(record)
+    }
+
     /// Health, members and agents; remembers the servers' addresses for the next start, and points
     /// this machine's configuration at a living one.
     func probe() {
@@ -123,8 +138,9 @@ extension DrivenHost {
             var record = try loadRecord()
             guard service.isRunning else {
                 isExpectedToRun = false
-                return report(.exited(reason: "\(driver.name) ended: \(lastLogLine())"))
+                return report(.exited(reason: exitMessage))
             }
+            driver.maintainHost(record)
             if let loss = driver.removal(record) { return end(because: loss) }
             try driver.checkHealth(record)
             if record.role == .server, try authorityHash(record) != record.cluster.caHash {

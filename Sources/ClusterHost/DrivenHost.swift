@@ -15,6 +15,10 @@ final class DrivenHost: DatastoreHost {
     let service: any InitSystem
     let driver: any DatastoreDriver
     var isExpectedToRun = false
+    /// When this node last started the service.
+    private(set) var startedAt: BootInstant?
+    /// Set from a grant until the first start has succeeded.
+    var isAfterHookDue = false
     var serviceName: String { driver.name }
     var unitName: String { driver.unit((try? loadRecord())?.role ?? .server) }
     private var permit: StartPermit { StartPermit(directory: paths.directory) }
@@ -38,8 +42,18 @@ final class DrivenHost: DatastoreHost {
         record.phase == .founding || record.phase == .joining
     }
 
+    var isForeign: Bool { !fileExists(paths.record) && driver.isForeign }
+
+    /// The message for a service that has exited.
+    var exitMessage: String { "\(driver.name) ended: \(service.exitCause(logFile: paths.log))" }
+
     func inspect() throws(HostFailure) -> LocalDatastore {
-        try service.guardStarts(of: [driver.unit(.server), driver.unit(.agent)])
+        let units = [driver.unit(.server), driver.unit(.agent)]
+        if isForeign {
+            try service.removeGuards(of: units)
+            return .foreign(caHash: (try? authorityHash(nil)) ?? .zero)
+        }
+        try service.guardStarts(of: units)
         let holdsData = try driver.holdsData()
         guard fileExists(paths.record) else {
             return holdsData ? .foreign(caHash: (try? authorityHash(nil)) ?? .zero) : .none
@@ -64,7 +78,7 @@ final class DrivenHost: DatastoreHost {
     }
 
     func setDataAside(generation: UInt32) throws(HostFailure) {
-        try driver.setDataAside(try? loadRecord(), generation: generation)
+        if !isForeign { try driver.setDataAside(try? loadRecord(), generation: generation) }
         try moveAside(paths.directory, suffix: ".fenced-g\(generation)")
     }
 
@@ -122,7 +136,7 @@ final class DrivenHost: DatastoreHost {
             else { throw HostFailure("other datastore data is on this machine") }
             return record
         }
-        guard try !driver.holdsData() else {
+        guard try !driver.holdsData(), !isForeign else {
             throw HostFailure("there is data of \(driver.name), but its record is missing")
         }
         let record = HostRecord(
@@ -165,10 +179,13 @@ final class DrivenHost: DatastoreHost {
             throw HostFailure("\(words.first ?? driver.name) is not installed")
         }
         if isBound { try permit.give(until: limit) } else { permit.withdraw() }
+        driver.maintainHost(record)
+        startedAt = bootTime
         try service.start(
             ServiceOrder(
                 unit: driver.unit(record.role), command: [program] + words.dropFirst(),
-                logFile: paths.log, deadline: deadline, isBound: isBound))
+                logFile: paths.log, deadline: deadline, isBound: isBound,
+                environment: driver.environment(record)))
     }
 
     /// The machine is seen in the certified cluster: the service outlives the daemon from now on.
@@ -183,9 +200,7 @@ final class DrivenHost: DatastoreHost {
         var problem = "no answer"
         while true {
             deadline = takeRenewals(deadline)
-            guard service.isRunning else {
-                throw HostFailure("\(driver.name) ended: \(lastLogLine())")
-            }
+            guard service.isRunning else { throw HostFailure(exitMessage) }
             guard bootTime < deadline else {
                 throw HostFailure("\(driver.name) is not ready: \(problem)")
             }

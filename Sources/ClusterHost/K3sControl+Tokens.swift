@@ -39,18 +39,36 @@ extension K3sControl {
         let isReady = run(
             ["--server", K3sPlan.serverURL(server), "get", "--raw=/readyz"], limit: 5_000)
         guard isReady.succeeded, isReady.output.hasPrefix("ok") else { return false }
+        let result = get(
+            "/apis", from: server, trusting: "certificate-authority: \(authority)",
+            user: ["token: \(token.text)"], file: file)
+        // kubectl's message for status 401.
+        return result.map { !$0.succeeded && $0.errors.contains("must be logged in to the server") }
+            ?? false
+    }
+
+    /// Requests a path with credentials, which are passed in a temporary kubeconfig at `file`.
+    ///
+    /// - Parameters:
+    ///   - authority: the kubeconfig line that specifies the CA.
+    ///   - user: the kubeconfig lines with the credentials.
+    /// - Returns: `nil` if the file cannot be written.
+    func get(
+        _ path: String, from server: IPAddress, trusting authority: String, user: [String],
+        file: String
+    ) -> CommandOutput? {
         let text = """
             apiVersion: v1
             kind: Config
             clusters:
             - name: default
               cluster:
-                certificate-authority: \(authority)
+                \(authority)
                 server: \(K3sPlan.serverURL(server))
             users:
             - name: default
               user:
-                token: \(token.text)
+                \(user.joined(separator: "\n    "))
             contexts:
             - name: default
               context:
@@ -59,13 +77,11 @@ extension K3sControl {
             current-context: default
 
             """
-        guard (try? writeFile(file, Array(text.utf8))) != nil else { return false }
+        guard (try? writeFile(file, Array(text.utf8))) != nil else { return nil }
         defer { removeFile(file) }
-        let result = call(
-            ["kubectl", "--kubeconfig", file, "--request-timeout=5s", "get", "--raw=/apis"],
+        return call(
+            ["kubectl", "--kubeconfig", file, "--request-timeout=5s", "get", "--raw=\(path)"],
             limit: 7_000)
-        // What kubectl says of an answer 401.
-        return !result.succeeded && result.errors.contains("must be logged in to the server")
     }
 
     /// Whoever has a copy of them gets in no more.

@@ -48,12 +48,15 @@ struct K3sControl {
         }
     }
 
-    /// The certificates of a server's authority as it shows them to everybody, unverified.
+    /// Returns the CA certificates that a server publishes, unverified.
+    ///
+    /// The server ignores the token. Without any credentials, kubectl prompts for a user name.
     func authority(of server: IPAddress) -> [UInt8]? {
         let result = call(
             [
                 "kubectl", "--kubeconfig=/dev/null", "--server", K3sPlan.serverURL(server),
-                "--insecure-skip-tls-verify", "--request-timeout=5s", "get", "--raw=/cacerts",
+                "--insecure-skip-tls-verify", "--token=none", "--request-timeout=5s", "get",
+                "--raw=/cacerts",
             ], limit: 7_000)
         return result.succeeded ? Array(result.output.utf8) : nil
     }

@@ -34,8 +34,8 @@ extension DatastoreRunner {
 /// What it writes: one drop-in of K3s' configuration and, in the executor's directory, the token
 /// files that the drop-in names. What K3s keeps is renamed at most.
 final class K3sDriver: DatastoreDriver {
-    private let k3s: K3sSettings
-    private let directory: String
+    let k3s: K3sSettings
+    let directory: String
     private let interrupt: Int32
     let place: any JoinersPlace
     private var heartbeats = KubeletHeartbeats()
@@ -44,6 +44,8 @@ final class K3sDriver: DatastoreDriver {
     let kind = "k3s/1"
     let logName = "k3s.log"
     let datesAuthority = true
+    /// K3s imports its image archives before it registers its Node, and starts over if it is stopped.
+    let firstStartLimit = Duration.seconds(30 * 60)
 
     init(k3s: K3sSettings, directory: String, interrupt: Int32) {
         self.k3s = k3s
@@ -54,11 +56,10 @@ final class K3sDriver: DatastoreDriver {
 
     private var secretFile: String { directory + "/server-token" }
     private var agentSecretFile: String { directory + "/agent-token" }
-    private var genesis: K3sGenesisSettings {
+    var genesis: K3sGenesisSettings {
         K3sGenesisSettings(k3s: k3s, directory: directory)
     }
     private var roleSettings: K3sRoleSettings { K3sRoleSettings(directory: k3s.configDirectory) }
-    private var dropInFile: String { k3s.dropInDirectory + "/" + K3sPlan.dropInName }
 
     func unit(_ role: DatastoreRole) -> String { role == .server ? "k3s" : "k3s-agent" }
 
@@ -72,8 +73,10 @@ final class K3sDriver: DatastoreDriver {
         fileExists(k3s.writeAheadLog) || fileExists(k3s.sqlite)
     }
 
+    var isForeign: Bool { !k3s.foreignFiles.isEmpty }
+
     /// K3s writes its tombstone when it hears that others removed its member, and runs on without one
-    /// (pkg/daemons/executor/etcd.go).
+    /// (K3s v1.34, pkg/executor/embed/etcd/etcd.go).
     func removal(_ record: HostRecord) -> String? {
         record.role == .server && fileExists(k3s.tombstone)
             ? "this member was removed from the cluster" : nil
@@ -108,7 +111,8 @@ final class K3sDriver: DatastoreDriver {
     func mayHoldVoidGrant(_ record: HostRecord) -> Bool { !hasJoined(record) }
 
     func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8] {
-        try readFile(k3s.authority)
+        let isAgent = record == nil && !fileExists(k3s.authority)
+        return try readFile(isAgent ? k3s.agentAuthority : k3s.authority)
     }
 
     /// A founder takes K3s' word, which versions find in different ways where an operator brought a chain
@@ -126,16 +130,18 @@ final class K3sDriver: DatastoreDriver {
         return hash == record.cluster.caHash ? nil : hash
     }
 
-    /// Out of the way of the next start; containers' files stay where they are, and so do the
-    /// images that the operator brought, which a machine without Internet gets nowhere else.
+    /// Stops the pods and renames the cluster's data. The operator's files and local volumes stay.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
-        removeFile(dropInFile)
-        let (agent, suffix) = (k3s.dataDirectory + "/agent", ".fenced-g\(generation)")
-        try moveAside(k3s.dataDirectory + "/server", suffix: suffix)
-        guard let aside = try moveAside(agent, suffix: suffix), fileExists(aside + "/images")
-        else { return }
-        try makeDirectory(agent)
-        try move(aside + "/images", to: agent + "/images")
+        if record != nil || fileExists(k3s.dropIn) {
+            let problems = stopK3sWorkloads(k3s).map { $0 + "\n" }.joined()
+            if !problems.isEmpty {
+                try? writeFile(directory + "/pod-cleanup-problem", Array(problems.utf8))
+            }
+            removeServiceRoutes()
+        }
+        try K3sDataDirectory(path: k3s.dataDirectory)
+            .moveClusterDataAside(suffix: ".fenced-g\(generation)")
+        removeFile(k3s.dropIn)
     }
 
     // MARK: - Configuration
@@ -174,18 +180,24 @@ final class K3sDriver: DatastoreDriver {
                 ? K3sToken.agents(caHash: hash, secret: secrets.agent)
                 : secrets.agent,
             settings: secrets.server.flatMap { K3sPlan.settings(granted: $0.settings) } ?? [])
+        if record.role == .server {
+            learnClusterConfig(record, servers: record.endpoints, secret: secrets.agent)
+        }
     }
 
     /// What tokens of this cluster begin with now. The servers' authority may have been renewed; one
     /// that does not follow from the certified one is not believed, and K3s refuses it then.
     private func tokenHash(_ record: HostRecord, servers: [IPAddress]) -> Bytes32 {
-        let certified = record.cluster.caHash
+        shownAuthority(servers).map { K3sAuthority($0.1).tokenHash(record) }
+            ?? record.cluster.caHash
+    }
+
+    /// Returns the first server that responds, and its CA certificates, unverified.
+    func shownAuthority(_ servers: [IPAddress]) -> (IPAddress, [UInt8])? {
         for server in servers where answers(server, port: UInt16(K3sPlan.apiPort)) {
-            if let shown = control(record.role).authority(of: server) {
-                return K3sAuthority(shown).tokenHash(record)
-            }
+            if let shown = control(.agent).authority(of: server) { return (server, shown) }
         }
-        return certified
+        return nil
     }
 
     /// A server with its data shows nobody a token.
@@ -194,6 +206,10 @@ final class K3sDriver: DatastoreDriver {
         let renewed = K3sToken.replacingHash(
             in: text, by: tokenHash(record, servers: servers))
         if renewed != text { try? writeFile(agentSecretFile, Array(renewed.utf8)) }
+        let token = String(renewed.prefix { !$0.isWhitespace })
+        if let secret = K3sBootstrapToken(token)?.text ?? K3sToken(token)?.secret {
+            learnClusterConfig(record, servers: servers, secret: secret)
+        }
     }
 
     /// Writes the drop-in when it would change. A founder's says `cluster-init` until READY is
@@ -220,14 +236,22 @@ final class K3sDriver: DatastoreDriver {
         if k3s.configDirectory != K3sSettings.defaultConfigDirectory {
             dropIn.kubeconfig = k3s.kubeconfig
         }
+        let cluster = clusterConfig
+        dropIn.isDualStack = cluster.usesIPv6
         if isServer {
             dropIn.agentTokenFile = agentSecretFile
             dropIn.settings = try genesis.lines()
+            if let isOn = cluster.supervisorMetrics {
+                dropIn.settings.append("supervisor-metrics: \(isOn)")
+            }
+        } else {
+            dropIn.cancelledKeys = K3sPlan.serverOnlyKeys(
+                inFiles: try k3s.operatorFiles().map(\.text))
         }
         let bytes = Array(dropIn.text.utf8)
-        if let known = try? readFile(dropInFile), known == bytes { return }
+        if let known = try? readFile(k3s.dropIn), known == bytes { return }
         try makeDirectories(k3s.dropInDirectory)
-        try writeFile(dropInFile, bytes)
+        try writeFile(k3s.dropIn, bytes)
     }
 
     /// A founder, from here on as everybody else.
@@ -254,7 +278,17 @@ final class K3sDriver: DatastoreDriver {
 
     func settingsHash() throws(HostFailure) -> Bytes32? { try genesis.hash() }
 
-    func checkSettings(_ record: HostRecord) throws(HostFailure) { try genesis.check(record) }
+    func checkSettings(_ record: HostRecord) throws(HostFailure) {
+        guard record.role == .agent else { return try genesis.check(record) }
+        for file in try k3s.operatorFiles() where file.overridesDropIn {
+            for key in K3sPlan.serverOnlyKeys(inFiles: [file.text])
+            where K3sPlan.items(of: key, inFiles: [file.text]) != nil {
+                throw HostFailure(
+                    "this machine is an agent, and only servers accept `\(key)`; move that key from "
+                        + "\(file.path) to \(k3s.configDirectory)/config.server.yaml")
+            }
+        }
+    }
 
     // MARK: - Process
 
@@ -338,7 +372,7 @@ final class K3sDriver: DatastoreDriver {
             node.name, renewal: control(.server).leaseRenewal(of: node.name), at: now)
     }
 
-    private func control(_ role: DatastoreRole) -> K3sControl {
+    func control(_ role: DatastoreRole) -> K3sControl {
         K3sDriver.control(k3s, role, interrupt)
     }
 

@@ -41,6 +41,11 @@ struct K3sGenesisSettings {
                 "the settings in \(k3s.configDirectory) that all servers share must be printable "
                     + "ASCII and at most \(K3sPlan.settingsLimit) bytes; correct them there")
         }
+        guard K3sClusterConfig(inFiles: lines).startsWithIPv4 else {
+            throw HostFailure(
+                "cluster-cidr and service-cidr in \(k3s.configDirectory) must start with an IPv4 "
+                    + "network; for dual stack, list the IPv6 network second")
+        }
         return lines
     }
 
@@ -69,13 +74,10 @@ struct K3sGenesisSettings {
 
     /// The texts of the files that K3s reads before the drop-in and after it, in its order.
     private func operatorsFiles() throws(HostFailure) -> (earlier: [String], later: [String]) {
-        var earlier = fileExists(k3s.mainConfiguration) ? [try readText(k3s.mainConfiguration)] : []
-        var later: [String] = []
-        let names = directoryEntries(k3s.dropInDirectory).filter { $0 != K3sPlan.dropInName }
-        for name in names.sorted() where name.hasSuffix(".yaml") || name.hasSuffix(".yml") {
-            let text = try readText(k3s.dropInDirectory + "/" + name)
-            if name < K3sPlan.dropInName { earlier.append(text) } else { later.append(text) }
-        }
-        return (earlier, later)
+        let files = try k3s.operatorFiles()
+        return (
+            files.filter { !$0.overridesDropIn }.map(\.text),
+            files.filter(\.overridesDropIn).map(\.text)
+        )
     }
 }

@@ -1,5 +1,6 @@
 import ClusterPlan
 import Configuration
+import FoundationEssentials
 import NetAddress
 
 /// Where K3s is on this machine, and who starts it.
@@ -20,6 +21,8 @@ package struct K3sSettings: Sendable {
     package var keeper: Keeper
     /// The command that units ask before they start; see ``UnitGate``.
     package var gate: [String]
+    /// For a supervised K3s. A unit has its own environment file.
+    package var proxy = ProxyVariables()
 
     package static let defaultDataDirectory = "/var/lib/rancher/k3s"
     package static let defaultConfigDirectory = "/etc/rancher/k3s"
@@ -47,11 +50,13 @@ package struct K3sSettings: Sendable {
             configDirectory: config.k3sConfigDirectory ?? K3sSettings.defaultConfigDirectory,
             interface: config.interfaceName ?? "", apiNames: setup.apiNames,
             keeper: Keeper(config.initSystem), gate: setup.gate)
+        proxy = ProxyVariables(environment: ProcessInfo.processInfo.environment)
     }
 
     // What K3s itself keeps and where.
 
     var dropInDirectory: String { configDirectory + "/config.yaml.d" }
+    var dropIn: String { dropInDirectory + "/" + K3sPlan.dropInName }
     var mainConfiguration: String { configDirectory + "/config.yaml" }
     var kubeconfig: String { configDirectory + "/k3s.yaml" }
     var agentKubeconfig: String { dataDirectory + "/agent/kubelet.kubeconfig" }
@@ -60,8 +65,8 @@ package struct K3sSettings: Sendable {
     var serverDirectory: String { dataDirectory + "/server" }
     /// Decides how `k3s server` starts: with it as the member it was, whatever it is told.
     var writeAheadLog: String { serverDirectory + "/db/etcd/member/wal" }
-    /// Either means that `k3s server` has run on this machine.
-    package var datastorePaths: [String] { [writeAheadLog, sqlite] }
+    /// Each of these, if it exists, means that this machine must not bootstrap a cluster.
+    package var datastorePaths: [String] { [writeAheadLog, sqlite] + foreignFiles }
 
     var sqlite: String { serverDirectory + "/db/state.db" }
     /// Left by a member that others removed.
@@ -69,17 +74,59 @@ package struct K3sSettings: Sendable {
     var authority: String { serverDirectory + "/tls/server-ca.crt" }
     var serverToken: String { serverDirectory + "/token" }
     var agentToken: String { serverDirectory + "/agent-token" }
+
+    /// The files that show a K3s server or agent that no node configured. A node writes its drop-in
+    /// before it first starts K3s, and removes the drop-in only together with K3s' data.
+    var foreignFiles: [String] {
+        guard !fileExists(dropIn) else { return [] }
+        var configured = self
+        let texts = (try? operatorFiles().map(\.text)) ?? []
+        if let directory = K3sPlan.items(of: "data-dir", inFiles: texts)?.first {
+            configured.dataDirectory = directory
+        }
+        return [self, configured]
+            .flatMap { [$0.writeAheadLog, $0.sqlite, $0.serverToken, $0.agentKubeconfig] }
+            .filter(fileExists)
+    }
+
+    /// A configuration file that the node does not write.
+    struct OperatorFile {
+        let path: String
+        let text: String
+        /// Whether K3s reads it after the node's drop-in.
+        let overridesDropIn: Bool
+    }
+
+    /// In the order in which K3s reads them.
+    func operatorFiles() throws(HostFailure) -> [OperatorFile] {
+        var files: [OperatorFile] = []
+        if fileExists(mainConfiguration) {
+            let text = try readText(mainConfiguration)
+            files.append(OperatorFile(path: mainConfiguration, text: text, overridesDropIn: false))
+        }
+        for name in directoryEntries(dropInDirectory)
+        where name != K3sPlan.dropInName && (name.hasSuffix(".yaml") || name.hasSuffix(".yml")) {
+            let path = dropInDirectory + "/" + name
+            files.append(
+                OperatorFile(
+                    path: path, text: try readText(path), overridesDropIn: name > K3sPlan.dropInName
+                ))
+        }
+        return files
+    }
 }
 
 extension K3sSettings.Keeper {
     fileprivate init(_ choice: InitChoice) {
+        // K3s' installer writes only one of them.
+        let units = ["k3s", "k3s-agent"]
         self =
             switch choice {
             case .systemd: .systemd
             case .openrc: .openrc
             case .supervise: .supervise
             case .auto:
-                systemdKnows(unit: "k3s")
+                units.contains { systemdKnows(unit: $0) }
                     ? .systemd : openRCKnows(unit: "k3s") ? .openrc : .supervise
             }
     }
@@ -94,6 +141,8 @@ extension K3sSettings {
         case .supervise: return child
         case .openrc: return OpenRCService(gate: gate, directory: directory, child: child)
         case .systemd:
+            // A K3s that still runs under an earlier node's supervisor would collide with the unit.
+            if child.adopt(unit: "") { return child }
             let groups = (try? readText("/proc/self/cgroup")) ?? ""
             return SystemdService(
                 places: SystemdService.Places(daemonUnit: ownUnit(controlGroups: groups)),

@@ -1,4 +1,5 @@
 import CProcess
+import ClusterPlan
 import Glibc
 import MeshBase
 
@@ -26,6 +27,8 @@ package final class SupervisedService: InitSystem {
     /// Becomes readable at the supervisor's end.
     private var watch: Int32 = -1
     private let onExit: @Sendable (pid_t) -> Void
+    /// The log file as it was before the last start; `nil` if there was none.
+    private var earlierLog: stat?
 
     /// - Parameters:
     ///   - supervisor: the executable and leading arguments that end up in `superviseDatastore`.
@@ -54,6 +57,19 @@ package final class SupervisedService: InitSystem {
         guard socketpair(AF_UNIX, type, 0, &ends) == 0 else {
             throw HostFailure("socketpair: \(errnoText(errno))")
         }
+        var log = stat()
+        earlierLog = stat(order.logFile, &log) == 0 ? log : nil
+        // Sent through the socket, so that only the datastore has them in its environment.
+        let variables = Array(order.environment.map { $0 + "\0" }.joined().utf8)
+        if !variables.isEmpty {
+            let message = [UInt8(CPROCESS_ENVIRONMENT)] + variables
+            guard message.count <= environmentLimit,
+                Glibc.send(ends[0], message, message.count, Int32(MSG_NOSIGNAL)) > 0
+            else {
+                for end in ends { close(end) }
+                throw HostFailure("the proxy variables exceed \(environmentLimit) bytes")
+            }
+        }
         let deadline = order.deadline?.nanoseconds ?? 0
         let arguments =
             supervisor + ["\(getpid())", "\(deadline)", order.logFile] + order.command
@@ -69,6 +85,22 @@ package final class SupervisedService: InitSystem {
             stop()
             throw HostFailure("the supervisor did not start")
         }
+    }
+
+    package func exitCause(logFile: String) -> String {
+        // The supervisor may have rotated the log since the start, also in the middle of a panic.
+        var output = ""
+        for path in [logFile + ".1", logFile] {
+            var file = stat()
+            guard stat(path, &file) == 0 else { continue }
+            if let earlierLog, earlierLog.st_ino == file.st_ino, earlierLog.st_size <= file.st_size
+            {
+                output = readLogEnd(path, from: earlierLog.st_size)
+            } else {
+                output += readLogEnd(path)
+            }
+        }
+        return DatastoreLog.exitCause(in: output) ?? "no log"
     }
 
     package func release() throws(HostFailure) {

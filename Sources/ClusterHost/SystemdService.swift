@@ -1,4 +1,5 @@
 import CProcess
+import ClusterPlan
 import Glibc
 import MeshBase
 
@@ -9,6 +10,9 @@ import MeshBase
 ///     /run/systemd/system/k3s.service.d/91-edgevpn-bound.conf    until the release: the unit ends
 ///                                                                with the daemon or at the deadline
 ///
+/// The installer writes either k3s.service or k3s-agent.service (K3s v1.34, `setup_env` in install.sh).
+/// If the machine gets the other role, the first drop-in also replaces the installed unit's command.
+///
 /// systemd counts RuntimeMaxSec= from the moment the unit is active and TimeoutStartSec= from its last
 /// step towards that, also after a reload (src/core/service.c, `service_coldplug_timeout`); so both
 /// get what has passed already besides what is left.
@@ -16,6 +20,7 @@ package final class SystemdService: InitSystem {
     /// Where to look for systemctl and where the drop-ins go; other places are for tests.
     package struct Places: Sendable {
         package var systemctl = "systemctl"
+        package var journalctl = "journalctl"
         package var persistent = "/etc/systemd/system"
         package var transient = "/run/systemd/system"
         /// The daemon's own unit; `nil` when it is none.
@@ -30,7 +35,10 @@ package final class SystemdService: InitSystem {
     /// What ExecCondition= runs, without the role.
     private let gate: [String]
     private let interrupt: Int32
+    /// The installed unit that runs K3s.
     private var unit: String?
+    /// How often systemd had restarted the unit when this node started or adopted it.
+    private var knownRestarts = 0
 
     package init(places: Places, gate: [String], interrupt: Int32) {
         self.places = places
@@ -39,25 +47,73 @@ package final class SystemdService: InitSystem {
     }
 
     package func guardStarts(of units: [String]) throws(HostFailure) {
-        for unit in units { try installGate(unit) }
+        for unit in units {
+            let lines = ((try? readText(gateFile(unit))) ?? "").split(separator: "\n")
+            var command = lines.last { $0.hasPrefix("ExecStart=") }.map(String.init)
+            if command != nil, isInstalled(otherUnit(unit)) {
+                // The role has its own unit now, and there must be only one K3s.
+                try systemctl(["stop", unit + ".service"])
+                command = nil
+            }
+            try installGate(unit, otherRolesCommand: command)
+        }
         try systemctl(["daemon-reload"])
     }
 
-    private func installGate(_ unit: String) throws(HostFailure) {
-        let role = unit.hasSuffix("-agent") ? ["--agent"] : []
-        let command = (gate + role).map { quoted($0) }.joined(separator: " ")
-        try install(
-            "\(places.persistent)/\(unit).service.d", "90-edgevpn.conf",
-            "[Service]\nExecCondition=\(command)\n")
+    package func removeGuards(of units: [String]) throws(HostFailure) {
+        let files = units.map(gateFile).filter(fileExists)
+        for file in files {
+            removeFile(file)
+            rmdir(parentDirectory(file))
+        }
+        if !files.isEmpty { try systemctl(["daemon-reload"]) }
+    }
+
+    private func gateFile(_ unit: String) -> String {
+        "\(places.persistent)/\(unit).service.d/90-edgevpn.conf"
+    }
+
+    /// - Parameter otherRolesCommand: the `ExecStart=` line, if the unit stands in for the other one.
+    private func installGate(_ unit: String, otherRolesCommand: String?) throws(HostFailure) {
+        let role = otherRolesCommand == nil ? unit : otherUnit(unit)
+        let condition = gate + (role.hasSuffix("-agent") ? ["--agent"] : [])
+        var lines = ["[Service]", "ExecCondition=" + commandLine(condition)]
+        if let otherRolesCommand {
+            // An agent's installation sets K3S_URL, which would make a founder join that server.
+            lines += [
+                "EnvironmentFile=-/etc/sysconfig/\(role)", "UnsetEnvironment=K3S_URL", "ExecStart=",
+                otherRolesCommand,
+            ]
+        }
+        try updateFile(gateFile(unit), Array(lines.map { $0 + "\n" }.joined().utf8))
+    }
+
+    private func otherUnit(_ unit: String) -> String { unit == "k3s" ? "k3s-agent" : "k3s" }
+
+    private func isInstalled(_ unit: String) -> Bool {
+        !["not-found", "masked"].contains(property("LoadState", of: unit))
+    }
+
+    /// Selects the unit of a role, or else the other one.
+    private func select(_ wanted: String) -> String {
+        let selected =
+            isInstalled(wanted) || !isInstalled(otherUnit(wanted)) ? wanted : otherUnit(wanted)
+        unit = selected
+        return selected
     }
 
     package func start(_ order: ServiceOrder) throws(HostFailure) {
-        unit = order.unit
-        try installGate(order.unit)
+        let unit = select(order.unit)
+        try installGate(
+            unit,
+            otherRolesCommand: unit == order.unit ? nil : "ExecStart=" + commandLine(order.command))
+        // Otherwise systemd's pending restart would look like another exit.
+        if isWaitingToRestart { try systemctl(["stop", unit + ".service"]) }
         if order.isBound { try bind(until: order.deadline) } else { removeBound() }
         try systemctl(["daemon-reload"])
         // A unit of Type=notify would block until Kubernetes is ready.
-        try systemctl(["start", "--no-block", order.unit + ".service"])
+        try systemctl(["start", "--no-block", unit + ".service"])
+        knownRestarts = restarts
     }
 
     /// Until the release: no daemon, no datastore.
@@ -115,22 +171,48 @@ package final class SystemdService: InitSystem {
     }
 
     package func stop() {
-        if let unit { _ = run(["stop", unit + ".service"], limit: 90_000) }
+        guard let unit else { return }
+        _ = run(["stop", unit + ".service"], limit: 90_000)
         removeBound()
         _ = run(["daemon-reload"], limit: 20_000)
     }
 
     package func adopt(unit: String) -> Bool {
-        self.unit = unit
+        _ = select(unit)
+        knownRestarts = restarts
         return isRunning
     }
 
     package var isRunning: Bool {
-        guard unit != nil else { return false }
+        // With Restart=always, a unit that crashes again and again never leaves "activating".
+        guard unit != nil, !isWaitingToRestart else { return false }
+        let current = restarts
+        guard current <= knownRestarts else { return false }
+        // A manual start resets the counter.
+        knownRestarts = current
         let state = property("ActiveState") ?? ""
         if ["active", "activating", "reloading"].contains(state) { return true }
         let job = property("Job") ?? ""
         return !job.isEmpty && job != "0"
+    }
+
+    private var isWaitingToRestart: Bool {
+        property("SubState")?.hasPrefix("auto-restart") ?? false
+    }
+
+    private var restarts: Int { Int(property("NRestarts") ?? "") ?? 0 }
+
+    package func exitCause(logFile: String) -> String {
+        let name = (unit ?? "k3s") + ".service"
+        // Newest first, because long output is cut at its end.
+        let journal = runCommand(
+            [
+                locateProgram(places.journalctl) ?? places.journalctl, "--unit", name, "--boot",
+                "--lines=10000", "--reverse", "--output=cat", "--quiet", "--no-pager",
+            ], limit: 20_000, interrupt: -1)
+        let lines = Array(journal.output.split(separator: "\n").reversed())
+        return DatastoreLog.exitCause(inJournal: lines, unit: name)
+            ?? "see `systemctl status \(name)`"
     }
 
     package var processID: pid_t? { nil }
@@ -139,8 +221,8 @@ package final class SystemdService: InitSystem {
 
     // MARK: - systemctl
 
-    private func property(_ name: String) -> String? {
-        guard let unit else { return nil }
+    private func property(_ name: String, of other: String? = nil) -> String? {
+        guard let unit = other ?? unit else { return nil }
         let result = run(["show", "--property=\(name)", unit + ".service"], limit: 20_000)
         guard result.succeeded, result.output.hasPrefix(name + "=") else { return nil }
         return String(result.output.dropFirst(name.count + 1).prefix { !$0.isNewline })
@@ -170,6 +252,10 @@ package final class SystemdService: InitSystem {
         for unit in ["k3s", "k3s-agent"] {
             removeFile("\(places.transient)/\(unit).service.d/91-edgevpn-bound.conf")
         }
+    }
+
+    private func commandLine(_ words: [String]) -> String {
+        words.map { quoted($0) }.joined(separator: " ")
     }
 
     /// A word of a unit's command line (systemd.service(5), "Command lines").

@@ -22,6 +22,10 @@ package enum UnitGate {
         let paths = HostPaths(directory: directory)
         let holdsWAL = fileExists(k3s.writeAheadLog)
         guard fileExists(paths.record) else {
+            // An earlier release gated such a K3s, which may start before the node removes the gate.
+            guard k3s.foreignFiles.isEmpty else {
+                return .allowed("this mesh does not manage the K3s on this machine")
+            }
             return holdsWAL || fileExists(k3s.sqlite)
                 ? .refused("\(k3s.dataDirectory) holds data that this mesh did not found")
                 : .refused("the mesh has not decided what this machine is")

@@ -6,7 +6,8 @@ import MeshBase
 /// differ from its next start on. So the founder's are certified with READY.
 extension K3sPlan {
     /// Of the components, K3s compares only whether `servicelb` is disabled; but servers that
-    /// disagree about the others install and remove them in turn.
+    /// disagree about the others install and remove them in turn. K3s also compares
+    /// `supervisor-metrics`, which a joining server gets from ``K3sClusterConfig``.
     package static let criticalKeys: Set<String> = [
         "cluster-cidr", "service-cidr", "cluster-dns", "cluster-domain", "flannel-backend",
         "flannel-external-ip", "flannel-ipv6-masq", "egress-selector-mode", "embedded-registry",
@@ -95,12 +96,22 @@ extension K3sPlan {
     /// The items of each key; a scalar is one item. A key without any, as in `disable: []`, takes back
     /// what earlier files said.
     private static func criticalValues(inFiles texts: [String]) -> [String: [String]] {
+        values(of: criticalKeys, inFiles: texts)
+    }
+
+    /// Returns the items that K3s reads for a key, or `nil` if there are none.
+    package static func items(of key: String, inFiles texts: [String]) -> [String]? {
+        values(of: [key], inFiles: texts)[key]
+    }
+
+    private static func values(of keys: Set<String>, inFiles texts: [String]) -> [String: [String]]
+    {
         var values: [String: [String]] = [:]
         for text in texts {
             for (key, written) in topLevel(of: text) {
                 let adds = key.hasSuffix("+")
                 let name = adds ? String(key.dropLast()) : key
-                guard criticalKeys.contains(name) else { continue }
+                guard keys.contains(name) else { continue }
                 let items =
                     listKeys.contains(name)
                     ? written.flatMap { $0.split(separator: ",").map { String(trimmed($0)) } }
@@ -114,7 +125,7 @@ extension K3sPlan {
     }
 
     /// Keys and items in the order of the file.
-    private static func topLevel(of text: String) -> [(key: String, items: [String])] {
+    static func topLevel(of text: String) -> [(key: String, items: [String])] {
         var entries: [(key: String, items: [String])] = []
         for line in text.split(whereSeparator: { $0.isNewline }) where !line.hasPrefix("#") {
             let stripped = trimmed(line)
@@ -129,7 +140,7 @@ extension K3sPlan {
                 continue
             }
             let value = trimmed(line[line.index(after: colon)...])
-            entries.append((String(trimmed(line[..<colon])), items(of: value)))
+            entries.append((scalar(line[..<colon]), items(of: value)))
         }
         return entries
     }

@@ -32,6 +32,12 @@ package enum K3sPlan {
         package var names: [String] = []
         /// Lines of the form `key: value`, the founder's critical settings.
         package var settings: [String] = []
+        /// K3s exits unless `node-ip` has every address family of the pod networks (K3s v1.34,
+        /// pkg/agent/run.go).
+        package var isDualStack = false
+        /// Keys of earlier files that K3s must not see. K3s turns each item of a list into a flag, so
+        /// an empty list cancels a key (pkg/configfilearg/parser.go).
+        package var cancelledKeys: [String] = []
 
         package init(
             role: DatastoreRole, identity: HostIdentity, interface: String, tokenFile: String
@@ -50,7 +56,8 @@ package enum K3sPlan {
             lines.append("token-file: \(quoted(tokenFile))")
             if let agentTokenFile { lines.append("agent-token-file: \(quoted(agentTokenFile))") }
             lines.append("node-name: \(quoted(identity.name))")
-            lines.append("node-ip: \(quoted("\(identity.ipv4)"))")
+            let addresses = isDualStack ? "\(identity.ipv4),\(identity.ipv6)" : "\(identity.ipv4)"
+            lines.append("node-ip: \(quoted(addresses))")
             lines.append("flannel-iface: \(quoted(interface))")
             if let dataDirectory { lines.append("data-dir: \(quoted(dataDirectory))") }
             if role == .server {
@@ -62,6 +69,7 @@ package enum K3sPlan {
                 if let kubeconfig { lines.append("write-kubeconfig: \(quoted(kubeconfig))") }
                 lines += settings
             }
+            lines += cancelledKeys.map { "\($0): []" }
             return lines.joined(separator: "\n") + "\n"
         }
     }
@@ -71,7 +79,7 @@ package enum K3sPlan {
     }
 
     /// A YAML single-quoted scalar.
-    private static func quoted(_ text: String) -> String {
+    package static func quoted(_ text: String) -> String {
         var result = "'"
         for character in text {
             if character == "'" { result.append("'") }

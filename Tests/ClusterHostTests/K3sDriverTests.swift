@@ -17,7 +17,7 @@ import Testing
             ipv4: .v4(10 << 24 | 1 << 16 | 1), ipv6: .v6(0xFD00 << 48, 1),
             dnsName: "n1.mesh.internal")
 
-        init() {
+        init(environment: [String: String] = [:]) {
             write(
                 scratch.path + "/k3s",
                 """
@@ -26,6 +26,10 @@ import Testing
                 echo "$*" >>calls
                 case "$*" in
                 server*)
+                    [ ! -e crash ] || { cat crash >&2; exit 2; }
+                    env >environment
+                    cat /proc/$PPID/environ /proc/$PPID/cmdline >supervisor
+                    echo $$ >>started
                     mkdir -p data/server/tls data/server/db/etcd/member/wal
                     echo authority >data/server/tls/server-ca.crt
                     hash=$(sha256sum data/server/tls/server-ca.crt | cut -c 1-64)
@@ -48,10 +52,11 @@ import Testing
                 scratch.path + "/nodes",
                 "n1-111111 5d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.1 true True True <none>\n")
             var settings = settings(scratch.path + "/cluster", key: 82)
-            settings.runner = .k3s(
-                K3sSettings(
-                    program: scratch.path + "/k3s", dataDirectory: scratch.path + "/data",
-                    configDirectory: scratch.path + "/etc", interface: "edgevpn0"))
+            var k3s = K3sSettings(
+                program: scratch.path + "/k3s", dataDirectory: scratch.path + "/data",
+                configDirectory: scratch.path + "/etc", interface: "no-such-device")
+            k3s.proxy = ProxyVariables(environment: environment)
+            settings.runner = .k3s(k3s)
             settings.joinTimeout = .seconds(2)
             daemon = ClusterExecutor(settings: settings) { [box] in box.put($0) }
         }
@@ -78,6 +83,26 @@ import Testing
                         request: Array("k3s/1".utf8), preference: .agent, serverLimit: 3,
                         replaces: 0,
                         cluster: cluster)))
+        }
+
+        /// Writes a file below the scratch directory, and the directories above it.
+        func put(_ name: String, _ text: String = "") {
+            let path = scratch.path + "/" + name
+            run(["/usr/bin/install", "-D", "/dev/null", path])
+            write(path, text)
+        }
+
+        func text(_ name: String) -> String { run(["/bin/cat", scratch.path + "/" + name]).output }
+
+        func has(_ name: String) -> Bool { access(scratch.path + "/" + name, F_OK) == 0 }
+
+        /// Bootstraps a cluster, stops it, and changes the phase in the record.
+        func stopped(inPhase phase: String) -> Bool {
+            guard case .founded = found() else { return false }
+            daemon.execute(.stop(reason: "the test changes its record"))
+            _ = ask(.inspect)
+            run(["/bin/sed", "-i", "s/^phase=.*/phase=\(phase)/", scratch.path + "/cluster/record"])
+            return true
         }
 
         func found() -> HostReport? {
@@ -185,15 +210,113 @@ import Testing
         #expect(machine.ask(.inspect) == .inspected(hasJoined ? .agent(cluster) : .none))
     }
 
-    @Test func imagesStayWhenDataIsSetAside() {
+    @Test(arguments: [false, true])
+    func theOperatorsFilesStayWhenDataIsMovedAside(afterCrash: Bool) {
         let machine = Machine()
-        let agent = machine.scratch.path + "/data/agent"
-        run(["/bin/mkdir", "-p", agent + "/images"])
-        for name in ["/images/airgap.tar", "/kubelet.kubeconfig"] { write(agent + name, "") }
+        let kept = [
+            "agent/images/airgap.tar", "agent/etc/containerd/config.toml.tmpl",
+            "agent/etc/containerd/config-v3.toml.tmpl",
+            "agent/etc/containerd/config-v3.toml.d/a.toml",
+            "agent/etc/containerd/certs.d/registry/ca.crt", "agent/etc/kubelet.conf.d/50-own.conf",
+            "agent/pod-manifests/own.yaml", "server/manifests/own.yaml", "server/audit.yaml",
+            "server/static/charts/own.tgz", "storage/pvc-1/file",
+        ]
+        let moved = [
+            ("agent", "kubelet.kubeconfig"), ("agent", "client-kubelet.key"),
+            ("agent", "server-ca.crt"), ("agent", "etc/k3s-agent-load-balancer.json"),
+            ("server", "db/etcd/member/wal/0.wal"), ("server", "tls/server-ca.key"),
+            ("server", "cred/passwd"), ("server", "token"),
+        ]
+        for name in kept + moved.map({ $0 + "/" + $1 }) { machine.put("data/" + name, name) }
+        machine.put("data/agent/images/.cache.json", "{\"airgap.tar\":{}}")
+        machine.put("etc/config.yaml.d/90-edgevpn.yaml")
+        let data = machine.scratch.path + "/data"
+        if afterCrash { run(["/bin/mv", data + "/agent", data + "/agent.fencing"]) }
+
         #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
-        #expect(access(agent + "/images/airgap.tar", F_OK) == 0)
-        #expect(access(agent + "/kubelet.kubeconfig", F_OK) != 0)
-        #expect(access(agent + ".fenced-g1/kubelet.kubeconfig", F_OK) == 0)
+        for name in kept { #expect(machine.text("data/" + name) == name) }
+        for (directory, name) in moved {
+            #expect(!machine.has("data/\(directory)/\(name)"))
+            #expect(machine.has("data/\(directory).fenced-g1/\(name)"), "\(name)")
+        }
+        #expect(machine.text("data/agent/images/.cache.json") == "", "K3s must import them again")
+        #expect(machine.ask(.inspect) == .inspected(.none))
+    }
+
+    @Test(arguments: [
+        "data/agent/kubelet.kubeconfig", "data/server/db/state.db", "data/server/token",
+        "elsewhere/server/db/state.db",
+    ])
+    func aForeignK3sIsNeitherConfiguredNorMoved(file: String) {
+        let machine = Machine()
+        machine.put(file)
+        machine.put("etc/config.yaml", "data-dir: \(machine.scratch.path)/elsewhere\n")
+        #expect(machine.ask(.inspect) == .inspected(.foreign(caHash: .zero)))
+        #expect("\(String(describing: machine.found()))".contains("foundingFailed"))
+        #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
+        #expect(machine.has(file) && !machine.has("etc/config.yaml.d") && !machine.has("calls"))
+    }
+
+    @Test func anExitIsReportedWithTheFirstLineOfItsPanic() {
+        let machine = Machine()
+        let trace = String(repeating: "goroutine 7 [select]:\n\t/src/raft.go:20 +0x1\n", count: 500)
+        machine.put("crash", "panic: tocommit(14) is out of range\n\n" + trace)
+        #expect(
+            machine.found()
+                == .foundingFailed(
+                    generation: 1, reason: "k3s ended: panic: tocommit(14) is out of range"))
+        machine.put("crash", "out of disk\n")
+        #expect(machine.found() == .foundingFailed(generation: 1, reason: "k3s ended: out of disk"))
+    }
+
+    @Test func onlyK3sGetsTheProxyAndItBypassesItForTheCluster() throws {
+        let proxy = "http://user:hunter2@proxy.invalid:3128"
+        let machine = Machine(environment: [
+            "HTTPS_PROXY": proxy, "no_proxy": "nas.lan", "EDGEVPN_TOKEN": "secret",
+        ])
+        machine.put("etc/config.yaml", "service-cidr: 10.53.0.0/16\n")
+        try #require(machine.stopped(inPhase: "server"))
+        let variables = machine.text("environment").split(separator: "\n")
+        #expect(variables.contains("HTTPS_PROXY=\(proxy)"))
+        #expect(!variables.contains { $0.hasPrefix("EDGEVPN") })
+        let direct = try #require(variables.first { $0.hasPrefix("NO_PROXY=") })
+            .dropFirst(9).split(separator: ",")
+        for entry in [
+            "nas.lan", "10.1.0.1", ".mesh.internal", "10.42.0.0/16", "10.53.0.0/16", ".svc",
+        ] {
+            #expect(direct.contains { $0 == entry }, "\(entry) in \(direct)")
+        }
+        let found = run(["/bin/grep", "-rl", "hunter2", machine.scratch.path]).output
+        #expect(found == machine.scratch.path + "/environment\n")
+    }
+
+    @Test func aSlowFirstStartOfAnAcceptedServerIsNotAborted() throws {
+        let machine = Machine()
+        try #require(machine.stopped(inPhase: "joining"))
+        let nodes = machine.text("nodes")
+        machine.put("nodes")
+        machine.put("started")
+        #expect("\(String(describing: machine.ask(.restartExisting())))".contains("still starting"))
+        machine.put("nodes", nodes)
+        #expect("\(String(describing: machine.ask(.restartExisting())))".contains("running"))
+        #expect(machine.text("started").split(separator: "\n").count == 1)
+    }
+
+    @Test func aServerOnlyKeyThatOverridesTheDropInIsReportedOnAnAgent() throws {
+        let machine = Machine()
+        try #require(machine.stopped(inPhase: "agent"))
+        machine.put("etc/config.yaml.d/95-pods.yaml", "flannel-backend: vxlan\n")
+        let report = "\(String(describing: machine.ask(.restartExisting())))"
+        for part in ["`flannel-backend`", "95-pods.yaml", "config.server.yaml"] {
+            #expect(report.contains(part), "\(report)")
+        }
+    }
+
+    @Test func aClusterWhoseFirstNetworkIsIPv6IsRejected() {
+        let machine = Machine()
+        machine.put("etc/config.yaml", "service-cidr: fd00:43::/112,10.43.0.0/16\n")
+        #expect("\(String(describing: machine.found()))".contains("must start with an IPv4"))
+        #expect(!machine.has("started"))
     }
 
     /// A Node that waits for its finalizers is no part of the cluster.

@@ -17,6 +17,7 @@ import Testing
         init(daemonUnit: String? = "edgevpn.service") {
             var places = SystemdService.Places(daemonUnit: daemonUnit)
             places.systemctl = scratch.path + "/systemctl"
+            places.journalctl = scratch.path + "/journalctl"
             places.persistent = scratch.path + "/etc"
             places.transient = scratch.path + "/run"
             service = SystemdService(
@@ -32,8 +33,11 @@ import Testing
                 echo "$*" >>calls
                 case "$1" in
                 start) echo active >state ;;
-                stop) echo inactive >state ;;
+                stop) echo inactive >state; echo dead >substate ;;
                 show) case "$2" in
+                    *=LoadState) [ -e etc/$3 ] && echo LoadState=loaded || echo LoadState=not-found ;;
+                    *=SubState) echo "SubState=$(cat substate 2>/dev/null)" ;;
+                    *=NRestarts) echo "NRestarts=$(cat restarts 2>/dev/null)" ;;
                     *=ActiveState) echo "ActiveState=$(cat state 2>/dev/null)" ;;
                     *=ActiveEnterTimestampMonotonic) echo "$(echo $2 | cut -d= -f2)=$(cat entered)" ;;
                     *=StateChangeTimestampMonotonic) echo "$(echo $2 | cut -d= -f2)=$(cat entered)" ;;
@@ -42,7 +46,8 @@ import Testing
                 esac
 
                 """)
-            run(["/bin/chmod", "755", scratch.path + "/systemctl"])
+            write(scratch.path + "/journalctl", "#!/bin/sh\ntac \(scratch.path)/journal\n")
+            run(["/bin/chmod", "755", scratch.path + "/systemctl", scratch.path + "/journalctl"])
             write(scratch.path + "/entered", "0\n")
             let unit = { (type: String) in
                 "[Service]\nType=\(type)\nExecStart=/bin/true server\nRestart=always\n"
@@ -60,10 +65,10 @@ import Testing
         }
 
         /// What systemd itself says about the unit with all its drop-ins.
-        func verify() -> (status: Int32, output: String) {
+        func verify(_ unit: String = "k3s") -> (status: Int32, output: String) {
             run([
                 "/usr/bin/env", "SYSTEMD_UNIT_PATH=\(etc):\(transient):",
-                "systemd-analyze", "verify", "--man=no", etc + "/k3s.service",
+                "systemd-analyze", "verify", "--man=no", "\(etc)/\(unit).service",
             ])
         }
     }
@@ -124,6 +129,72 @@ import Testing
         machine.service.stop()
         #expect(machine.calls.contains("stop k3s.service"))
         #expect(!machine.service.isRunning)
+    }
+
+    @Test(arguments: [("k3s", "k3s-agent", "agent"), ("k3s-agent", "k3s", "server")])
+    func theInstalledUnitRunsEitherRole(installed: String, wanted: String, verb: String) throws {
+        let machine = Machine()
+        run(["/bin/mv", machine.etc + "/k3s.service", "\(machine.etc)/\(installed).service"])
+        try machine.service.start(
+            ServiceOrder(
+                unit: wanted, command: ["/bin/true", verb], logFile: "/dev/null", isBound: false))
+        try machine.service.release()
+        #expect(machine.calls.contains("start --no-block \(installed).service"))
+        #expect(machine.calls.contains("enable \(installed).service"))
+        let file = "\(machine.etc)/\(installed).service.d/90-edgevpn.conf"
+        let dropIn = machine.read(file)
+        #expect(dropIn.contains("ExecStart=\nExecStart=\"/bin/true\" \"\(verb)\"\n"), "\(dropIn)")
+        #expect(dropIn.contains("--agent") == (verb == "agent"))
+        let verdict = machine.verify(installed)
+        #expect(verdict.status == 0, "\(verdict.output)")
+
+        // The node restarts.
+        try machine.service.guardStarts(of: ["k3s", "k3s-agent"])
+        #expect(machine.read(file) == dropIn)
+        #expect(machine.service.adopt(unit: wanted))
+
+        // The machine gets the role that it was installed for.
+        try machine.service.start(
+            ServiceOrder(unit: installed, command: [], logFile: "/dev/null", isBound: false))
+        #expect(!machine.read(file).contains("ExecStart"))
+    }
+
+    @Test func removingTheGatesStopsNothingAndKeepsOtherDropIns() throws {
+        let machine = Machine()
+        try machine.service.guardStarts(of: ["k3s", "k3s-agent"])
+        write(machine.etc + "/k3s.service.d/10-own.conf", "")
+        try machine.service.removeGuards(of: ["k3s", "k3s-agent"])
+        machine.service.stop()
+        #expect(directoryEntries(machine.etc + "/k3s.service.d") == ["10-own.conf"])
+        #expect(access(machine.etc + "/k3s-agent.service.d", F_OK) != 0)
+        #expect(machine.calls == ["daemon-reload", "daemon-reload"])
+    }
+
+    @Test func aCrashLoopIsAnExitWithItsCause() throws {
+        let machine = Machine()
+        let path = machine.scratch.path
+        try machine.service.start(order(nil, isBound: false))
+        write(path + "/state", "activating\n")
+        #expect(machine.service.isRunning)
+        write(path + "/substate", "auto-restart\n")
+        #expect(!machine.service.isRunning)
+
+        // systemd has restarted it between two checks.
+        write(path + "/substate", "start\n")
+        write(path + "/restarts", "1\n")
+        #expect(!machine.service.isRunning)
+        write(
+            path + "/journal",
+            """
+            panic: tocommit(14) is out of range
+            goroutine 1 [running]:
+            k3s.service: Main process exited, code=exited, status=2/INVALIDARGUMENT
+            k3s.service: Scheduled restart job, restart counter is at 1.
+            level=info msg="Starting k3s"
+
+            """)
+        #expect(machine.service.exitCause(logFile: "") == "panic: tocommit(14) is out of range")
+        #expect(machine.service.adopt(unit: "k3s"))
     }
 
     @Test func aMemberStartsWithoutBounds() throws {

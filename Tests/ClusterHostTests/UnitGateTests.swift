@@ -63,11 +63,21 @@ import Testing
         return String(run(["/usr/bin/sha256sum", scratch.path + "/a"]).output.prefix(64))
     }()
 
+    @Test func theGateOfAnEarlierReleaseLetsAForeignK3sStart() {
+        let (server, agent) = (Machine(), Machine())
+        server.addData()
+        #expect(server.mayStart())
+        run(["/bin/mkdir", agent.scratch.path + "/k3s/agent"])
+        write(agent.scratch.path + "/k3s/agent/kubelet.kubeconfig", "")
+        #expect(agent.mayStart(.agent))
+    }
+
     @Test func aMachineOfWhichNothingIsKnownStartsNothing() {
         let machine = Machine()
         #expect(!machine.mayStart())
         #expect(!machine.mayStart(.agent))
-        // A cluster that somebody founded by hand.
+        // A server of this mesh that has lost its record.
+        write(machine.scratch.path + "/etc/config.yaml.d/90-edgevpn.yaml", "")
         machine.addData()
         #expect(!machine.mayStart())
         write(machine.cluster + "/record", "nonsense\n")

@@ -30,6 +30,17 @@ import Testing
             try await eventually("both vote", within: .seconds(60)) {
                 try await first.voters() == "True True"
             }
+
+            // The second member keeps its vote, but the first server cannot reach its client port.
+            try await first.host.run([
+                "nft",
+                "add table ip cut; add chain ip cut out { type filter hook output priority 0; }; "
+                    + "add rule ip cut out ip daddr \(second.address) tcp dport 2379 drop",
+            ])
+            try await eventually("the second is unhealthy", within: .seconds(60)) {
+                try await first.voters() == "True False"
+            }
+            #expect(try await first.voters("reason") == "MemberNotLearner Unhealthy")
         }
     }
 
@@ -280,10 +291,10 @@ private final class StandInMachine {
         ).output
     }
 
-    func voters() async throws -> String {
+    func voters(_ field: String = "status") async throws -> String {
         let answer = try await kubectl([
             "get", "nodes", "--no-headers", "-o",
-            "custom-columns=V:.status.conditions[?(@.type==\"EtcdIsVoter\")].status",
+            "custom-columns=V:.status.conditions[?(@.type==\"EtcdIsVoter\")].\(field)",
         ])
         return answer.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")
     }

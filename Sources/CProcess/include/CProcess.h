@@ -29,10 +29,12 @@ void cprocess_run(
     char *const argv[], char *const envp[], int limit_ms, int interrupt, char *out,
     size_t out_capacity, char *err, size_t err_capacity, struct cprocess_result *result);
 
-// Messages on the control socket: one byte of kind and eight of little-endian number.
+// Messages on the control socket: one byte of kind and, except for the environment, eight of
+// little-endian number.
 enum {
     CPROCESS_RELEASE = 'R',   // to the supervisor: survive the parent from now on
     CPROCESS_DEADLINE = 'D',  // to the supervisor: boot-clock nanoseconds, 0 for none
+    CPROCESS_ENVIRONMENT = 'V',  // to the supervisor, first: variables, each ending in NUL
     CPROCESS_STARTED = 's',   // from it: the process id
     CPROCESS_RELEASED = 'r',  // from it
     CPROCESS_EXITED = 'x',    // from it: exit code, or 128 + signal
@@ -77,6 +79,12 @@ int cprocess_collect(pid_t pid);
 // From now on SIGTERM, SIGINT and SIGHUP are only noted: cprocess_ending gives the last one, or 0.
 void cprocess_catch_ending(void);
 int cprocess_ending(void);
+
+// Swift cannot import <sys/mount.h>. Both return 0, or -1 and set errno.
+// Stops mounts and unmounts at and below `path` from propagating.
+int cprocess_make_mount_private(const char *path);
+// Unmounts `path` even if it is busy. Does not follow a symbolic link.
+int cprocess_detach_mount(const char *path);
 
 // Names the calling thread, at most 15 bytes.
 void cprocess_name_thread(const char *name);

@@ -9,10 +9,16 @@ import NetAddress
 // output how far it is, and waits to be killed. As `internal-supervise` it is the supervisor.
 //
 //     ClusterHostProbe daemon DIRECTORY ADDRESS SECONDS release|hold
+//     ClusterHostProbe stop-k3s-workloads INTERFACE
 
 let arguments = CommandLine.arguments
 if arguments.count > 1, arguments[1] == supervisorArgument {
     exit(superviseDatastore(arguments))
+}
+if arguments.count == 3, arguments[1] == "stop-k3s-workloads" {
+    let problems = stopK3sWorkloads(K3sSettings(interface: arguments[2]))
+    for problem in problems { print(problem) }
+    exit(problems.isEmpty ? 0 : 1)
 }
 guard arguments.count == 6, arguments[1] == "daemon", let address = IPAddress(arguments[3]),
     let seconds = Int(arguments[4])

@@ -1,20 +1,22 @@
 """The command line of the stand-in."""
 import os, subprocess, sys, time
 
-from .config import Failure, parse
+from .config import Failure, fatal, parse
 
 
 def main(words):
     verb, rest = (words[0], words[1:]) if words else ("", [])
     try:
         if verb in ("--version", "-v"):
-            print("k3s version v1.0.0+standin (0000000)")
+            # K3s v1.34 pkg/cli/cmds/root.go: the first word is the name of the executable.
+            print(f"{os.path.basename(sys.argv[0])} version v1.0.0+standin (0000000)")
         elif verb == "server":
             from .server import Server
             Server(parse(rest)).run()
         elif verb == "agent":
             from .agent import Agent
-            options = parse(rest)
+            options = parse(rest, is_agent=True)
+            # K3s v1.34 pkg/cli/agent/agent.go
             if not options.text("server") or not options.secret("token"):
                 raise Failure("--server and --token are required")
             Agent(options).run()
@@ -29,14 +31,14 @@ def main(words):
         else:
             raise Failure("No help topic for '%s'" % verb)
     except Failure as failure:
-        print("level=fatal msg=\"%s\"" % failure, file=sys.stderr, flush=True)
-        os._exit(1)
+        fatal(failure)
     return 0
 
 
 def snapshot(words):
-    """`k3s etcd-snapshot save`: a snapshot, and beside it the authorities under the token."""
-    from .etcd import Etcd
+    """`k3s etcd-snapshot save`: a snapshot, and beside it the authorities under the token.
+
+    K3s v1.34 pkg/etcd/snapshot.go; there the authorities are part of the snapshot."""
     from .secrets import pack, read, write
     if words[:1] != ["save"]:
         raise Failure("only save is known here")
@@ -52,7 +54,7 @@ def snapshot(words):
          "save", path], env=dict(os.environ, ETCDCTL_API="3"), capture_output=True)
     if done.returncode != 0:
         raise Failure(done.stderr.decode()[-200:])
-    token = read(data + "/server/cred-passphrase").decode()
+    token = read(data + "/server/cred/passphrase").decode()
     write(path + ".bootstrap", pack(tls, token))
     print("Snapshot %s saved." % path)
     return 0

@@ -1,8 +1,11 @@
 """The kubelet's part: node password, registration, heartbeats."""
-import json, os, time
+import ipaddress
+import json
+import os
+import time
 
 from .client import LoadBalancer, Remote, validated
-from .config import Failure
+from .config import Failure, fatal, pod_networks
 from .flannel import flannel
 from .secrets import Token, read, write
 
@@ -33,6 +36,8 @@ class Agent:
             except Failure as failure:
                 say("Waiting to retrieve agent configuration; " + str(failure))
                 time.sleep(2)
+        self.check_families(bundle["config"])
+        # K3s v1.34 pkg/agent/config/config.go: the files, which exist only once a server accepted it.
         write(self.root + "/kubelet.key", bundle["key"])
         write(self.root + "/kubelet.crt", bundle["certificate"])
         write(self.root + "/server-ca.crt", ca)
@@ -49,28 +54,39 @@ class Agent:
             try:
                 kept = json.loads(remote.need("PUT", path, self.node()))
                 path = path.split("?")[0] + "?heartbeat"
-                self.reach_pods(kept["spec"]["podCIDR"], node)
+                self.reach_pods(kept["spec"]["podCIDRs"], node, bundle["config"])
                 balancer.learn(json.loads(node.need("GET", "/v1-k3s/apiservers")))
             except Failure as failure:
                 say(str(failure))
             time.sleep(3)
 
-    def reach_pods(self, subnet, supervisor):
+    def check_families(self, config):
+        """K3s v1.34 pkg/agent/run.go: node-ip needs every address family of cluster-cidr."""
+        networks = pod_networks(config)
+        families = {ipaddress.ip_address(text).version for text in self.addresses()}
+        if not {network.version for network in networks} <= families:
+            fatal(f"cluster-cidr: {list(map(str, networks))} and node-ip: {self.addresses()}, must "
+                  "share the same IP version (IPv4, IPv6 or dual-stack)")
+
+    def addresses(self):
+        return self.options.list("node-ip") or [self.options.node_ip]
+
+    def reach_pods(self, subnets, supervisor, config):
         interface = self.options.text("flannel-iface")
         if not interface:
             return
         if self.flannel is None:
-            # Agents have what the servers were told.
-            shared = json.loads(supervisor.need("GET", "/v1-k3s/config"))
+            # Agents use the servers' settings. K3s v1.34 pkg/agent/config/config.go
             self.flannel = flannel(
-                shared.get("flannel-backend", "vxlan"), interface, self.options.node_ip, subnet,
-                shared.get("cluster-cidr", "10.42.0.0/16"))
+                config["FlannelBackend"], interface, self.options.node_ip, subnets,
+                pod_networks(config))
         if self.flannel is None:
             return
         others = json.loads(supervisor.need("GET", "/v1-k3s/standin-pods"))
-        self.flannel.follow([tuple(other) for other in others if other[0] != subnet])
+        self.flannel.follow([tuple(other) for other in others if other[0] not in subnets])
 
     def credentials(self):
+        """K3s v1.34 pkg/agent/config/config.go, `ensureNodePassword` and `getKubeletServingCert`"""
         path = self.options.password_file
         if not os.path.exists(path):
             write(path, os.urandom(16).hex() + "\n")
@@ -79,12 +95,14 @@ class Agent:
         answer = remote.need("GET", "/v1-k3s/serving-kubelet.crt", headers={
             "Node-Name": self.options.node_name,
             "Node-Password": read(path).decode().strip()})
-        return ca, json.loads(answer)
+        config = json.loads(remote.need("GET", "/v1-k3s/config"))
+        return ca, {**json.loads(answer), "config": config}
 
     def node(self):
+        """The labels and annotations of etcd: K3s v1.34 pkg/etcd/metadata_controller.go"""
         options = self.options
         labels = {"kubernetes.io/hostname": options.node_name}
-        annotations = {"k3s.io/internal-ip": options.node_ip}
+        annotations = {"k3s.io/internal-ip": ",".join(self.addresses())}
         if self.flannel:
             annotations["flannel.alpha.coreos.com/backend-data"] = self.flannel.mac
         for label in options.list("node-label"):
@@ -101,5 +119,5 @@ class Agent:
                 "metadata": {"name": options.node_name, "labels": labels,
                              "annotations": annotations},
                 "status": {"addresses": [
-                    {"type": "InternalIP", "address": options.node_ip},
+                    *({"type": "InternalIP", "address": text} for text in self.addresses()),
                     {"type": "Hostname", "address": options.node_name}]}}

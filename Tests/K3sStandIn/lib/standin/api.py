@@ -1,12 +1,23 @@
-"""Supervisor and Kubernetes API on port 6443."""
-import base64, hashlib, http.server, json, os, ssl, threading, time
+"""Supervisor and Kubernetes API on port 6443.
+
+The supervisor's paths and who may request each: K3s v1.34 pkg/server/handlers/router.go.
+"""
+import base64
+import hashlib
+import http.server
+import itertools
+import json
+import os
+import ssl
+import threading
+import time
 
 from .config import Failure
-from .etcd import address
 from .secrets import bootstrap_files, issue, read
 
 NODES, SECRETS, MAPS = "/registry/nodes/", "/registry/secrets/", "/registry/configmaps/"
-# What keeps a Node until K3s' controllers are done with it.
+# What keeps a Node until K3s' controllers are done with it. K3s v1.21 pkg/node/controller.go and
+# pkg/etcd/controller.go
 HOSTS_FINALIZER = "wrangler.cattle.io/node"
 ETCD_FINALIZER = "wrangler.cattle.io/managed-etcd-controller"
 # A kubelet that said nothing for so long is not ready (40 s in Kubernetes).
@@ -187,7 +198,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.status(403 if path.startswith("/v1-k3s") or path == "/db/info" else 404, "forbidden")
 
     def kubelet(self, k3s):
-        """Certificates of one node, for whoever knows its password."""
+        """Certificates of one node, for whoever knows its password.
+
+        K3s v1.34 pkg/nodepassword/nodepassword.go"""
         node, password = self.headers["Node-Name"], self.headers["Node-Password"]
         digest = hashlib.sha256(password.encode()).hexdigest()
         key = SECRETS + node + ".node-password.k3s"
@@ -266,29 +279,36 @@ class Handler(http.server.BaseHTTPRequestHandler):
                         for key in ("uid", "finalizers", "deletionTimestamp")
                         if key in old["metadata"]}
             return {**item, "metadata": {**item["metadata"], **kept}, "heartbeat": time.time(),
-                    "spec": old["spec"] if old else {"podCIDR": self.subnet(store, name)}}
+                    "spec": old["spec"] if old else self.pod_ranges(store, name)}
 
         kept = update(store, NODES + name, registered)
         if kept is None:
             return self.status(404, "nodes \"%s\" not found" % name)
         self.answer(200, kept)
 
-    def subnet(self, store, name):
-        """The first one that no other Node has had."""
+    def pod_ranges(self, store, name):
+        """The first subnet that no other Node has had, of each `cluster-cidr`.
+
+        K3s v1.34 pkg/daemons/control/server.go sets `allocate-node-cidrs`."""
         for number in range(256):
             key = "/registry/ranges/podcidrs/%03d" % number
             if store.create(key, name) or store.get(key) == name:
-                return "10.42.%d.0/24" % number
+                ranges = [
+                    str(next(itertools.islice(
+                        network.subnets(new_prefix=24 if network.version == 4 else 64), number, None)))
+                    for network in self.server.k3s.options.networks("cluster-cidr")]
+                return {"podCIDR": ranges[0], "podCIDRs": ranges}
         raise Failure("no subnet is left")
 
     def pods(self, store):
-        """Subnet, address and the pod device's MAC of every Node that has one."""
+        """Subnet, address and the pod device's MAC of every Node that has one, for each family."""
         found = []
         for value in store.list(NODES).values():
             meta, spec = (json.loads(value)[key] for key in ("metadata", "spec"))
             mac = meta["annotations"].get("flannel.alpha.coreos.com/backend-data")
+            addresses = meta["annotations"]["k3s.io/internal-ip"].split(",")
             if mac:
-                found.append([spec["podCIDR"], meta["annotations"]["k3s.io/internal-ip"], mac])
+                found += [[subnet, own, mac] for subnet, own in zip(spec["podCIDRs"], addresses)]
         return found
 
     def shown(self, kind, name, value):
@@ -304,8 +324,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
             labels = item["metadata"].get("labels", {})
             if labels.get("node-role.kubernetes.io/etcd") == "true":
                 own = item["metadata"]["annotations"]["etcd.k3s.cattle.io/node-address"]
-                votes = any(address(member) == own and not member.get("isLearner")
-                            for member in self.server.k3s.store.members())
-                conditions.append({"type": "EtcdIsVoter", "status": str(votes)})
+                conditions.append(self.server.k3s.voter_condition(own))
             item["status"]["conditions"] = conditions
         return item

@@ -48,7 +48,9 @@ class Remote:
 
 
 def validated(url, token):
-    """The CA of a server, checked against the token's hash before any credential is sent."""
+    """The CA of a server, checked against the token's hash before any credential is sent.
+
+    K3s v1.34 pkg/clientaccess/token.go, `ParseAndValidateToken`"""
     _, pem = Remote(url).ask("GET", "/cacerts")
     if token.hash and ca_hash(pem) != token.hash:
         raise Failure("token CA hash does not match the Cluster CA certificate hash: %s != %s"
@@ -57,7 +59,9 @@ def validated(url, token):
 
 
 class LoadBalancer:
-    """127.0.0.1:6444: forwards to the first server that takes the connection."""
+    """127.0.0.1:6444: forwards to the first server that takes the connection.
+
+    It remembers the servers in a file. K3s v1.34 pkg/agent/loadbalancer/loadbalancer.go"""
 
     def __init__(self, servers, path):
         self.path = path

@@ -1,5 +1,20 @@
-"""The embedded etcd: a real one as a child process, spoken to over its JSON gateway."""
-import base64, ctypes, http.client, json, os, signal, sqlite3, ssl, subprocess, threading, time
+"""The embedded etcd: a real one as a child process, spoken to over its JSON gateway.
+
+K3s v1.34 pkg/etcd/etcd.go: its directories, ports and timing, the member's name (`setName`), and the
+WAL directory as the sign of an existing member (`IsInitialized`).
+"""
+import base64
+import ctypes
+import http.client
+import json
+import os
+import signal
+import socket
+import sqlite3
+import ssl
+import subprocess
+import threading
+import time
 
 from .config import Failure
 from .secrets import issue, write
@@ -153,6 +168,16 @@ class Etcd:
             address(m) for m in members if address(m) != self.address and not m.get("isLearner")]
         return bool(mine) and not mine[0].get("isLearner", False)
 
+    def unreachable_members(self):
+        """The addresses of the members whose client port does not respond."""
+        found = set()
+        for member in self.members():
+            try:
+                socket.create_connection((address(member), 2379), timeout=2).close()
+            except OSError:
+                found.add(address(member))
+        return found
+
     def has_leader(self):
         return self.call("/maintenance/status", {}, limit=3).get("leader", "0") != "0"
 
@@ -230,7 +255,9 @@ class SQLite:
         return []
 
     def migrate(self, store):
-        """`--cluster-init` over a database of the one-server kind: everything moves, once."""
+        """`--cluster-init` over a database of the one-server kind: everything moves, once.
+
+        K3s v1.34 pkg/etcd/etcd.go, `migrateFromSQLite`"""
         for key, value in self.list("").items():
             store.put(key, value)
         self.link.close()

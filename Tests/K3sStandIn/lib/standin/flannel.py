@@ -1,5 +1,12 @@
-"""The pod network on the interface that `flannel-iface` names, by one of flannel's backends."""
-import os, re, subprocess
+"""The pod network on the interface that `flannel-iface` names, by one of flannel's backends.
+
+K3s v1.34 pkg/agent/flannel/setup.go selects the backend. Devices and routes stay when K3s stops,
+which is why k3s-killall.sh in install.sh removes them.
+"""
+import ipaddress
+import os
+import re
+import subprocess
 
 DEVICE = "flannel.1"
 # For the plugin that gives pods their addresses. Only on machines with a directory of their own for it.
@@ -11,16 +18,20 @@ def run(*words):
     return done.stdout.decode() if done.returncode == 0 else None
 
 
-def flannel(backend, interface, address, subnet, network):
-    """Starts the backend and says what pods get."""
+def flannel(backend, interface, address, subnets, networks):
+    """Starts the backend and writes the subnet file, which stays when K3s stops.
+
+    K3s v1.34 pkg/agent/flannel/flannel.go, `WriteSubnetFile`"""
     if backend not in ("vxlan", "host-gw"):
         return None
-    made = (HostGateway if backend == "host-gw" else VXLAN)(interface, address, subnet)
+    made = (HostGateway if backend == "host-gw" else VXLAN)(interface, address, subnets[0])
     if has_own(os.path.dirname(SUBNET_FILE)):
-        base, length = subnet.split("/")
         with open(SUBNET_FILE, "w") as file:
-            file.write("FLANNEL_NETWORK=%s\nFLANNEL_SUBNET=%s1/%s\nFLANNEL_MTU=%d\n"
-                       "FLANNEL_IPMASQ=true\n" % (network, base[:-1], length, made.mtu))
+            for network, subnet in zip(networks, map(ipaddress.ip_network, subnets)):
+                prefix = "FLANNEL" if network.version == 4 else "FLANNEL_IPV6"
+                file.write(f"{prefix}_NETWORK={network}\n"
+                           f"{prefix}_SUBNET={subnet[1]}/{subnet.prefixlen}\n")
+            file.write(f"FLANNEL_MTU={made.mtu}\nFLANNEL_IPMASQ=true\n")
     return made
 
 
@@ -54,7 +65,7 @@ class VXLAN:
     def follow(self, nodes):
         """`nodes`: subnet, address and MAC of the others."""
         for subnet, address, mac in nodes:
-            if (subnet, address, mac) in self.known:
+            if (subnet, address, mac) in self.known or ":" in subnet:
                 continue
             own = subnet.split("/")[0]
             self.known.add((subnet, address, mac))

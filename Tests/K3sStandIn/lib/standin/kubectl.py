@@ -1,15 +1,18 @@
-"""The few words of `k3s kubectl` that operators and programs use around a founding."""
+"""The few words of `k3s kubectl` that operators and programs use around a founding.
+
+K3s embeds the unchanged kubectl (K3s v1.34 pkg/kubectl/main.go). This follows kubectl v1.34.
+"""
 import base64, json, os, re, sys, tempfile, time
 
 from .client import Remote
-from .config import Failure, yaml
+from .config import Failure, scalar
 
 
 def run(words):
     options, plain, index = {}, [], 0
     with_value = {"--kubeconfig", "-n", "--namespace", "-o", "--output", "--raw",
                   "--request-timeout", "--from-literal", "--timeout", "--field-selector",
-                  "--server", "-p", "--patch", "--type"}
+                  "--server", "--token", "-p", "--patch", "--type"}
     while index < len(words):
         name, equals, value = words[index].partition("=")
         if name in with_value:
@@ -25,6 +28,11 @@ def run(words):
     path = options.get("--kubeconfig") or os.environ.get(
         "KUBECONFIG", "/etc/rancher/k3s/k3s.yaml")
     limit = float(options.get("--request-timeout", "10s").rstrip("s"))
+    if path == "/dev/null" and "--token" not in options:
+        # client-go, tools/clientcmd/client_config.go: without any credentials, it prompts for them.
+        print("Please enter Username: ", end="", flush=True)
+        print("error: EOF", file=sys.stderr)
+        return 1
     remote = connect(path, limit, options.get("--server"))
     verb, plain = plain[0] if plain else "", plain[1:]
     output = options.get("-o") or options.get("--output")
@@ -100,9 +108,9 @@ def get(remote, plain, output, selector=None):
 
 
 def cell(item, path):
-    """One custom column: field names, and `[?(@.type=="X")]` to choose from a list."""
+    """One custom column: field names, `[*]` for all of a list, and `[?(@.type=="X")]` for some."""
     values, is_list = [item], False
-    for step in re.findall(r'\.((?:[^.\[\\]|\\.)+)|\[\?\(@\.type=="(\w+)"\)\]', path):
+    for step in re.findall(r'\.((?:[^.\[\\]|\\.)+)|\[\?\(@\.type=="(\w+)"\)\]|\[\*\]', path):
         if step[0]:
             name = step[0].replace("\\", "")
             values = [value.get(name) for value in values if isinstance(value, dict)]
@@ -111,7 +119,7 @@ def cell(item, path):
                 values = values[0]
         else:
             is_list = False
-            values = [value for value in values if value.get("type") == step[1]]
+            values = [value for value in values if not step[1] or value.get("type") == step[1]]
     if is_list:
         return "[%s]" % " ".join(str(value) for value in values)
     return ",".join(str(value) for value in values if value is not None) or "<none>"
@@ -129,16 +137,24 @@ def connect(path, limit, server=None):
         fields["server"] = server
     if path == "/dev/null":
         return Remote(server, limit=limit)
-    if "token" in fields:
+    if "certificate-authority" in fields:
         with open(fields["certificate-authority"]) as file:
-            return Remote(fields["server"], file.read(), "Bearer " + fields["token"], limit=limit)
+            authority = file.read()
+    else:
+        authority = base64.b64decode(fields["certificate-authority-data"]).decode()
+    if "token" in fields:
+        return Remote(fields["server"], authority, "Bearer " + fields["token"], limit=limit)
+    if "password" in fields:
+        pair = fields["username"] + ":" + scalar(fields["password"])
+        header = "Basic " + base64.b64encode(pair.encode()).decode()
+        return Remote(fields["server"], authority, header, limit=limit)
     scratch = tempfile.mkdtemp()
     try:
         for name in ("certificate", "key"):
             with open(scratch + "/" + name, "wb", opener=lambda p, f: os.open(p, f, 0o600)) as file:
                 file.write(base64.b64decode(fields["client-%s-data" % name]))
         return Remote(
-            fields["server"], base64.b64decode(fields["certificate-authority-data"]).decode(),
+            fields["server"], authority,
             certificate=(scratch + "/certificate", scratch + "/key"), limit=limit)
     finally:
         for name in ("certificate", "key"):

@@ -52,7 +52,7 @@ def issue(authority, subject, names=()):
     return key, certificate
 
 
-# What a joining server gets from server-bootstrap.
+# What a joining server gets from server-bootstrap. K3s v1.34 pkg/bootstrap/bootstrap.go
 BOOTSTRAP = [
     "server-ca.crt", "server-ca.key", "client-ca.crt", "client-ca.key", "etcd/server-ca.crt",
     "etcd/server-ca.key", "etcd/peer-ca.crt", "etcd/peer-ca.key",
@@ -66,7 +66,9 @@ def authorities(tls):
 
 
 def pack(tls, token):
-    """The authorities, encrypted under the server token, as K3s keeps them in the datastore."""
+    """The authorities, encrypted under the server token, as K3s keeps them in the datastore.
+
+    K3s v1.34 pkg/cluster/storage.go"""
     content = json.dumps(bootstrap_files(tls)).encode()
     salt = os.urandom(8)
     return base64.b64encode(salt + seal(content, token, salt)).decode()
@@ -100,13 +102,13 @@ def store_bootstrap(tls, files):
 
 
 def ca_hash(pem):
-    """Of the file's bytes for a single certificate (clientaccess.hashCA)."""
+    """Of the file's bytes for a single certificate. K3s v1.34 pkg/clientaccess/token.go, `hashCA`"""
     return hashlib.sha256(pem).hexdigest()
 
 
 class Token:
     """`K10<hash>::<user>:<password>`, `<user>:<password>` or a bare password; in the place of user and
-    password also a bootstrap token."""
+    password also a bootstrap token. K3s v1.34 pkg/clientaccess/token.go, `parseToken`"""
 
     def __init__(self, text, user="server"):
         self.hash = ""

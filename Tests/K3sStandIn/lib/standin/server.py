@@ -4,21 +4,26 @@ import base64, hashlib, json, os, shutil, signal, socket, subprocess, threading,
 from .agent import Agent
 from .api import API, ETCD_FINALIZER, HOSTS_FINALIZER, MAPS, NODES, update
 from .client import Remote, validated
-from .config import CRITICAL, Failure
+from .config import Failure
 from .etcd import Etcd, SQLite, address
 from .secrets import (Token, authorities, ca_hash, issue, pack, read, store_bootstrap, unpack,
                       write)
 
-# How often the leader looks for learners to promote (15 s in K3s).
+# How often the leader looks for learners to promote (15 s in K3s v1.34 pkg/etcd/etcd.go,
+# `manageTickerTime`).
 PROMOTION = 4
 
-# For how long its controllers stand it that nothing can be written (renewDeadline).
+# For how long its controllers stand it that nothing can be written (renewDeadline; K3s v1.21
+# pkg/server/server.go, through wrangler's leader election).
 LEADERLESS = 20
 
 LEARNER = "this server has not yet been promoted from learner to voting member"
 
 
 class Server:
+    # The addresses of etcd members that did not respond at the last check.
+    unreachable = frozenset()
+
     def __init__(self, options):
         self.options = options
         self.root = options.data + "/server"
@@ -32,6 +37,10 @@ class Server:
         self.led_at = float("inf")
 
     def run(self):
+        """K3s v1.34 pkg/cluster/managed.go (`assignManagedDriver`) and pkg/cluster/bootstrap.go
+        (`shouldBootstrapLoad`): existing data wins over `server`, and that over `cluster-init`.
+        With none of them it creates an SQLite cluster. pkg/etcd/etcd.go (`Register`)
+        handles the tombstone."""
         options = self.options
         etcd = Etcd(options.data, options.node_ip)
         tombstone = etcd.data + "/tombstone"
@@ -67,7 +76,7 @@ class Server:
 
     def token_secrets(self, mint=False):
         given = self.options.secret("token")
-        saved = self.root + "/cred-passphrase"
+        saved = self.root + "/cred/passphrase"
         if given:
             self.server_token = Token(given).password
         elif os.path.exists(saved):
@@ -83,6 +92,7 @@ class Server:
         self.agent_token = Token(agent, "node").password if agent else self.server_token
 
     def join(self, etcd, url):
+        """K3s v1.34 pkg/cluster/bootstrap.go (`compareConfig`), pkg/etcd/etcd.go (`join`)"""
         self.token_secrets()
         token = Token(self.options.secret("token"))
         token.user = "server"
@@ -91,7 +101,7 @@ class Server:
         files = json.loads(remote.need("GET", "/v1-k3s/server-bootstrap"))
         theirs = json.loads(remote.need("GET", "/v1-k3s/config"))
         mine = self.options.critical()
-        wrong = [key for key in CRITICAL if theirs.get(key) != mine.get(key)]
+        wrong = [key for key in mine if theirs[key] != mine[key]]
         if wrong:
             raise Failure("critical configuration value mismatch between servers: "
                           + ", ".join(wrong))
@@ -142,6 +152,7 @@ class Server:
             "metadata": {"name": "kube-root-ca.crt", "namespace": "kube-system"},
             "data": {"ca.crt": read(self.tls + "/server-ca.crt").decode()}}))
         threading.Thread(target=self.tend, args=(etcd,), daemon=True).start()
+        threading.Thread(target=self.watch_members, args=(etcd,), daemon=True).start()
         agent = Agent(options, server=self)
         if not options.flag("disable-agent"):
             threading.Thread(target=agent.run, daemon=True).start()
@@ -155,6 +166,7 @@ class Server:
             time.sleep(0.5)
         if not etcd.was_removed():
             raise Failure("etcd ended")
+        # It keeps running: K3s v1.34 pkg/executor/embed/etcd/etcd.go
         write(etcd.data + "/tombstone", "")
         say("This node has been removed from the cluster - please restart k3s to rejoin the "
             "cluster")
@@ -166,6 +178,7 @@ class Server:
         os._exit(0)
 
     def files(self):
+        """K3s v1.34 pkg/server/server.go, `printTokens` and `writeKubeConfig`"""
         digest = ca_hash(read(self.tls + "/server-ca.crt"))
         server = "K10%s::server:%s\n" % (digest, self.server_token)
         agent = "K10%s::node:%s\n" % (digest, self.agent_token)
@@ -178,6 +191,7 @@ class Server:
             "https://127.0.0.1:6443", read(self.tls + "/server-ca.crt"), certificate, key))
 
     def keep_bootstrap(self):
+        """K3s v1.34 pkg/cluster/storage.go"""
         place = "/bootstrap/" + hashlib.sha256(self.server_token.encode()).hexdigest()[:12]
         kept = self.store.list("/bootstrap/")
         if kept and place not in kept:
@@ -188,7 +202,7 @@ class Server:
             self.store.put(place, pack(self.tls, self.server_token))
 
     def tend(self, etcd):
-        """Promotes learners while this member leads."""
+        """Promotes learners while this member leads. K3s v1.34 pkg/etcd/etcd.go, `manageLearners`"""
         self.led_at = time.monotonic()
         while self.store is etcd and etcd.process.poll() is None:
             try:
@@ -204,13 +218,37 @@ class Server:
                 say(str(failure))
             time.sleep(PROMOTION)
 
+    def watch_members(self, etcd):
+        while self.store is etcd and etcd.process.poll() is None:
+            try:
+                self.unreachable = etcd.unreachable_members()
+            except Failure as failure:
+                say(str(failure))
+            time.sleep(PROMOTION)
+
+    def voter_condition(self, own):
+        """EtcdIsVoter is also False for a voter that is down.
+
+        K3s v1.34 pkg/etcd/etcd.go, `manageLearners` and `setEtcdStatusCondition`; v1.21 has no such
+        condition."""
+        member = next((m for m in self.store.members() if address(m) == own), None)
+        if member is None:
+            reason = "NotAMember"
+        elif own in self.unreachable:
+            reason = "Unhealthy"
+        else:
+            reason = "MemberIsLearner" if member.get("isLearner") else "MemberNotLearner"
+        return {"type": "EtcdIsVoter", "status": str(reason == "MemberNotLearner"), "reason": reason}
+
     def finalizers(self, labels):
         """What a Node has of its controllers, which must do something before it may go."""
         is_member = "node-role.kubernetes.io/etcd" in labels
         return [HOSTS_FINALIZER] + ([ETCD_FINALIZER] if is_member else [])
 
     def finalize(self, store):
-        """Does what must be done before a Node that is being deleted may go."""
+        """Does what must be done before a Node that is being deleted may go.
+
+        K3s v1.34 pkg/etcd/member_controller.go (`onRemove`); K3s v1.21 pkg/node/controller.go"""
         def finalized(item):
             if item is None or "deletionTimestamp" not in item["metadata"]:
                 return None
@@ -235,7 +273,9 @@ class Server:
         return voters or [self.address]
 
     def reset(self, etcd):
-        """`--cluster-reset`: this machine's data, or a snapshot, becomes a cluster of one."""
+        """`--cluster-reset`: this machine's data, or a snapshot, becomes a cluster of one.
+
+        K3s v1.34 pkg/cli/server/server.go, pkg/cluster/managed.go and pkg/etcd/etcd.go"""
         if self.options.text("server"):
             raise Failure("cannot perform cluster-reset while server URL is set - remove server "
                           "from configuration before resetting")

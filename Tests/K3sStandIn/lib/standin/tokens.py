@@ -1,4 +1,7 @@
-"""`k3s token create`: a bootstrap token of an agent, kept as Kubernetes keeps it."""
+"""`k3s token create`: a bootstrap token of an agent, kept as Kubernetes keeps it.
+
+K3s v1.34 pkg/cli/token/token.go and pkg/kubeadm/utils.go; v1.21 has no such command.
+"""
 import base64, secrets, string, time
 
 from .config import Failure

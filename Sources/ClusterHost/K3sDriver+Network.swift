@@ -1,0 +1,58 @@
+import ClusterPlan
+import LinuxIO
+import NetAddress
+
+/// The cluster's networks as this machine needs them: for `node-ip`, for a route to Services, and for
+/// `NO_PROXY`.
+extension K3sDriver {
+    /// What a server reported when this machine joined. A grant cannot carry these settings, because
+    /// the previous release rejects a grant with an unknown key.
+    private var reportedConfigFile: String { directory + "/reported-config" }
+
+    var clusterConfig: K3sClusterConfig {
+        K3sClusterConfig(
+            inFiles: [reportedConfigFile, genesis.file].compactMap { try? readText($0) })
+    }
+
+    /// Requests the cluster's settings, unless they are known. If no server responds, K3s starts with
+    /// the defaults; should it exit on those, the next start tries again.
+    func learnClusterConfig(_ record: HostRecord, servers: [IPAddress], secret: String) {
+        guard !fileExists(reportedConfigFile), let (server, shown) = shownAuthority(servers),
+            K3sAuthority(shown).hash(record) == record.cluster.caHash,
+            let config = control(record.role).clusterConfig(
+                of: server, secret: secret, authority: shown, file: directory + "/token-check")
+        else { return }
+        try? writeFile(reportedConfigFile, Array(config.text.utf8))
+    }
+
+    /// Gives a machine without a default route a route to Services. The kernel looks up a route before
+    /// kube-proxy's rules translate a Service's address, so any route will do.
+    func maintainHost(_ record: HostRecord) {
+        guard let netlink = try? Netlink(), let mesh = netlink.index(of: k3s.interface) else {
+            return
+        }
+        for network in clusterConfig.serviceNetworks
+        where netlink.interface(towards: network.address) == nil {
+            try? netlink.addRoute(network, to: mesh, isMarked: true)
+        }
+    }
+
+    func removeServiceRoutes() {
+        guard let netlink = try? Netlink(), let mesh = netlink.index(of: k3s.interface) else {
+            return
+        }
+        for network in clusterConfig.serviceNetworks { try? netlink.removeRoute(network, to: mesh) }
+    }
+
+    func environment(_ record: HostRecord) -> [String] {
+        let config = clusterConfig
+        let interfaces = (try? Netlink().interfaces()) ?? []
+        let mesh = interfaces.first { $0.name == k3s.interface }?.addresses.map(\.prefix) ?? []
+        var direct = ["localhost", "127.0.0.0/8", "::1", ".svc", "." + config.domain]
+        direct += (mesh + config.podNetworks + config.serviceNetworks).map(\.description)
+        direct += ([record.address] + record.endpoints).map(\.description)
+        // The mesh's DNS zone.
+        direct.append(String(record.dnsName.drop { $0 != "." }))
+        return k3s.proxy.environment(exempting: direct.filter { !$0.isEmpty })
+    }
+}

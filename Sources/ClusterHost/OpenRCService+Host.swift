@@ -1,0 +1,27 @@
+import ClusterPlan
+import Glibc
+
+extension OpenRCService {
+    /// The gate script stays, because a running supervise-daemon uses it to restart K3s.
+    package func removeGuards(of units: [String]) throws(HostFailure) {
+        for unit in units {
+            _ = try MarkedLines.remove(from: "/etc/conf.d/\(unit)")
+            try MarkedLines.write([], into: OpenRCFiles.environmentFile(unit)) {
+                !$0.hasSuffix(OpenRCFiles.gateMark)
+            }
+        }
+    }
+
+    /// Reads the log that was written last: that of a supervised founder, or that of the installer's
+    /// service (K3s v1.34, `create_openrc_service_file` in install.sh).
+    package func exitCause(logFile: String) -> String {
+        let logs = [logFile, "/var/log/k3s.log", "/var/log/k3s-agent.log"]
+        let latest = logs.max { modificationTime($0) < modificationTime($1) } ?? logFile
+        return DatastoreLog.exitCause(in: readLogEnd(latest)) ?? "no log"
+    }
+
+    private func modificationTime(_ path: String) -> Int {
+        var file = stat()
+        return stat(path, &file) == 0 ? Int(file.st_mtim.tv_sec) : 0
+    }
+}

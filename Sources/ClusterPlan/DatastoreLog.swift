@@ -1,0 +1,88 @@
+/// Finds the reason for an exit in the output of a datastore. K3s, etcd and Kubernetes are Go
+/// programs, whose last line is often part of a stack trace or of the shutdown.
+package enum DatastoreLog {
+    /// Other threads log only a few more entries after a fatal error. An older error belongs to an
+    /// earlier run.
+    private static let entriesAfterCause = 50
+
+    /// Returns the first line of a Go panic, the fatal log entry, or else the last line.
+    ///
+    /// - Returns: at most 300 characters, without the credentials of any URL; `nil` for an empty log.
+    package static func exitCause(in log: String) -> String? {
+        exitCause(among: log.split(whereSeparator: \.isNewline))
+    }
+
+    /// The same for the journal of a unit, in which systemd may have started it again since.
+    ///
+    /// - Parameter lines: the messages, oldest first.
+    package static func exitCause(inJournal lines: [Substring], unit: String) -> String? {
+        let isSystemds = { (line: Substring) in line.hasPrefix(unit + ": ") }
+        let isStart = { (line: Substring) in
+            line.hasPrefix("Starting ") || line.hasPrefix(unit + ": Scheduled restart job")
+        }
+        let endings = ["process exited", "Skipped due to", "Deactivated", "Succeeded"]
+        let end = lines.lastIndex { line in
+            isSystemds(line) && endings.contains { line.contains($0) }
+        }
+        guard let end else { return exitCause(among: lines) }
+        let first = lines[..<end].lastIndex(where: isStart).map { $0 + 1 } ?? 0
+        // The journal may record the last output after systemd's own message.
+        let run = lines[first..<(lines[end...].firstIndex(where: isStart) ?? lines.count)]
+        let output = run.filter { line in
+            !isSystemds(line)
+                && !["Started ", "Stopped ", "Failed to start "].contains { line.hasPrefix($0) }
+        }
+        return (fatalLine(among: output) ?? lines[end]).redacted
+    }
+
+    private static func exitCause(among lines: [Substring]) -> String? {
+        (fatalLine(among: lines) ?? lines.last)?.redacted
+    }
+
+    private static func fatalLine(among lines: [Substring]) -> Substring? {
+        var entries = 0
+        var shutdown: Substring?
+        for line in lines.reversed() {
+            if isFatal(line) { return line }
+            // K3s logs this and then shuts down in order (pkg/signals/signals.go).
+            if shutdown == nil, line.contains("Shutdown request received: ") { shutdown = line }
+            if isEntry(line) { entries += 1 }
+            if entries > entriesAfterCause { break }
+        }
+        return shutdown
+    }
+
+    private static func isFatal(_ line: Substring) -> Bool {
+        ["panic: ", "fatal error: ", "Error: ", "error: "].contains { line.hasPrefix($0) }
+            || ["level=fatal", "\"level\":\"fatal\""].contains { line.contains($0) }
+            || klogSeverity(line) == "F"
+    }
+
+    /// Whether a logger wrote the line, which is not so in a stack trace.
+    private static func isEntry(_ line: Substring) -> Bool {
+        ["time=", "level=", "{"].contains { line.hasPrefix($0) } || klogSeverity(line) != nil
+            || line.first?.isNumber == true
+    }
+
+    /// The `F` of `F0131 12:00:00.000000 ...`.
+    private static func klogSeverity(_ line: Substring) -> Character? {
+        let header = line.prefix { $0 != " " }
+        return header.count == 5 && header.dropFirst().allSatisfy(\.isNumber) ? header.first : nil
+    }
+}
+
+extension Substring {
+    /// The line as other machines may see it. An error about a proxy quotes the proxy's URL.
+    fileprivate var redacted: String {
+        var words = split(separator: " ", omittingEmptySubsequences: false)
+        if words.count > 1, words[0].hasPrefix("time=") { words.removeFirst() }
+        let safe = words.map { word -> String in
+            guard let at = word.lastIndex(of: "@"), word[..<at].contains(":") else {
+                return String(word)
+            }
+            let start = word[..<at].firstRange(of: "://")?.upperBound ?? word.startIndex
+            return String(word[..<start]) + "***" + String(word[at...])
+        }
+        return String(safe.joined(separator: " ").prefix(300))
+    }
+}

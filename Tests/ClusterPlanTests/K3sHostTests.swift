@@ -1,0 +1,106 @@
+import ClusterPlan
+import Testing
+
+@Suite struct DatastoreLogTests {
+    @Test(arguments: [
+        ("level=info\npanic: boom\n\tpanic: again\n\ngoroutine 1:\nmain.go:1\n", "panic: boom"),
+        ("fatal error: out of memory\n\nruntime stack:\n", "fatal error: out of memory"),
+        ("time=\"t\" level=fatal msg=\"no\"\nI0101 1 stopping\n", "level=fatal msg=\"no\""),
+        ("F0101 12:00 lost\ngoroutine 1:\n", "F0101 12:00 lost"),
+        (
+            "level=error Shutdown request received: x\nlevel=info done\n",
+            "level=error Shutdown request received: x"
+        ),
+        ("first\nlast\n", "last"),
+        (
+            "Error: proxy http://me:p%40ss@proxy:3128 failed\n",
+            "Error: proxy http://***@proxy:3128 failed"
+        ),
+    ])
+    func theCauseOfAnExitIsFound(log: String, cause: String) {
+        #expect(DatastoreLog.exitCause(in: log) == cause)
+    }
+
+    @Test func aPanicOfAnEarlierRunIsNotTheCause() {
+        let log = "panic: old\n" + String(repeating: "level=info msg=fine\n", count: 60)
+        #expect(DatastoreLog.exitCause(in: log) == "level=info msg=fine")
+        let killed = "k3s.service: Main process exited, code=killed, status=9/KILL"
+        let journal = """
+            panic: old
+            k3s.service: Main process exited, code=exited, status=2/INVALIDARGUMENT
+            Starting k3s.service - Lightweight Kubernetes...
+            level=info msg=fine
+            \(killed)
+            k3s.service: Failed with result 'signal'.
+            """
+        let lines = journal.split(separator: "\n")
+        #expect(DatastoreLog.exitCause(inJournal: lines, unit: "k3s.service") == killed)
+    }
+}
+
+@Suite struct K3sHostConfigurationTests {
+    @Test func serverOnlyKeysAreFoundInEverySpelling() {
+        let files = [
+            "disable:\n  - traefik\n\"etcd-s3\": true\nnode-label: [a=b]\n# cluster-dns: x\n",
+            "tls-san+: x\nkubelet-arg: [a]\ndisable-apiserver-lb: true\nwrite-kubeconfig-mode:\n",
+        ]
+        #expect(
+            K3sPlan.serverOnlyKeys(inFiles: files)
+                == ["disable", "etcd-s3", "tls-san", "write-kubeconfig-mode"])
+    }
+
+    @Test func aClusterConfigSurvivesItsFile() {
+        let config = K3sClusterConfig(inFiles: [
+            "cluster-cidr: 10.42.0.0/16,fd00:42::/56\nsupervisor-metrics: true\n"
+        ])
+        #expect(config.usesIPv6 && config.supervisorMetrics == true)
+        #expect(config.serviceNetworks.map(\.description) == ["10.43.0.0/16"])
+        #expect(K3sClusterConfig(inFiles: [config.text]) == config)
+    }
+
+    @Test func withoutAProxyNoVariableIsSet() {
+        let proxy = ProxyVariables(environment: ["NO_PROXY": "a", "HTTP_PROXY": "", "HOME": "/"])
+        #expect(proxy.environment(exempting: ["b"]).isEmpty)
+    }
+
+    @Test func containerdsOwnExemptionsAreExtendedToo() {
+        let proxy = ProxyVariables(environment: [
+            "CONTAINERD_https_proxy": "p", "CONTAINERD_NO_PROXY": "a",
+        ])
+        #expect(
+            proxy.environment(exempting: ["b"]) == [
+                "CONTAINERD_NO_PROXY=a,b", "CONTAINERD_https_proxy=p", "CONTAINERD_no_proxy=a,b",
+                "NO_PROXY=b", "no_proxy=b",
+            ])
+    }
+}
+
+@Suite struct PodFirewallTests {
+    @Test func theRulesOfAnotherCNINetworkAndTheSharedChainsStay() {
+        let saved = #"""
+            *nat
+            :PREROUTING ACCEPT [0:0]
+            :CNI-DN-1 - [0:0]
+            :CNI-DN-2 - [0:0]
+            :CNI-HOSTPORT-DNAT - [0:0]
+            -A PREROUTING -j CNI-HOSTPORT-DNAT
+            -A CNI-HOSTPORT-DNAT -m comment --comment "dnat name: \"cbr0\" id: \"a\"" -j CNI-DN-1
+            -A CNI-HOSTPORT-DNAT -m comment --comment "dnat name: \"podman\" id: \"b\"" -j CNI-DN-2
+            COMMIT
+            *filter
+            :INPUT ACCEPT [0:0]
+            -A INPUT -m comment --comment "allow flannel and KUBE-API" -j ACCEPT
+            COMMIT
+            """#
+        let expected = #"""
+            *nat
+            -D CNI-HOSTPORT-DNAT -m comment --comment "dnat name: \"cbr0\" id: \"a\"" -j CNI-DN-1
+            -F CNI-DN-1
+            -X CNI-DN-1
+            COMMIT
+
+            """#
+        #expect(PodFirewall.removal(from: saved, network: "cbr0") == expected)
+        #expect(PodFirewall.removal(from: saved, network: "other") == nil)
+    }
+}
