@@ -182,6 +182,14 @@ extension Certificate {
     }
 }
 
+/// Whether a DER certificate lists `dnsName` among its subject alternative names.
+func isCertificate(_ der: [UInt8], validFor dnsName: String) throws(HostFailure) -> Bool {
+    try wrapped("reading a certificate") {
+        let names = try Certificate(derEncoded: der).extensions.subjectAlternativeNames
+        return names?.contains(.dnsName(dnsName)) ?? false
+    }
+}
+
 /// The PEM text of a DER certificate.
 func certificatePEM(_ der: [UInt8]) -> String {
     PEMDocument(type: "CERTIFICATE", derBytes: der).pemString + "\n"

@@ -11,6 +11,12 @@ package struct Datastore: Sendable {
     package let runner: @Sendable (DatastoreSetup) -> DatastoreRunner
     /// Whether the node has to take its snapshots.
     package var needsSnapshots = false
+    /// Implements `cluster restore`, given `state-dir/cluster`.
+    package var restore: (@Sendable (DatastoreSetup, String) -> any DatastoreRestore)?
+    /// The admin kubeconfig that a server writes, for `cluster kubeconfig`.
+    package var adminKubeconfig: (@Sendable (DatastoreSetup) -> String)?
+    /// Whether the node issues etcd's certificates, which `cluster env` gives to clients.
+    package var servesEtcdClients = false
     /// For what only K3s offers.
     package var k3s: (@Sendable (DatastoreSetup) -> K3sSettings)?
 

@@ -18,9 +18,7 @@ package struct DatastoreUpkeep: Sendable {
         self.etcdctl = etcdctl
     }
 
-    private var record: HostRecord? {
-        (try? readText(directory + "/record")).flatMap { try? HostRecord(parsing: $0) }
-    }
+    private var record: HostRecord? { try? HostRecord(in: directory) }
 
     /// - Returns: `nil` while this machine is no part of a certified cluster.
     package func report() -> UpkeepReport? {
@@ -129,13 +127,10 @@ package struct DatastoreUpkeep: Sendable {
 
     /// A snapshot that fills the disk would stop the datastore that it is for.
     private func checkSpace(for database: String) throws(HostFailure) {
-        var disk = statvfs()
-        guard let size = entry(database)?.size, statvfs(snapshotDirectory, &disk) == 0 else {
+        guard let size = fileSize(database), let free = freeSpace(in: snapshotDirectory) else {
             return
         }
-        let (free, overflows) = UInt64(disk.f_bavail).multipliedReportingOverflow(
-            by: UInt64(disk.f_frsize))
-        guard overflows || free / 4 > size else {
+        guard free / 4 > size else {
             throw HostFailure("no snapshot: the disk has less than four times the room for one")
         }
     }

@@ -7,6 +7,8 @@ extension Datastore {
     package static let etcd: Datastore = {
         var datastore = Datastore(kind: .etcd, check: checkEtcd) { _ in .etcd }
         datastore.needsSnapshots = true
+        datastore.servesEtcdClients = true
+        datastore.restore = { _, directory in EtcdRestore(directory: directory) }
         return datastore
     }()
 }

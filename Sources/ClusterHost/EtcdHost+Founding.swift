@@ -30,7 +30,7 @@ extension EtcdHost {
         if fileExists(paths.record) {
             let record = try loadRecord()
             guard record.phase == .founding, record.cluster.generation == generation,
-                record.address == identity.ipv4, record.name == identity.name
+                record.address == identity.ipv4, record.node == identity.node
             else { throw HostFailure("other datastore data is on this machine") }
             return record.cluster
         }
@@ -39,10 +39,7 @@ extension EtcdHost {
         }
         let authority = try CertificateAuthority(
             name: "\(settings.clusterToken) cluster g\(generation)")
-        guard let request = SigningRequest(der: try key.request(for: identity)) else {
-            throw HostFailure("this machine's own certificate request is not valid")
-        }
-        let certificate = try authority.issue(for: identity, request: request, role: .server)
+        let certificate = try authority.issue(for: identity, ownKey: key)
         let authorityCertificate = try derBytes(of: authority)
         let cluster = ClusterIdentity(
             generation: generation, caHash: sha256(authorityCertificate))

@@ -81,7 +81,15 @@ extension EtcdHost {
             let record = try loadRecord()
             switch record.phase {
             case .agent:
-                try control.registerAgent(record.node, name: record.name, at: record.endpoints)
+                // Every recorded server may have been replaced while this machine was off.
+                let others = servers.filter { !record.endpoints.contains($0) }
+                let endpoints = record.endpoints + others.prefix(EtcdPlan.memberLimit)
+                try control.registerAgent(record.node, name: record.name, at: endpoints)
+                if endpoints != record.endpoints {
+                    var updated = record
+                    updated.endpoints = endpoints
+                    try store(updated)
+                }
                 report(.running(record.cluster, .agent))
             case .joining: try runMember(record, isNew: true)
             case .server: try runMember(record, isNew: false)
@@ -106,6 +114,8 @@ extension EtcdHost {
             if isNew {
                 try promote(record)
                 try waitForHealth(at: record.address, until: bootTime + EtcdHost.healthLimit)
+                // This machine may have been an agent, possibly under another name.
+                try? control.removeAgent(record.node, at: [record.address])
             } else {
                 try waitForProcess(record)
             }
@@ -169,12 +179,27 @@ extension EtcdHost {
         }
     }
 
+    /// A restore from a snapshot clears the list of agents.
+    ///
+    /// It takes two probes in a row, because an agent that is leaving may finish one after its removal.
+    private func registerIfMissing(
+        _ record: HostRecord, among agents: [ClusterAgent]
+    ) throws(HostFailure) {
+        let wasMissing = isAgentMissing
+        isAgentMissing =
+            record.phase == .agent && agents.count < EtcdPlan.agentLimit
+            && !agents.contains { $0.node == record.node }
+        guard wasMissing, isAgentMissing else { return }
+        try control.registerAgent(record.node, name: record.name, at: record.endpoints)
+    }
+
     /// Health, members and agents; remembers the members' addresses for the next start.
     func probe() {
         do throws(HostFailure) {
             var record = try loadRecord()
             let endpoints = record.phase == .agent ? record.endpoints : [record.address]
             let agents = try control.agents(at: endpoints)
+            try registerIfMissing(record, among: agents)
             let members = try control.members(at: endpoints)
             let addresses = members.filter { !$0.isLearner && $0.isStarted }
                 .compactMap { $0.ipv4 }.sorted()

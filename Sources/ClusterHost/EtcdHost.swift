@@ -17,6 +17,8 @@ final class EtcdHost: DatastoreHost {
     let unitName = "etcd"
     /// By member id: since when a member with a joiner's host name has taken no connection.
     var silentSince: [UInt64: BootInstant] = [:]
+    /// Whether the last probe did not list this machine, which is an agent.
+    var isAgentMissing = false
 
     init(
         settings: ClusterExecutor.Settings, mailbox: CommandMailbox,
@@ -67,10 +69,7 @@ final class EtcdHost: DatastoreHost {
     }
 
     func loadAuthority() throws(HostFailure) -> CertificateAuthority {
-        var key = try readFile(paths.authorityKey)
-        defer { zeroize(&key) }
-        return try CertificateAuthority(
-            certificate: try certificateDER(try readText(paths.authorityCertificate)), key: key)
+        try CertificateAuthority(paths)
     }
 
     var control: EtcdControl {

@@ -16,11 +16,13 @@ extension Datastore {
         // kube-router exchanges the pod routes by BGP, on port 179.
         kind.serverPorts = [179, 2380, 6443, 8132, 9443, 10250]
         kind.agentPorts = [179, 10250]
-        return Datastore(kind: kind) { [kind] setup throws(DatastoreObstacle) in
+        var datastore = Datastore(kind: kind) { [kind] setup throws(DatastoreObstacle) in
             try DatastoreObstacle.check(K0sSettings(setup).program, for: kind)
         } runner: { setup in
             .k0s(K0sSettings(setup))
         }
+        datastore.adminKubeconfig = { K0sSettings($0).dataDirectory + "/pki/admin.conf" }
+        return datastore
     }()
 }
 

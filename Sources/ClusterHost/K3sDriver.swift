@@ -19,6 +19,8 @@ extension Datastore {
             .k3s(K3sSettings(setup))
         }
         datastore.k3s = { K3sSettings($0) }
+        datastore.restore = { K3sRestore(k3s: K3sSettings($0), directory: $1) }
+        datastore.adminKubeconfig = { K3sSettings($0).kubeconfig }
         return datastore
     }()
 }

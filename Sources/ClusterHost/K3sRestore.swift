@@ -4,16 +4,10 @@ import Glibc
 import MeshBase
 import NetAddress
 
-/// This machine's part of `cluster restore` for K3s. Its calls block, and may be repeated after a
-/// crash at any step.
-///
-///     STATE/cluster.restore     what is remembered; see RestoreNote
-///     STATE/cluster/paused      keeps K3s from starting meanwhile
-///     STATE/cluster/reset/      K3s' configuration for the reset, and its log
-package struct K3sRestore: Sendable {
+/// This machine's part of `cluster restore` for K3s.
+package struct K3sRestore: DatastoreRestore {
     private let k3s: K3sSettings
-    /// `state-dir/cluster`
-    private let directory: String
+    package let directory: String
 
     /// Milliseconds. K3s waits for a quorum of one; a large database takes a while to be copied.
     private static let resetLimit = 900_000
@@ -23,60 +17,10 @@ package struct K3sRestore: Sendable {
         self.directory = directory
     }
 
-    private var noteFile: String { directory + ".restore" }
-    private var resetDirectory: String { directory + "/reset" }
     private var databases: String { k3s.serverDirectory + "/db" }
     private var database: String { databases + "/etcd" }
 
-    // MARK: - What is on the disk
-
-    package var note: RestoreNote? {
-        (try? readText(noteFile)).flatMap { RestoreNote($0) }
-    }
-
-    package func remember(_ note: RestoreNote) throws(HostFailure) {
-        try writeFile(noteFile, Array(note.text.utf8))
-    }
-
-    /// The certified cluster that this machine is a server of; `nil` when it is none.
-    package var cluster: ClusterIdentity? {
-        guard let record = try? record(), record.phase == .server else { return nil }
-        return record.cluster
-    }
-
-    /// The addresses of the servers when the datastore was last seen.
-    package var servers: [IPAddress] { (try? record())?.endpoints ?? [] }
-
-    private func record() throws(HostFailure) -> HostRecord {
-        try HostRecord(parsing: try readText(directory + "/record"))
-    }
-
-    /// What shows the other servers that an order comes from one of them.
-    package func proof(
-        _ cluster: ClusterIdentity, number: UInt32, restorer: NodeID
-    ) throws(HostFailure) -> Bytes32 {
-        var secret = try serversSecret()
-        defer { zeroize(&secret) }
-        return RestoreOrder.proof(
-            cluster: cluster, number: number, restorer: restorer, secret: secret)
-    }
-
-    /// Whether the owner of an order knows the servers' secret; any member can publish one.
-    package func isOfServer(_ order: RestoreOrder, owner: NodeID) -> Bool {
-        (try? proof(order.cluster, number: order.number, restorer: owner)) == order.proof
-    }
-
-    /// The number of the latest restore; 0 before the first.
-    ///
-    /// A small number counts without a proof, which a rotation of the servers' secret makes void. A
-    /// great one would let any member use the numbers up.
-    package func lastNumber(among orders: [NodeID: RestoreOrder]) -> UInt32 {
-        orders.filter { $1.number <= UInt16.max || isOfServer($1, owner: $0) }
-            .map(\.value.number).reduce(note?.number ?? 0, max)
-    }
-
-    /// Secret.
-    private func serversSecret() throws(HostFailure) -> [UInt8] {
+    package func serversSecret() throws(HostFailure) -> [UInt8] {
         let text = String(try readText(directory + "/server-token").prefix { !$0.isWhitespace })
         let secret = Array((K3sToken(text)?.secret ?? text).utf8)
         guard !secret.isEmpty else { throw HostFailure("the servers' token is empty") }
@@ -85,30 +29,48 @@ package struct K3sRestore: Sendable {
 
     // MARK: - Before anything is stopped
 
-    /// - Parameter snapshot: `nil` for the data that is here.
-    /// - Throws: why the restore must not begin.
-    package func check(snapshot: String?) throws(HostFailure) {
-        guard let record = try? record(), record.phase == .server else {
-            throw HostFailure("this machine is no server of the certified cluster")
-        }
+    /// A snapshot of another cluster is never accepted: it has another CA and needs another token.
+    package func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure) {
+        let record = try serverRecord()
         let kept = resetDirectory + "/authority"
         let authority = try readFile(fileExists(kept) ? kept : k3s.authority)
         guard K3sAuthority(authority).hash(record) == record.cluster.caHash else {
             throw HostFailure("the authority on this machine is not the certified one")
         }
         if let snapshot {
-            try SnapshotFile(path: snapshot).check(authority: authority)
+            let signatures = K3sRestore.signatures(of: authority)
+            guard try SnapshotFile(path: snapshot).verify(searchingFor: signatures) else {
+                throw HostFailure(
+                    "\(snapshot) is a snapshot of another cluster: it lacks this cluster's CA")
+            }
         } else if !fileExists(k3s.writeAheadLog) {
-            throw HostFailure("this machine has no data of the datastore; name a snapshot")
+            throw HostFailure("this machine has no K3s data; specify a snapshot")
         }
     }
 
-    /// Whether K3s or its etcd answers there, whatever the mesh thinks of the machine.
+    /// Returns the last full line of each certificate in `server-ca.crt`, which is unique because it is
+    /// part of the signature. After a renewal, the file also holds the earlier certificates.
+    ///
+    /// Kubernetes stores that file in the ConfigMap `kube-root-ca.crt` of every namespace, as plain text
+    /// or as JSON, so these lines appear in every snapshot of the cluster.
+    private static func signatures(of authority: [UInt8]) -> [[UInt8]] {
+        var found: [[UInt8]] = []
+        var last: ArraySlice<UInt8> = []
+        for line in authority.split(separator: UInt8(ascii: "\n")) {
+            if !line.starts(with: "-----".utf8) {
+                if line.count >= last.count { last = line }
+            } else if !last.isEmpty {
+                found.append(Array(last))
+                last = []
+            }
+        }
+        return found
+    }
+
     package func serves(_ address: IPAddress) -> Bool {
         answers(address, port: UInt16(K3sPlan.apiPort)) || answers(address, port: 2379)
     }
 
-    /// Whether K3s' API on this machine answers out of its datastore.
     package var isReady: Bool {
         let control = K3sControl(program: k3s.program, kubeconfig: k3s.kubeconfig, interrupt: -1)
         do throws(HostFailure) {
@@ -121,10 +83,6 @@ package struct K3sRestore: Sendable {
 
     // MARK: - The reset
 
-    /// Makes a cluster of one of the snapshot or of the data that is here. K3s does not run.
-    ///
-    /// - Parameter number: of this restore.
-    /// - Throws: why it failed; the data that was here is in its place again.
     package func reset(to snapshot: String?, number: UInt32) throws(HostFailure) {
         try makeDirectory(resetDirectory)
         let known = resetDirectory + "/known"
@@ -142,12 +100,10 @@ package struct K3sRestore: Sendable {
             try putBack()
             throw error
         }
-        remove(resetDirectory)
     }
 
-    private func remove(_ path: String) {
-        _ = runCommand(
-            [locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000, interrupt: -1)
+    package func commit() {
+        removeScratch(resetDirectory)
     }
 
     /// A reset of the data that is here changes it in place.
@@ -155,11 +111,8 @@ package struct K3sRestore: Sendable {
         let copy = "\(database)-old-restore\(number)"
         guard !fileExists(copy) else { return }
         let draft = copy + ".new"
-        remove(draft)
-        let result = runCommand(
-            [locateProgram("cp") ?? "/bin/cp", "-a", database, draft], limit: 600_000,
-            interrupt: -1)
-        guard result.succeeded else { throw HostFailure("copy \(database): \(result.problem)") }
+        removeScratch(draft)
+        try copyDirectory(database, to: draft)
         guard rename(draft, copy) == 0 else {
             throw HostFailure("rename \(draft): \(errnoText(errno))")
         }
@@ -178,7 +131,10 @@ package struct K3sRestore: Sendable {
             "server", "--config",
             try writeConfiguration(), "--cluster-reset",
         ]
-        if let snapshot { words.append("--cluster-reset-restore-path=\(snapshot)") }
+        if let snapshot {
+            // With `etcd-s3: true`, K3s downloads the path from the bucket (`Reset` in pkg/etcd/etcd.go).
+            words += ["--cluster-reset-restore-path=\(snapshot)", "--etcd-s3=false"]
+        }
         let result = runCommand(words, limit: K3sRestore.resetLimit, interrupt: -1)
         guard !result.succeeded else { return }
         let text = (try? readFile(log, limit: 64 << 20)).map {
@@ -219,7 +175,7 @@ package struct K3sRestore: Sendable {
             }
         }
         removeFile(databases + "/reset-flag")
-        remove(resetDirectory)
+        removeScratch(resetDirectory)
     }
 }
 

@@ -1,19 +1,58 @@
 import ClusterPlan
+import NetAddress
 
-/// The administrator's kubeconfig of this server, with its mesh address in place of loopback.
+/// What `cluster kubeconfig` needs to know about the node. The node stores it at each start in
+/// `STATE/cluster.kubeconfig-source`, so the command also works while the node is down.
+package struct KubeconfigSource: Hashable, Sendable {
+    /// The admin kubeconfig that the datastore writes on a server.
+    package var path: String
+    /// The prefix length of the mesh's IPv4 range, which determines the API's shared address.
+    package var prefixLength: Int
+
+    package init(path: String, prefixLength: Int) {
+        self.path = path
+        self.prefixLength = prefixLength
+    }
+
+    private static func file(_ directory: String) -> String { directory + ".kubeconfig-source" }
+
+    /// - Parameter directory: `state-dir/cluster`.
+    /// - Returns: `nil` if the node has stored none.
+    package init?(in directory: String) {
+        let text = (try? readText(KubeconfigSource.file(directory))) ?? ""
+        let lines = text.split(separator: "\n")
+        guard lines.count >= 2, let length = Int(lines[1]) else { return nil }
+        self.init(path: String(lines[0]), prefixLength: length)
+    }
+
+    package func store(in directory: String) throws(HostFailure) {
+        try updateFile(KubeconfigSource.file(directory), Array("\(path)\n\(prefixLength)\n".utf8))
+    }
+}
+
+/// Returns this server's admin kubeconfig with another address for the API.
 ///
-/// - Throws: on a machine that is no server, or for a reader that may not read the file.
+/// - Parameters:
+///   - directory: `state-dir/cluster`.
+///   - path: the kubeconfig that the datastore wrote.
+///   - apiAddress: returns the address to use, given this server's mesh address.
+/// - Throws: on a machine that is not a server, or if the file cannot be read.
 package func serverKubeconfig(
-    directory: String, k3s: K3sSettings
+    directory: String, path: String, apiAddress: (IPAddress) -> IPAddress
 ) throws(HostFailure) -> String {
-    let record = try HostRecord(parsing: try readText(HostPaths(directory: directory).record))
+    let record = try HostRecord(in: directory)
     guard record.phase == .server else {
         throw HostFailure("this machine is no server of the cluster")
     }
-    let lines = try readText(k3s.kubeconfig).split(
-        separator: "\n", omittingEmptySubsequences: false)
+    let url = K3sPlan.serverURL(apiAddress(record.address))
+    let lines = try readText(path).split(separator: "\n", omittingEmptySubsequences: false)
     return lines.map { line in
         let key = line.prefix { $0 == " " } + "server: "
-        return line.hasPrefix(key) ? key + K3sPlan.serverURL(record.address) : String(line)
+        return line.hasPrefix(key) ? key + url : String(line)
     }.joined(separator: "\n")
+}
+
+extension K3sSettings {
+    /// The admin kubeconfig that K3s writes on a server.
+    package var adminKubeconfig: String { kubeconfig }
 }

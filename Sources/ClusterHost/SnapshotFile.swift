@@ -2,12 +2,7 @@ import Cryptography
 import Glibc
 import MeshBase
 
-/// A snapshot of K3s' datastore, looked at before anything is stopped for it.
-///
-/// It is a bbolt database followed by its SHA-256 (etcd's `snapshot save`). Kubernetes keeps the
-/// certificate of the cluster's authority in every namespace, in the ConfigMap `kube-root-ca.crt`,
-/// as plain text or, where it is told to, as JSON. Either way the lines of `server-ca.crt` are in a
-/// snapshot of this cluster.
+/// An etcd snapshot: a bbolt database followed by its SHA-256, as `snapshot save` writes it.
 struct SnapshotFile {
     let path: String
 
@@ -16,54 +11,37 @@ struct SnapshotFile {
     /// bbolt's smallest sector; a file of full sectors and 32 bytes ends with its checksum.
     private static let sector = 512
 
-    /// - Parameter authority: `server-ca.crt`.
-    /// - Throws: why it must not be restored.
-    func check(authority: [UInt8]) throws(HostFailure) {
-        guard path.hasPrefix("/") else { throw HostFailure("\(path) is no absolute path") }
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+    /// Verifies the checksum and searches the database for text that identifies a cluster.
+    ///
+    /// - Returns: whether the database contains any of `signatures`.
+    /// - Throws: if the file is not a complete snapshot.
+    func verify(searchingFor signatures: [[UInt8]]) throws(HostFailure) -> Bool {
+        guard path.hasPrefix("/") else { throw HostFailure("\(path) is not an absolute path") }
+        // Opening a FIFO would block.
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw HostFailure("open \(path): \(errnoText(errno))") }
         defer { close(descriptor) }
         var entry = stat()
         guard fstat(descriptor, &entry) == 0, entry.st_mode & S_IFMT == S_IFREG else {
-            throw HostFailure("\(path) is no file")
+            throw HostFailure("\(path) is not a regular file")
         }
         let size = Int(entry.st_size)
         guard size % SnapshotFile.sector == SnapshotFile.checksum else {
             throw HostFailure(
-                "\(path) is no complete snapshot; a compressed one (.zip) is unpacked first")
+                "\(path) is not a complete snapshot (if it is compressed, unpack it first)")
         }
-        let found = try read(
-            descriptor, size: size, signatures: SnapshotFile.signatures(of: authority))
+        let found = try read(descriptor, size: size, signatures: signatures)
         guard found.isWhole else {
-            throw HostFailure("\(path) is damaged: its checksum is another")
+            throw HostFailure("\(path) is damaged: its checksum does not match")
         }
-        guard found.holdsAuthority else {
-            throw HostFailure(
-                "\(path) is of another cluster: its authority is not the certified one")
-        }
-    }
-
-    /// The last full line of each certificate: a part of its signature, which no other one has. A
-    /// renewed authority stands in its file together with the ones before.
-    private static func signatures(of authority: [UInt8]) -> [[UInt8]] {
-        var found: [[UInt8]] = []
-        var last: ArraySlice<UInt8> = []
-        for line in authority.split(separator: UInt8(ascii: "\n")) {
-            if !line.starts(with: "-----".utf8) {
-                if line.count >= last.count { last = line }
-            } else if !last.isEmpty {
-                found.append(Array(last))
-                last = []
-            }
-        }
-        return found
+        return found.hasSignature
     }
 
     private func read(
         _ descriptor: Int32, size: Int, signatures: [[UInt8]]
-    ) throws(HostFailure) -> (isWhole: Bool, holdsAuthority: Bool) {
+    ) throws(HostFailure) -> (isWhole: Bool, hasSignature: Bool) {
         var hash = RunningSHA256()
-        var holdsAuthority = false
+        var hasSignature = false
         // The end of the last chunk stays, so that nothing is missed between two.
         var kept: [UInt8] = []
         let overlap = signatures.map(\.count).max() ?? 0
@@ -72,13 +50,13 @@ struct SnapshotFile {
             let bytes = try next(descriptor, min(left, SnapshotFile.chunk))
             hash.update(bytes[...])
             left -= bytes.count
-            if holdsAuthority { continue }
+            if hasSignature { continue }
             kept += bytes
-            holdsAuthority = signatures.contains { contains(kept, $0) }
+            hasSignature = signatures.contains { contains(kept, $0) }
             kept.removeFirst(max(0, kept.count - overlap))
         }
         let checksum = try next(descriptor, SnapshotFile.checksum)
-        return (hash.digest().bytes == checksum, holdsAuthority)
+        return (hash.digest().bytes == checksum, hasSignature)
     }
 
     private func next(_ descriptor: Int32, _ count: Int) throws(HostFailure) -> [UInt8] {

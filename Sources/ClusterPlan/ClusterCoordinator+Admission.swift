@@ -112,6 +112,7 @@ extension ClusterCoordinator {
             serverLimit: wantedServers, replaces: request.replaces,
             cluster: cluster)
         admission.livingNamesakes = livingNames(of: peer)
+        admission.renamedMachines = Set(renamedMachines.keys)
         if let index = admissions.queue.firstIndex(where: { $0.joiner.node == peer.id }) {
             admissions.queue[index] = admission
         } else if admissions.queue.count < AdmissionQueue.queueLimit {

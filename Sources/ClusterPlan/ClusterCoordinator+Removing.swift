@@ -39,8 +39,9 @@ extension ClusterCoordinator {
         let names = Set(last.members.map(\.name) + last.agents.map(\.name))
         let name = try resolve(text, among: names)
         let member = last.members.first { $0.name == name }
+        let currentName = renamedMachines[name] ?? name
         let bearers = peers.values.filter { peer in
-            datastoreName(of: peer) == name
+            datastoreName(of: peer) == currentName
                 || member?.ipv4 != nil && peer.ipv4 == member?.ipv4
         }
         guard name != ownName, !bearers.contains(where: { $0.id == configuration.node }) else {
@@ -67,8 +68,10 @@ extension ClusterCoordinator {
         // A member that never started has no name.
         guard !text.isEmpty else { throw .unknown }
         if names.contains(text) { return text }
-        let bearers = names.filter { name in
-            name.lastIndex(of: "-").map { name[..<$0] == text } ?? false
+        let renamed = renamedMachines
+        let bearers = names.filter { listed in
+            let name = renamed[listed] ?? listed
+            return name.lastIndex(of: "-").map { name[..<$0] == text } ?? false
         }.sorted()
         guard let first = bearers.first else { throw .unknown }
         guard bearers.count == 1 else { throw .ambiguous(bearers) }

@@ -5,6 +5,7 @@ extension DatastoreKind {
     package static let etcd: DatastoreKind = {
         var kind = DatastoreKind("etcd")
         kind.serverPorts = [UInt16(EtcdPlan.clientPort), UInt16(EtcdPlan.peerPort)]
+        kind.isRestorable = true
         return kind
     }()
 }
@@ -247,13 +248,16 @@ extension EtcdPlan {
     ) -> AdmissionStep {
         let joiner = admission.joiner
         if admission.preference == .agent { return .grantAgent }
-        if let own = members.first(where: { $0.name == joiner.name }) {
+        if let own = members.first(where: { joiner.isMember(named: $0.name, at: $0.ipv4) }) {
             return admission.replaces == own.id ? .remove(own.id) : .confirm(own.id)
         }
         if let sameAddress = members.first(where: { $0.ipv4 == joiner.ipv4 }) {
             return sameAddress.isStarted ? .refuse(.addressInUse) : .remove(sameAddress.id)
         }
-        let silent = members.filter { silence[$0.id] != nil && isNamesake($0, of: joiner) }
+        let silent = members.filter {
+            silence[$0.id] != nil && isNamesake($0, of: joiner)
+                && !admission.renamedMachines.contains($0.name)
+        }
         if let lost = silent.first(where: { silence[$0.id] ?? .zero >= silenceLimit }) {
             return .remove(lost.id)
         }

@@ -43,6 +43,8 @@ package struct Admission: Hashable, Sendable {
     package var cluster: ClusterIdentity
     /// Names, in the datastore, of living machines with the joiner's host name.
     package var livingNamesakes: Set<String> = []
+    /// Names, in the datastore, of machines that have another hostname now.
+    package var renamedMachines: Set<String> = []
 
     package init(
         nonce: [UInt8], joiner: HostIdentity, joinerKey: StaticPublicKey, request: [UInt8],

@@ -141,6 +141,7 @@ extension K3sPlan {
         node.name != admission.joiner.name
             && hostLabel(node.name) == hostLabel(admission.joiner.name)
             && !admission.livingNamesakes.contains(node.name)
+            && !admission.renamedMachines.contains(node.name)
     }
 
     /// `host` of `host-1a2b3c`.

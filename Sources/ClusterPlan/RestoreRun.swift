@@ -64,7 +64,7 @@ package struct RestoreRun: Hashable, Sendable {
         self.mustFinish = mustFinish
         startedAt = now
         let others = machines.filter { !$0.isExcluded }.map(\.name)
-        if !others.isEmpty { say("stopping K3s on \(others.joined(separator: ", "))") }
+        if !others.isEmpty { say("stopping the datastore on \(others.joined(separator: ", "))") }
     }
 
     /// Servers that are neither in the mesh now nor excluded: nothing is begun with them.
@@ -91,7 +91,7 @@ package struct RestoreRun: Hashable, Sendable {
             machines[index].answer != .stopped, machines[index].answer != answer.state
         else { return }
         machines[index].answer = answer.state
-        if answer.state == .stopped { say("K3s is stopped on \(machines[index].name)") }
+        if answer.state == .stopped { say("the datastore is stopped on \(machines[index].name)") }
     }
 
     /// Looks at who has answered by now.
@@ -108,8 +108,8 @@ package struct RestoreRun: Hashable, Sendable {
             let names = silent.joined(separator: ", ")
             if mustFinish {
                 say(
-                    "waiting for \(names); say `edgevpn-swift cluster restore` again with "
-                        + "--without if lost")
+                    "waiting for \(names); for a lost server, run `edgevpn-swift cluster restore` "
+                        + "again with --without")
                 return nil
             }
             return fail(
@@ -117,7 +117,7 @@ package struct RestoreRun: Hashable, Sendable {
         }
         if elapsed >= RestoreRun.stopLimit, !mustFinish {
             let names = waiting.map(\.name).joined(separator: ", ")
-            return fail("K3s does not stop on \(names)")
+            return fail("the datastore does not stop on \(names)")
         }
         return nil
     }
@@ -127,24 +127,27 @@ package struct RestoreRun: Hashable, Sendable {
         guard stage == .resetting else { return nil }
         if let problem { return fail(problem) }
         stage = .starting
-        say("the datastore is reset; starting K3s here")
+        say("the datastore is reset; starting it here")
         return .publishRestored
     }
 
-    /// K3s on this machine answers out of the restored datastore.
+    /// The restored datastore responds on this machine.
     package mutating func serves() {
         guard stage == .starting else { return }
         stage = .done
-        say("K3s serves the restored datastore")
+        say("the restored datastore is running")
         let joining = machines.filter { !$0.isExcluded }.map(\.name)
         if !joining.isEmpty {
-            say("\(joining.joined(separator: ", ")) set their data aside and join by themselves")
+            say(
+                "\(joining.joined(separator: ", ")) will move their data to a backup directory and rejoin"
+            )
         }
         for machine in machines where machine.isExcluded {
             say(
-                "to do: \(machine.name) has data of before. If it comes back, it sets it aside by "
-                    + "itself; with an older release move server/db away there before K3s starts. "
-                    + "If it is lost, say `edgevpn-swift cluster remove \(machine.name)`")
+                "to do: \(machine.name) has outdated data. If it comes back, it moves its data "
+                    + "to a backup directory and rejoins; if it runs an older release, move its data "
+                    + "away before it starts. If `edgevpn-swift cluster status` still lists it and it "
+                    + "is lost, run `edgevpn-swift cluster remove \(machine.name)`")
         }
     }
 

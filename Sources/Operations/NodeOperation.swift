@@ -27,6 +27,10 @@ package struct RunningNode: Sendable {
     package var proxy: MeshProxy?
     /// `nil` where K3s is not the datastore.
     package var k3s: K3sServices?
+    /// `nil` where the datastore cannot be restored.
+    var restore: RestoreService?
+    /// `state-dir/cluster`; `nil` where plain etcd is not the datastore.
+    var etcdDirectory: String?
 
     package init(_ runtime: NodeRuntime, zone: String, version: String) {
         self.runtime = runtime

@@ -1,7 +1,7 @@
 import HTTPAPI
 
-/// Begins to go back to a snapshot of K3s' datastore; ``ShowRestore`` tells how far it is. A refusal
-/// comes before anything has been stopped.
+/// Starts restoring the datastore; ``ShowRestore`` reports the progress. A request is rejected before
+/// anything is stopped.
 package struct RestoreCluster: NodeOperation, Codable {
     package static let route: Route = "POST /v1/cluster/restore"
 
@@ -9,14 +9,22 @@ package struct RestoreCluster: NodeOperation, Codable {
     let snapshot: String?
     /// Servers that are stopped or lost, by host name or by their name in the datastore.
     let without: [String]
+    /// Whether a snapshot of another etcd cluster is accepted; absent means no.
+    let allowForeign: Bool?
 
-    package init(snapshot: String?, without: [String]) {
+    package init(snapshot: String?, without: [String], allowForeign: Bool) {
         self.snapshot = snapshot
         self.without = without
+        self.allowForeign = allowForeign
     }
 
     package func perform(on node: RunningNode) async throws(ControlFailure) -> ProgressModel {
-        try await node.requireK3s().restore.begin(self)
+        guard let restore = node.restore else {
+            throw ControlFailure(
+                .refused, "this node runs no datastore that can be restored",
+                fix: "run the command on a server of an etcd or K3s cluster")
+        }
+        return try await restore.begin(self)
     }
 }
 
@@ -26,7 +34,7 @@ package struct ShowRestore: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> ProgressModel {
-        await node.k3s?.restore.state ?? ProgressModel(state: .none)
+        await node.restore?.state ?? ProgressModel(state: .none)
     }
 }
 
@@ -47,11 +55,9 @@ package struct ProgressModel: Codable, Hashable, Sendable {
 
 /// What works on a K3s cluster for its operator.
 package struct K3sServices: Sendable {
-    package let restore: RestoreService
     package let upgrade: UpgradeService
 
-    package init(restore: RestoreService, upgrade: UpgradeService) {
-        self.restore = restore
+    package init(upgrade: UpgradeService) {
         self.upgrade = upgrade
     }
 }

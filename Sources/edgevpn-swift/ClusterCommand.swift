@@ -6,10 +6,10 @@ struct ClusterCommand: AsyncParsableCommand, NodeCommand {
     static let operations: [any NodeOperation.Type] = [ShowUpkeep.self]
 
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "The founding and the datastore.",
+        commandName: "cluster", abstract: "Inspect and manage the etcd or Kubernetes cluster.",
         subcommands: [
             Status.self, Explain.self, Init.self, Takeover.self, Reset.self, Keep.self, Leave.self,
-            Remove.self, Restore.self, Upgrade.self, Kubeconfig.self, MayStart.self,
+            Remove.self, Restore.self, Upgrade.self, Env.self, Kubeconfig.self, MayStart.self,
         ], defaultSubcommand: Status.self)
 
     struct Status: AsyncParsableCommand, NodeCommand {
@@ -23,10 +23,11 @@ struct ClusterCommand: AsyncParsableCommand, NodeCommand {
 
         func run() async throws {
             let status = try await node.ask(ShowCluster())
-            try output.show(status, isProse: true) { describe(status) }
+            let isEtcd = output.json ? false : (try? await node.ask(ShowEtcdClient())) != nil
+            try output.show(status, isProse: true) { describe(status, isEtcd: isEtcd) }
         }
 
-        private func describe(_ status: ClusterStatusModel) -> String {
+        private func describe(_ status: ClusterStatusModel, isEtcd: Bool) -> String {
             let cluster = status.cluster
             let name = { (id: String) in
                 status.hostnames[id].map { "\($0) (\(shortID(id)))" } ?? shortID(id)
@@ -58,6 +59,7 @@ struct ClusterCommand: AsyncParsableCommand, NodeCommand {
             if let endpoints = status.endpoints {
                 rows.append(["endpoints", endpoints.joined(separator: ", ")])
             }
+            if isEtcd { rows.append(["etcdctl", "configure it with `\(Env.usage)`"]) }
             for decision in status.certificates {
                 rows.append([
                     decision.register,

@@ -2,6 +2,8 @@ import ArgumentParser
 import ClusterHost
 import ClusterPlan
 import Glibc
+import MeshNode
+import NetAddress
 import Storage
 
 /// Where K3s is, for commands that read this machine's own files.
@@ -93,10 +95,11 @@ extension ClusterCommand {
     struct Kubeconfig: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "kubeconfig",
-            abstract: "Print the administrator's kubeconfig with an address of the mesh.",
+            abstract: "Print an admin kubeconfig that works from any machine of the mesh.",
             discussion: """
-                It reads the file that K3s wrote on this server, so it works on servers and for \
-                whoever may read that file. It gives full power over the cluster.
+                Run this as root on a server. The kubeconfig uses the API's shared address, which \
+                forwards to a healthy server, so it keeps working when this server fails. It grants \
+                full access to the cluster.
                 """)
 
         @Option(name: .long, help: ArgumentHelp("The state directory.", valueName: "dir"))
@@ -107,23 +110,26 @@ extension ClusterCommand {
         var k3sConfigDir: String?
 
         func run() throws {
+            let directory = try clusterDirectory(stateDir)
+            let source = KubeconfigSource(in: directory)
+            let k3s = K3sPlaces(configDirectory: k3sConfigDir).settings
+            let path = (k3sConfigDir == nil ? source?.path : nil) ?? k3s.adminKubeconfig
             do throws(HostFailure) {
-                let text = try serverKubeconfig(
-                    directory: try location(),
-                    k3s: K3sPlaces(configDirectory: k3sConfigDir).settings)
+                let text = try serverKubeconfig(directory: directory, path: path) { server in
+                    let range = source.flatMap { IPPrefix(server, length: $0.prefixLength) }
+                    return range.flatMap(Node.serviceAddress(in:)) ?? server
+                }
                 write(bytes: Array(text.utf8), to: STDOUT_FILENO)
             } catch {
                 throw CommandFailure.operating(
                     error.description,
-                    fix: "run it as root on a server; `edgevpn-swift cluster status` lists them")
+                    fix: "run it as root on a server of a Kubernetes cluster; for plain etcd, run "
+                        + "`\(Env.usage)`")
             }
-        }
-
-        private func location() throws(HostFailure) -> String {
-            do {
-                return try clusterDirectory(stateDir)
-            } catch {
-                throw HostFailure("\(error)")
+            if source == nil {
+                printError(
+                    "note: this kubeconfig uses this server's own address; to get the shared "
+                        + "address, restart the node and run the command again")
             }
         }
     }

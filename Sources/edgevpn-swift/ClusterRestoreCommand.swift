@@ -7,17 +7,20 @@ extension ClusterCommand {
         static let operations: [any NodeOperation.Type] = [RestoreCluster.self, ShowRestore.self]
         static let configuration = CommandConfiguration(
             commandName: "restore",
-            abstract: "Go back to a snapshot of K3s' datastore.",
+            abstract: "Restore etcd or K3s from a snapshot, or recover from a lost quorum.",
             discussion: """
-                To be said on the server that has the snapshot; the nodes run meanwhile. K3s stops on \
-                all servers, this machine makes a cluster of the snapshot, and the others set their \
-                data aside and join again. Without a snapshot the data of this machine is used: the \
-                way out when most servers are lost. A snapshot of another cluster is refused before \
-                anything stops. Nothing is deleted.
+                Run this on the server that has the snapshot, while the nodes are running. The \
+                datastore stops on all servers, this machine starts it from the snapshot, and the \
+                other servers move their data to a backup directory and rejoin. Without a snapshot, \
+                this machine's current data is used: do that when most servers are lost. A snapshot \
+                that is damaged or belongs to another cluster is rejected before anything stops. \
+                Nothing is deleted.
                 """)
 
         @Argument(
-            help: ArgumentHelp("The file of `k3s etcd-snapshot save`.", valueName: "snapshot"))
+            help: ArgumentHelp(
+                "A snapshot taken by the node, `etcdctl snapshot save` or `k3s etcd-snapshot save`.",
+                valueName: "snapshot"))
         var snapshot: String?
 
         @Option(
@@ -25,6 +28,9 @@ extension ClusterCommand {
             help: ArgumentHelp(
                 "A server that is stopped or lost; once for each.", valueName: "machine"))
         var without: [String] = []
+
+        @Flag(name: .long, help: "Accept a snapshot of another cluster. Plain etcd only.")
+        var allowForeign = false
 
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
@@ -35,7 +41,7 @@ extension ClusterCommand {
             let begun = try await client.ask(
                 RestoreCluster(
                     snapshot: try snapshot.map { try absolutePath($0, option: "SNAPSHOT") },
-                    without: without))
+                    without: without, allowForeign: allowForeign))
             try await OperationWatch(output: output).follow(
                 begun, fix: "the other servers go on with their data; nothing was deleted"
             ) {

@@ -18,7 +18,7 @@ struct DoctorCommand: AsyncParsableCommand {
     private static let sections: [any DoctorSection] = [
         PathsSection(), RoutesSection(), ExitSection(), PodsSection(), GuestsSection(),
         ProxySection(), ExposedSection(), PacketsSection(), NamesSection(), DHTSection(),
-        ClusterSection(),
+        ClusterSection(), EtcdSection(),
     ]
 
     func run() async throws {

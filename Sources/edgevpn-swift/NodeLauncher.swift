@@ -76,12 +76,15 @@ enum NodeLauncher {
         }
         if let executor = executors.executor, let k3s {
             let k3sServices = K3sServices(
-                restore: RestoreService(
-                    runtime: service.runtime, executor: executor, k3s: k3s, logger: logger),
                 upgrade: UpgradeService(
                     runtime: service.runtime, executor: executor, k3s: k3s, logger: logger))
             node.k3s = k3sServices
-            services += [k3sServices.restore, k3sServices.upgrade]
+            services.append(k3sServices.upgrade)
+        }
+        if let executor = executors.executor, let datastore, config.interfaceName != nil {
+            services += node.attach(
+                datastore, setup, executor: executor, prefixLength: token.ipv4Plan.length,
+                logger: logger)
         }
         let routes = Routes(EdgeVPNCommand.allOperations, on: node)
         services += servers.map { APIService(server: $0, routes: routes) }

@@ -100,7 +100,7 @@ import Testing
     @Test func onlyAWholeSnapshotOfThisClusterIsTaken() {
         let machine = Machine()
         let check = { (path: String) in
-            machine.problem { try machine.restore.check(snapshot: path) }
+            machine.problem { try machine.restore.check(snapshot: path, allowsForeign: true) }
         }
         let authority = machine.authority
         #expect(check(machine.snapshot("own", holding: authority)) == "")
@@ -109,10 +109,12 @@ import Testing
         let damaged = machine.snapshot("damaged", holding: authority) { $0[5] = 8 }
         #expect(check(damaged).contains("damaged"))
         let short = machine.snapshot("short", holding: authority) { $0.removeLast(100) }
-        #expect(check(short).contains("no complete snapshot"))
-        #expect(check(machine.scratch.path).contains("no file"))
+        #expect(check(short).contains("not a complete snapshot"))
+        #expect(check(machine.scratch.path).contains("not a regular file"))
         #expect(check(machine.scratch.path + "/none").contains("No such file"))
-        #expect(machine.problem { try machine.restore.check(snapshot: nil) } == "")
+        #expect(
+            machine.problem { try machine.restore.check(snapshot: nil, allowsForeign: false) } == ""
+        )
     }
 
     @Test func k3sResetsWithoutAServerToJoin() throws {
@@ -126,12 +128,13 @@ import Testing
         try machine.restore.reset(to: "/mnt/usb/snapshot 1", number: 1)
         let words = machine.text(machine.scratch.path + "/words")
         #expect(words.hasPrefix("server --config "))
-        #expect(
-            words.hasSuffix("--cluster-reset --cluster-reset-restore-path=/mnt/usb/snapshot 1\n"))
+        #expect(words.contains("--cluster-reset --cluster-reset-restore-path=/mnt/usb/snapshot 1 "))
+        #expect(words.hasSuffix(" --etcd-s3=false\n"), "K3s would look for the file in S3")
         #expect(
             machine.text(machine.databases + "/../configuration")
                 == "debug: true\ntoken-file: '/t'\n")
         #expect(machine.text(machine.databases + "/etcd/member/wal/0") == "new\n")
+        machine.restore.commit()
         #expect(access(machine.cluster + "/reset", F_OK) != 0)
         let own = machine.text(machine.scratch.path + "/etc/config.yaml.d/90-edgevpn.yaml")
         #expect(own.contains("server:"), "the files themselves stay")
@@ -164,6 +167,19 @@ import Testing
         run(["/bin/mkdir", "-p", machine.databases + "/etcd/member/wal"])
         #expect(machine.problem { try machine.restore.reset(to: "/s", number: 2) } != "")
         #expect(machine.text(machine.databases + "/etcd/member/wal/0") == "old")
+    }
+
+    @Test("The kubeconfig comes from the path that the datastore supplied")
+    func kubeconfigOfAnotherDatastore() throws {
+        let machine = Machine()
+        let path = machine.scratch.path + "/admin.conf"
+        write(path, "- cluster:\n    server: https://localhost:6443\n  name: local\n")
+        #expect(KubeconfigSource(in: machine.cluster) == nil)
+        try KubeconfigSource(path: path, prefixLength: 16).store(in: machine.cluster)
+        let source = try #require(KubeconfigSource(in: machine.cluster))
+        #expect(source.prefixLength == 16)
+        let text = try serverKubeconfig(directory: machine.cluster, path: source.path) { $0 }
+        #expect(text == "- cluster:\n    server: https://10.1.0.1:6443\n  name: local\n")
     }
 
     /// The datastore is held, then outdated; each start is refused with the reason.

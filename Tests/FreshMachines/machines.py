@@ -26,9 +26,10 @@ for controller in $4; do
 done
 mount -t tmpfs -o mode=755 tmpfs dev
 mkdir dev/net dev/pts dev/shm
-for device in null zero full random urandom tty net/tun; do
-    touch "dev/$device"
-    mount --bind "/dev/$device" "dev/$device"
+# Nodes of its own: through a bind mount, a machine could change the modes of the host's.
+for device in null:1:3 zero:1:5 full:1:7 random:1:8 urandom:1:9 tty:5:0 net/tun:10:200; do
+    numbers=${device#*:}
+    mknod -m 666 "dev/${device%%:*}" c "${numbers%:*}" "${numbers#*:}"
 done
 touch dev/console
 mount --bind "$3" dev/console
@@ -131,6 +132,8 @@ class Machine:
         run("cp", "-a", str(root / "var"), str(self.directory))
         run("mount", "--bind", str(self.directory / "var"), str(self.files / "var"))
         self.write("/etc/hostname", name + "\n")
+        # As Debian's installer writes it. Without localhost, Debian's own etcd does not start.
+        self.write("/etc/hosts", f"127.0.0.1 localhost\n127.0.1.1 {name}\n::1 localhost ip6-localhost\n")
         self.write("/etc/resolv.conf", "nameserver 192.168.77.254\n")
         self.write("/etc/machine-id", "%032x\n" % (0x1000 + number))
         self.first_process = None

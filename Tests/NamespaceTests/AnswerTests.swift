@@ -61,8 +61,11 @@ import Testing
             fields: "machines.hostname machines.snapshotAgeSeconds findings"),
         Route(request: "GET /v1/cluster/restore", fields: "state steps"),
         Route(
-            request: "POST /v1/cluster/restore", body: #"{"without":[]}"#, status: 409,
-            fields: failure),
+            request: "POST /v1/cluster/restore", body: #"{"snapshot":"/none","without":[]}"#,
+            status: 409, fields: failure),
+        Route(
+            request: "GET /v1/cluster/etcd-client",
+            fields: "endpoints caFile certificateFile keyFile hasOtherLocalEtcd"),
         Route(request: "GET /v1/cluster/upgrade", fields: "state steps"),
         Route(
             request: "POST /v1/cluster/upgrade", body: #"{"file":"/k3s","anyVersion":false}"#,
@@ -108,6 +111,7 @@ import Testing
         ("status", status), ("peers", peer), ("ping OTHER --count 1", "id hostname rttMs path"),
         ("id", "id"), ("doctor", "section level text"),
         ("cluster status", clusterStatus), ("cluster explain", "facts next"),
+        ("cluster env", "endpoints caFile certificateFile keyFile"),
         (
             "dns list",
             "names.name names.addresses names.id records"

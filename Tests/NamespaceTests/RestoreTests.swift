@@ -11,6 +11,12 @@ import Testing
     @Test func oneCommandGoesBackToASnapshot() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             let nodes = cluster.nodes
+            // Uploading snapshots to S3 must not prevent restoring a local file.
+            let configuration = nodes[0].k3sConfiguration
+            try FileManager.default.createDirectory(
+                atPath: configuration, withIntermediateDirectories: true)
+            try "etcd-s3: true\n".write(
+                toFile: "\(configuration)/config.yaml", atomically: true, encoding: .utf8)
             try await cluster.start(nodes)
             let before = try await cluster.settle(
                 nodes, servers: 3, agents: 0, within: .seconds(240))

@@ -19,7 +19,15 @@ extension Node {
     }
 
     /// Present where Kubernetes is: the API's certificates name it.
-    package var serviceAddress: IPAddress? { cluster.serviceAddress(in: ipv4Plan) }
+    ///
+    /// A machine without `--cluster`, such as an operator's laptop, routes it too, unless a machine was
+    /// given that address.
+    package var serviceAddress: IPAddress? {
+        guard cluster.kind == .none else { return cluster.serviceAddress(in: ipv4Plan) }
+        return Node.serviceAddress(in: ipv4Plan).flatMap { address in
+            members.values.contains { $0.ipv4 == address } ? nil : address
+        }
+    }
 
     /// Present while this machine itself answers at it.
     package var servedAddress: IPAddress? {
@@ -34,7 +42,7 @@ extension Cluster {
 
     /// Chooses the server anew when the servers or their health changed.
     mutating func chooseServiceServer(in plan: IPPrefix, _ context: inout StepContext) {
-        guard serviceAddress(in: plan) != nil else { return }
+        guard kind == .none || serviceAddress(in: plan) != nil else { return }
         let servers = coordinator.readyServers
         // `kubeadm init` connects to this address before any server is ready.
         let isBootstrapping = summary?.phase == .starting && summary?.isOwner == true

@@ -33,11 +33,13 @@ extension RestoreService {
         }
         do throws(HostFailure) {
             try await runBlocking { [host] () throws(HostFailure) in
-                try host.check(snapshot: request.snapshot)
+                try host.check(
+                    snapshot: request.snapshot, allowsForeign: request.allowForeign ?? false)
             }
         } catch {
             throw ControlFailure(
-                .refused, error.description, fix: "nothing was stopped; choose another snapshot")
+                .refused, error.description,
+                fix: "nothing was stopped or changed")
         }
         let machines = try await machines(without: request.without)
         try await checkRivals(machines)
@@ -114,7 +116,7 @@ extension RestoreService {
                 }
                 guard serves != true else {
                     throw ControlFailure(
-                        .refused, "K3s still runs on \(matching[0])",
+                        .refused, "the datastore still runs on \(matching[0])",
                         fix: "stop it there, or leave out --without \(matching[0])")
                 }
             }
@@ -128,9 +130,9 @@ extension RestoreService {
         guard away.isEmpty else {
             throw ControlFailure(
                 .refused,
-                "\(away.joined(separator: ", ")) cannot be reached, and K3s may run there",
-                fix: "start the node there; or stop K3s there, or be sure that the machine is "
-                    + "lost, and say " + away.map { "--without \($0)" }.joined(separator: " "))
+                "\(away.joined(separator: ", ")) cannot be reached, and the datastore may run there",
+                fix: "start the node there; or, if its datastore is stopped or the machine is "
+                    + "lost, pass " + away.map { "--without \($0)" }.joined(separator: " "))
         }
         return machines
     }
@@ -158,7 +160,7 @@ extension RestoreService {
         order = last.flatMap { try? RestoreOrder(decoding: $0.value) }
         switch note.stage {
         case .stopping:
-            logger.warning("a restore broke off before anything was changed; K3s goes on")
+            logger.warning("a restore broke off before anything was changed; it is cancelled")
             await finish(note, .resumed, .cancelled)
         case .restored: await finish(note, .restored, .restored)
         case .resetting: await repeatReset(note)
@@ -172,15 +174,24 @@ extension RestoreService {
         _ note: RestoreNote, _ stage: RestoreNote.Stage, _ phase: RestoreOrder.Phase
     ) async {
         if stage == .resumed, let heldFor {
-            // As before: another machine decides when K3s starts here.
+            // As before: another machine decides when the datastore starts here.
             remember(heldFor)
             return await announce(phase)
         }
         var note = note
         note.stage = stage
         remember(note)
+        if stage == .restored { await commit() }
         await announce(phase)
         executor.resume()
+    }
+
+    private func commit() async {
+        do throws(HostFailure) {
+            try await runBlocking { [host] () throws(HostFailure) in try host.commit() }
+        } catch {
+            logger.error("cannot clean up after the restore: \(error)")
+        }
     }
 
     private func repeatReset(_ note: RestoreNote) async {
@@ -236,7 +247,7 @@ extension RestoreService {
         case .reset:
             note.stage = .resetting
             do throws(HostFailure) {
-                // From here on only the reset, or putting the data back, makes K3s startable.
+                // From here on only the reset, or putting the data back, lets the datastore start.
                 try await executor.pause(
                     DatastorePause(.held, reason: "the datastore is being restored here"))
                 try host.remember(note)
@@ -246,7 +257,7 @@ extension RestoreService {
             }
             let source = note.snapshot.isEmpty ? "the data of this machine" : note.snapshot
             current?.say("resetting the datastore to \(source)")
-            // Not awaited: a node that ends meanwhile ends K3s' reset with itself.
+            // Not awaited: a node that ends meanwhile stops the reset, too.
             Task { await self.reset(note) }
         }
     }

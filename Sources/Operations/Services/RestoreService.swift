@@ -8,31 +8,32 @@ import NetAddress
 import Runtime
 import ServiceLifecycle
 
-/// Interprets ``RestoreRun`` and ``RestoreStep`` on a node with K3s: orders and answers are facts in the
+/// Interprets ``RestoreRun`` and ``RestoreStep`` for any ``DatastoreRestore``: orders and answers are facts in the
 /// ledger, so they also reach a server that comes back later.
 package actor RestoreService: Service {
     let runtime: NodeRuntime
     let executor: ClusterExecutor
-    let host: K3sRestore
+    let host: any DatastoreRestore
     let logger: Logger
     /// The restore that was said on this machine.
     var current: RestoreRun?
     /// What the others were told last; its phase changes.
     var order: RestoreOrder?
-    /// For whose restore K3s was stopped when the own one began.
+    /// For whose restore the datastore was stopped when the own one began.
     var heldFor: RestoreNote?
     /// Whether a request is being looked at.
     var isChecking = false
     private var seenRevision: UInt64?
-    /// The order for which this life of the node has stopped K3s.
+    /// The order for which this life of the node has stopped the datastore.
     private var heldNumber: UInt32?
 
-    package init(runtime: NodeRuntime, executor: ClusterExecutor, k3s: K3sSettings, logger: Logger)
-    {
+    init(
+        runtime: NodeRuntime, executor: ClusterExecutor, host: any DatastoreRestore, logger: Logger
+    ) {
         self.runtime = runtime
         self.executor = executor
         self.logger = logger
-        host = K3sRestore(k3s: k3s, directory: executor.directory)
+        self.host = host
     }
 
     /// An order is heard within two seconds; a restore in progress looks more often.
@@ -106,14 +107,14 @@ package actor RestoreService: Service {
                     RestoreAnswer(restorer: owner, number: order.number, state: state).encoded
                 }
                 if heldNumber != order.number {
-                    logger.warning("K3s stops: \(name) restores the cluster")
+                    logger.warning("stopping the datastore: \(name) is restoring the cluster")
                     await publish(RestoreKey.answer, answer(.stopping))
                     try await executor.pause(
                         DatastorePause(
                             .held,
-                            reason: "K3s is stopped while \(name) restores the cluster; if \(name) "
-                                + "is lost, say `edgevpn-swift cluster restore --without \(name)` "
-                                + "here"))
+                            reason: "the datastore is stopped while \(name) restores the cluster; "
+                                + "if \(name) is lost, run "
+                                + "`edgevpn-swift cluster restore --without \(name)` here"))
                     try host.remember(note)
                     heldNumber = order.number
                 }
@@ -126,7 +127,7 @@ package actor RestoreService: Service {
                 note.stage = .joined
                 try host.remember(note)
             case .resume:
-                logger.notice("\(name) restored nothing; K3s starts again")
+                logger.notice("\(name) restored nothing; restarting the datastore")
                 executor.resume()
                 note.stage = .resumed
                 try host.remember(note)

@@ -291,6 +291,9 @@ class Server:
         peer = "https://%s:2380" % self.options.node_ip
         snapshot = self.options.text("cluster-reset-restore-path")
         if snapshot:
+            # pkg/etcd/etcd.go, Reset (2024): with S3 enabled, the path is an object in the bucket.
+            if self.options.flag("etcd-s3"):
+                raise Failure("failed to download snapshot from S3")
             files = read(snapshot + ".bootstrap").decode()
             store_bootstrap(self.tls, unpack(files, self.server_token))
             if os.path.isdir(etcd.data + "/member"):

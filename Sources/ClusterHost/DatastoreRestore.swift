@@ -1,0 +1,112 @@
+import ClusterPlan
+import Cryptography
+import MeshBase
+import NetAddress
+
+/// The part of `cluster restore` that differs between datastores. Calls block, and may be repeated
+/// after a crash at any step.
+///
+///     STATE/cluster.restore     the progress of the last restore; see RestoreNote
+///     STATE/cluster/paused      keeps the datastore from starting meanwhile
+///     STATE/cluster/reset/      what is needed to undo a reset that is not committed
+package protocol DatastoreRestore: Sendable {
+    /// `state-dir/cluster`
+    var directory: String { get }
+
+    /// Returns a secret that all servers have and no agent has. It authenticates restore orders.
+    func serversSecret() throws(HostFailure) -> [UInt8]
+
+    /// Verifies a restore before anything is stopped.
+    ///
+    /// - Parameters:
+    ///   - snapshot: `nil` for this server's current data.
+    ///   - allowsForeign: accepts a snapshot of another cluster, if the datastore can load one.
+    /// - Throws: why the restore must not begin.
+    func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure)
+
+    /// Whether the datastore accepts connections at `address`, whatever the mesh knows of that machine.
+    func serves(_ address: IPAddress) -> Bool
+
+    /// Whether the datastore on this machine responds to a read.
+    var isReady: Bool { get }
+
+    /// Turns `snapshot`, or the current data, into a cluster of one server. The datastore is stopped.
+    ///
+    /// - Parameter number: identifies this restore; it is larger than that of any earlier one.
+    /// - Throws: why it failed; the previous data is then back in place.
+    func reset(to snapshot: String?, number: UInt32) throws(HostFailure)
+
+    /// Makes a successful reset final. Until then, a repeated reset that fails returns to the data
+    /// that was here before the first attempt.
+    func commit() throws(HostFailure)
+}
+
+extension DatastoreRestore {
+    private var noteFile: String { directory + ".restore" }
+    var resetDirectory: String { directory + "/reset" }
+
+    package var note: RestoreNote? {
+        (try? readText(noteFile)).flatMap { RestoreNote($0) }
+    }
+
+    package func remember(_ note: RestoreNote) throws(HostFailure) {
+        try writeFile(noteFile, Array(note.text.utf8))
+    }
+
+    /// The certified cluster that this machine is a server of; `nil` when it is not a server.
+    package var cluster: ClusterIdentity? { (try? serverRecord())?.cluster }
+
+    /// The addresses of the servers when the datastore was last observed.
+    package var servers: [IPAddress] { (try? HostRecord(in: directory))?.endpoints ?? [] }
+
+    func serverRecord() throws(HostFailure) -> HostRecord {
+        guard let record = try? HostRecord(in: directory), record.phase == .server else {
+            throw HostFailure("this machine is not a server of the cluster")
+        }
+        return record
+    }
+
+    /// Proves to the other servers that an order comes from a server.
+    package func proof(
+        _ cluster: ClusterIdentity, number: UInt32, restorer: NodeID
+    ) throws(HostFailure) -> Bytes32 {
+        var secret = try serversSecret()
+        defer { zeroize(&secret) }
+        return RestoreOrder.proof(
+            cluster: cluster, number: number, restorer: restorer, secret: secret)
+    }
+
+    /// Whether the owner of an order knows the servers' secret; any member can publish an order.
+    package func isOfServer(_ order: RestoreOrder, owner: NodeID) -> Bool {
+        (try? proof(order.cluster, number: order.number, restorer: owner)) == order.proof
+    }
+
+    /// The number of the latest restore; 0 before the first.
+    ///
+    /// A small number counts without a proof, because rotating the servers' secret invalidates proofs.
+    /// A large number needs one, or any member could exhaust the numbers.
+    package func lastNumber(among orders: [NodeID: RestoreOrder]) -> UInt32 {
+        orders.filter { $1.number <= UInt16.max || isOfServer($1, owner: $0) }
+            .map(\.value.number).reduce(note?.number ?? 0, max)
+    }
+
+    /// Deletes a directory of temporary files, if it exists.
+    func removeScratch(_ path: String) {
+        guard fileExists(path) else { return }
+        _ = runCommand(
+            [locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000, interrupt: -1)
+    }
+
+    func copyDirectory(_ path: String, to target: String) throws(HostFailure) {
+        let result = runCommand(
+            [locateProgram("cp") ?? "/bin/cp", "-a", path, target], limit: 600_000, interrupt: -1)
+        guard result.succeeded else { throw HostFailure("copy \(path): \(result.problem)") }
+    }
+}
+
+extension HostRecord {
+    /// - Parameter directory: `state-dir/cluster`.
+    init(in directory: String) throws(HostFailure) {
+        try self.init(parsing: try readText(HostPaths(directory: directory).record))
+    }
+}

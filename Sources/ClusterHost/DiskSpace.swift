@@ -1,0 +1,16 @@
+import Glibc
+
+/// Returns the size of a file in bytes; `nil` when it cannot be read.
+func fileSize(_ path: String) -> UInt64? {
+    var entry = stat()
+    return stat(path, &entry) == 0 ? UInt64(max(0, entry.st_size)) : nil
+}
+
+/// Returns the bytes available on the file system of `directory`; `nil` when that is unknown.
+func freeSpace(in directory: String) -> UInt64? {
+    var disk = statvfs()
+    guard statvfs(directory, &disk) == 0 else { return nil }
+    let (free, overflows) = UInt64(disk.f_bavail).multipliedReportingOverflow(
+        by: UInt64(disk.f_frsize))
+    return overflows ? .max : free
+}

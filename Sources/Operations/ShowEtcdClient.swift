@@ -1,0 +1,45 @@
+import ClusterHost
+import HTTPAPI
+
+/// Shows how an etcd client on this machine reaches the cluster.
+package struct ShowEtcdClient: NodeOperation {
+    package static let route: Route = "GET /v1/cluster/etcd-client"
+
+    package init(_ arguments: Arguments = Arguments()) {}
+
+    package func perform(on node: RunningNode) async throws(ControlFailure) -> EtcdClientModel {
+        guard let directory = node.etcdDirectory else {
+            throw ControlFailure(
+                .refused, "this node does not run with `--cluster etcd`",
+                fix: "for a Kubernetes cluster, run `edgevpn-swift cluster kubeconfig`")
+        }
+        do throws(HostFailure) {
+            let access = try await runBlocking { () throws(HostFailure) in
+                try EtcdClientAccess(directory: directory)
+            }
+            return EtcdClientModel(access)
+        } catch {
+            throw ControlFailure(
+                .unavailable, error.description, fix: "run `edgevpn-swift wait-for cluster` first")
+        }
+    }
+}
+
+/// The settings of an etcd client. Paths are absolute and refer to the node's machine.
+package struct EtcdClientModel: Codable, Hashable, Sendable {
+    /// The client URLs of all voting servers; on a server, its own comes first.
+    package var endpoints: [String]
+    package var caFile: String
+    package var certificateFile: String
+    package var keyFile: String
+    /// Whether another process listens on `127.0.0.1:2379`, where etcdctl connects by default.
+    package var hasOtherLocalEtcd: Bool
+
+    init(_ access: EtcdClientAccess) {
+        endpoints = access.endpoints
+        caFile = access.caFile
+        certificateFile = access.certificateFile
+        keyFile = access.keyFile
+        hasOtherLocalEtcd = access.hasOtherLocalEtcd
+    }
+}

@@ -1,0 +1,79 @@
+import ClusterHost
+import ClusterPlan
+import Cryptography
+import Glibc
+import MeshBase
+import Testing
+
+/// The restore of a plain etcd on one machine, with the installed etcd.
+@Suite(.serialized) struct EtcdRestoreTests {
+    private func bootstrap(firstHost: Int) throws -> LiveMesh {
+        let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: firstHost)
+        mesh.setFounding(
+            FoundingSummary(
+                phase: .starting, generation: 1, startDeadline: bootTime() + .seconds(600)),
+            owner: 0)
+        try #require(mesh.run { $0.foundingReady != nil }, "\(mesh.story)")
+        mesh.setFounding(
+            FoundingSummary(phase: .ready, generation: 1, caHash: mesh.foundingReady), owner: 0)
+        try #require(mesh.run { $0.view(0).members.count == 1 }, "\(mesh.story)")
+        return mesh
+    }
+
+    private func snapshot(_ mesh: LiveMesh) -> String {
+        let path = mesh.members[0].directory + " snapshot.db"
+        #expect(mesh.etcdctl(as: 0, at: 0, ["snapshot", "save", path]).0 == 0)
+        return path
+    }
+
+    private func problem(_ body: () throws -> Void) -> String {
+        do {
+            try body()
+            return ""
+        } catch {
+            return "\(error)"
+        }
+    }
+
+    @Test("A damaged, foreign or unloadable snapshot is rejected while etcd keeps running")
+    func verification() throws {
+        let mesh = try bootstrap(firstHost: 111)
+        let other = try bootstrap(firstHost: 112)
+        let directory = mesh.members[0].directory
+        let restore = EtcdRestore(directory: directory)
+        let process = etcdProcess(in: directory)
+        let files = directoryEntries(directory)
+        let check = { (path: String, allowsForeign: Bool) in
+            problem { try restore.check(snapshot: path, allowsForeign: allowsForeign) }
+        }
+        let own = snapshot(mesh)
+        #expect(check(own, false) == "")
+        let foreign = snapshot(other)
+        #expect(check(foreign, false).contains("--allow-foreign"))
+        #expect(check(foreign, true) == "")
+        run(["/bin/dd", "if=/dev/urandom", "of=\(own)", "bs=64", "count=1", "conv=notrunc"])
+        #expect(check(own, true).contains("damaged"))
+        let noise = [UInt8](repeating: 7, count: 32_768)
+        try updateFile(own, noise + sha256(noise).bytes)
+        #expect(check(own, true).contains("snapshot restore failed"))
+        #expect(etcdProcess(in: directory) == process && restore.isReady)
+        #expect(directoryEntries(directory) == files)
+    }
+
+    /// The node crashes after the data was replaced, and the snapshot's drive is gone at the next boot.
+    @Test("A repeated reset that fails returns to the data from before the first attempt")
+    func repeatedReset() async throws {
+        let mesh = try bootstrap(firstHost: 113)
+        let executor = mesh.members[0].executor
+        let restore = EtcdRestore(directory: executor.directory)
+        let file = snapshot(mesh)
+        #expect(mesh.etcdctl(as: 0, at: 0, ["put", "late", "kept"]).0 == 0)
+        try await executor.pause(DatastorePause(.held, reason: "restoring"))
+        try restore.reset(to: file, number: 1)
+        unlink(file)
+        #expect(problem { try restore.reset(to: file, number: 2) } != "")
+        executor.resume()
+        #expect(mesh.run { _ in restore.isReady }, "\(mesh.story)")
+        #expect(mesh.etcdctl(as: 0, at: 0, ["get", "late"]).1.contains("kept"))
+    }
+}

@@ -1,0 +1,82 @@
+import ClusterPlan
+import MeshBase
+import NetAddress
+import Testing
+
+/// A machine keeps its name in the datastore when its hostname changes.
+@Suite struct RenameTests {
+    /// Reports the membership to every coordinator, with other hostnames for some machines.
+    private func rename(_ mesh: inout SimulatedMesh, _ hostnames: [Int: String]) {
+        let peers = mesh.nodes.indices.map { index in
+            ClusterPeer(
+                id: mesh.node(index), staticKey: mesh.key(index),
+                ipv4: .v4(0x0A01_0001 + UInt32(index)), ipv6: .v6(0xFD00 << 48, UInt64(index)),
+                hostname: hostnames[index] ?? "n\(index)", isAlive: mesh.nodes[index].isUp)
+        }
+        for index in mesh.nodes.indices {
+            mesh.apply(index) { $0.membershipChanged(peers, at: $1, random: &$2, into: &$3) }
+        }
+    }
+
+    @Test("A renamed server that lost its data replaces its own member")
+    func renamedServerRejoins() {
+        var mesh = SimulatedMesh(roles: [.auto, .auto, .auto])
+        mesh.foundByNode0()
+        #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
+        let previous = mesh.hosts[2].memberID
+        mesh.crash(2, withProcess: true)
+        mesh.hosts[2] = SimulatedHost()
+        mesh.restart(2)
+        rename(&mesh, [2: "shed"])
+        let rejoined = mesh.run(for: .seconds(600)) { mesh in
+            mesh.isComplete(servers: 3, agents: 0)
+                && !mesh.store.members.contains { $0.id == previous }
+        }
+        #expect(rejoined, "\(mesh.story)")
+    }
+
+    @Test("A new machine with a renamed server's previous hostname does not replace that server")
+    func previousHostnameIsReused() throws {
+        var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .auto])
+        mesh.crash(3)
+        mesh.foundByNode0()
+        #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
+        mesh.crash(2, withProcess: true)
+        mesh.restart(3)
+        rename(&mesh, [2: "shed", 3: "n2"])
+        #expect(mesh.run(for: .seconds(600)) { $0.view(3).role == .agent }, "\(mesh.story)")
+        let admissions = mesh.history.compactMap { entry -> Admission? in
+            guard case .admit(let admission) = entry.command else { return nil }
+            return admission
+        }
+        let admission = try #require(admissions.last)
+        #expect(admission.joiner.name.hasPrefix("n2-"))
+
+        let members = mesh.store.members
+        let off = try #require(members.first { $0.name == mesh.name(2) })
+        let silence = [off.id: Duration.seconds(3_600)]
+        #expect(
+            EtcdPlan.admissionStep(admission, members: members, silence: silence) == .grantAgent)
+        let nodes = members.map { member in
+            K3sNode(
+                id: member.id, name: member.name, ipv4: member.ipv4, isServer: true, isVoter: true,
+                isReady: member != off)
+        }
+        #expect(K3sPlan.admissionStep(admission, nodes: nodes, reservation: nil) == .grantAgent)
+    }
+
+    @Test(
+        "`cluster remove` finds a renamed machine by its hostname, and spares it while it is alive")
+    func removalOfRenamedMachines() {
+        var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .agent])
+        mesh.foundByNode0()
+        #expect(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 1) })
+        mesh.crash(2, withProcess: true)
+        rename(&mesh, [2: "shed", 3: "attic"])
+        let leaving = LeavingTests()
+        #expect(leaving.remove(&mesh, mesh.name(3), at: 1) == .alive(mesh.name(3)))
+        #expect(leaving.remove(&mesh, "n2", at: 1) == .unknown)
+        #expect(leaving.remove(&mesh, "shed", at: 1) == nil)
+        #expect(mesh.run(for: .seconds(60)) { $0.store.members.count == 2 }, "\(mesh.story)")
+    }
+}

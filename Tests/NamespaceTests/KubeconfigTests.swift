@@ -1,0 +1,26 @@
+import Foundation
+import Testing
+
+/// A K3s server, and an operator's laptop that is in the mesh without `--cluster`.
+@Suite(.serialized) struct KubeconfigTests {
+    @Test("The kubeconfig uses the shared API address and works on a machine outside the cluster")
+    func sharedAddress() async throws {
+        try await withClusterLab(count: 2, policy: ["--nodes", "1"], kind: .k3s) { cluster in
+            let (server, laptop) = (cluster.nodes[0], cluster.nodes[1])
+            try server.start()
+            try await eventually("the bootstrap begins") {
+                try await server.ask(["cluster", "init"]).status == 0
+            }
+            try await cluster.settle([server], servers: 1, agents: 0, within: .seconds(120))
+            try laptop.start(["--cluster", "none"])
+            let printed = try await server.kubeconfig()
+            #expect(printed.output.contains("server: https://10.1.255.254:6443\n"))
+            let file = try cluster.lab.file("kubeconfig", printed.output)
+            try await eventually("the laptop lists the Nodes", within: .seconds(60)) {
+                try await laptop.host.attempt([
+                    standInK3s, "kubectl", "--kubeconfig", file, "get", "nodes",
+                ]).output.contains("control-plane")
+            }
+        }
+    }
+}
