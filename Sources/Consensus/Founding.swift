@@ -179,6 +179,13 @@ package struct Founding: Sendable {
             return "the founding record is damaged: this node does not remember its votes and "
                 + "never votes again under this identity"
         }
+        if record.hasContradiction, case .designated = policy?.mode {
+            // `cluster keep` selects a cluster by its founder, and both have the same one.
+            return
+                "copies of the founder's disk bootstrapped a cluster each; back up the data that "
+                + "you need, then discard both with `edgevpn-swift cluster reset --even-if-ready "
+                + "--admin-key FILE`, or start over with a new token"
+        }
         if record.hasContradiction {
             return "two groups of machines founded a cluster each; say which one stands with "
                 + "`edgevpn-swift cluster keep FOUNDER --admin-key FILE`"

@@ -89,9 +89,6 @@ extension LedgerState {
             return .rejected(.ownerFull)
         }
         counter = max(counter, entry.version)
-        if case .some(.some(let value)) = wanted, entry.isTombstone || entry.value != value {
-            foreignRewrites = min(foreignRewrites + 1, 1_000)
-        }
         // A clone of this machine would answer every write with its own: the rate ends that.
         owners[local]?.writes.charge(at: now, interval: LedgerLimits.writeInterval)
         if let wanted {

@@ -28,11 +28,6 @@ package struct LedgerState: Sendable {
     var prunedVersion: OwnerVersion = 0
     /// Own entries written since the start: they outrank what an earlier life wrote.
     var writtenHere: Set<LedgerKey> = []
-    /// How often somebody else signed, with this node's key, over what this life wrote.
-    package internal(set) var foreignRewrites = 0
-    /// An earlier life of this node can do it once, when its last writes were lost from the disk.
-    /// More often only another machine can that runs with a copy of the identity.
-    package var isCloned: Bool { foreignRewrites >= 3 }
 
     /// Owners that were there since this node started.
     var heard: Set<NodeID> = []
@@ -138,7 +133,6 @@ extension LedgerState {
         fingerprint.mix(entryCount)
         fingerprint.mix(counter)
         fingerprint.mix(prunedVersion)
-        fingerprint.mix(foreignRewrites)
         fingerprint.mix(byteCount)
         fingerprint.mix(userByteCount)
         fingerprint.mix(heard.count)

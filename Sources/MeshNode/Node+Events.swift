@@ -109,6 +109,7 @@ extension Node {
             ]
         case .interfacesChanged:
             [
+                { $0.searchForTwinsOnFirstNetwork() },
                 { $0.reachability.updateLocalDiscovery(&$0.context) },
                 {
                     let addresses = $0.reachability.announcedAddresses
@@ -200,8 +201,6 @@ extension Node {
                 { $0.reachability.introduceWith(certificate) },
                 { $0.records.publish(certificate, &$0.context) },
             ]
-        case .duplicateIdentity:
-            [{ $0.membership.reportDuplicate(&$0.context) }]
         case .leaving:
             [
                 { $0.reachability.leaveOutside(&$0.context) },

@@ -24,6 +24,8 @@ extension Node {
         for certificate in membership.keyRivals { fingerprint.mix(certificate.nodeID) }
         fingerprint.mix(membership.nextSearch)
         fingerprint.mix(membership.isLeaving)
+        fingerprint.mix(identityCheckEnd)
+        fingerprint.mix(concededTo != nil)
         for id in membership.pings.keys.sorted() { fingerprint.mix(UInt64(id)) }
         for member in members.keys.sorted() {
             fingerprint.mix(member)

@@ -40,6 +40,7 @@ extension Node {
     /// certificates that follow.
     static func start(_ restored: RestoredState) -> [Hearer] {
         [
+            { $0.beginIdentityCheck() },
             { $0.cluster.beginLog($0.configuration, record: restored.founding, &$0.context) },
             { $0.records.readEntries(of: LedgerBucket.policy, &$0.context) },
             { $0.records.readEntries(of: LedgerBucket.members, &$0.context) },

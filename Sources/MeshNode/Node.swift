@@ -25,6 +25,7 @@ package struct Node {
     var cluster: Cluster
     var routes: Routes
     var guests: Guests
+    var identityCheck: IdentityCheck
 
     /// Makes a node. Nothing is sent before its first input.
     ///
@@ -46,6 +47,7 @@ package struct Node {
         cluster = Cluster(configuration, restored: restored, at: now.boot)
         routes = Routes(configuration)
         guests = Guests(node: configuration.identity.node)
+        identityCheck = IdentityCheck(configuration, previous: records.formerRecord, at: now.boot)
         membership.election = cluster.election
         for next in Node.start(restored) { step(at: now, into: &actions) { next(&$0) } }
     }
@@ -58,11 +60,13 @@ package struct Node {
     package mutating func receive(
         _ input: NodeInput, at now: Now, into actions: inout [NodeAction]
     ) {
+        guard concededTo == nil else { return }
         if case .timeout = input {
             for next in Node.timers { step(at: now, into: &actions) { next(&$0) } }
         } else {
             step(at: now, into: &actions) { $0.handle(input) }
         }
+        advanceIdentityCheck(at: now, into: &actions)
         if records.zoneContent.membersChanged {
             step(at: now, into: &actions) { $0.records.updateMembers($0.mesh, &$0.context) }
         }
@@ -133,8 +137,9 @@ package struct Node {
 
     /// When the node wants ``NodeInput/timeout`` at the latest.
     package var deadline: BootInstant? {
-        earlier(
-            earlier(reachability.deadline, membership.deadline),
+        guard concededTo == nil else { return nil }
+        return earlier(
+            earlier(earlier(reachability.deadline, identityCheckEnd), membership.deadline),
             earlier(
                 earlier(records.deadline, cluster.deadline),
                 earlier(earlier(routes.deadline, routes.exit.deadline), guests.deadline)))

@@ -71,8 +71,8 @@ package struct NodeConfiguration: Sendable {
     package var certificate: MembershipCertificate
     /// The UDP port that the runtime has bound.
     package var listenPort: UInt16
-    /// Where the node's state is, for messages; empty where there is no such place.
-    package var stateDirectory = ""
+    /// Stored keys may be a copy of a running machine's, which the node checks at its start.
+    package var identityOrigin = IdentityOrigin.generated
     /// What this machine reaches without the mesh when it starts.
     package var outsideNetworks: [OutsideNetwork] = []
     /// What Kubernetes has set up for pods when it starts.

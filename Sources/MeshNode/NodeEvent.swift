@@ -17,8 +17,6 @@ enum NodeEvent: Sendable {
     case memberMissing(NodeID, isForced: Bool = false)
     /// Somebody is a member. What is heard is more than a name.
     case certificateFound(MembershipCertificate, isHeard: Bool)
-    /// Another machine runs with this one's identity.
-    case duplicateIdentity
 
     // From reachability
     /// A handshake message of WireGuard.

@@ -19,6 +19,9 @@ package enum EnvelopeKind: UInt8, Sendable {
     case hello = 1
     case welcome = 2
     case member = 3
+    /// An ``IdentityClaim``. Kind 4 is a ``RelayFrame``.
+    case claim = 5
+    case claimRequest = 6
 }
 
 package enum EnvelopeFormat {

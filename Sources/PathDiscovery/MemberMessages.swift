@@ -31,7 +31,7 @@ struct MemberMessages {
     struct Opened {
         let sender: NodeID
         let body: [UInt8]
-        fileprivate let bootNonce: UInt64
+        let bootNonce: UInt64
         fileprivate let counter: UInt64
     }
 
@@ -114,6 +114,16 @@ struct MemberMessages {
         peers[node]?.replay.isPresent(bootNonce) == true
     }
 
+    /// Whether this boot of the member was the present one until another one replaced it.
+    func wasReplaced(_ bootNonce: UInt64, of node: NodeID) -> Bool {
+        peers[node]?.replay.replaced.contains(bootNonce) == true
+    }
+
+    /// Whether this boot of the member is the present one, or was lately.
+    func hasAccepted(_ bootNonce: UInt64, of node: NodeID) -> Bool {
+        peers[node]?.replay.bootNonce == bootNonce || wasReplaced(bootNonce, of: node)
+    }
+
     /// Makes this boot of the member the present one: it answered something fresh.
     mutating func acceptBoot(_ bootNonce: UInt64, of node: NodeID) {
         guard peers[node]?.replay.bootNonce != bootNonce else { return }
@@ -172,10 +182,15 @@ private struct MemberReplayFilter {
     private(set) var bootNonce: UInt64 = 0
     private(set) var highest: UInt64 = 0
     private var window: UInt64 = 0
+    /// The last boots before the present one: enough to notice four twins that take turns.
+    private(set) var replaced: [UInt64] = []
 
     func isPresent(_ nonce: UInt64) -> Bool { bootNonce == 0 || nonce == bootNonce }
 
     mutating func begin(bootNonce nonce: UInt64) {
+        if bootNonce != 0 {
+            replaced = Array((replaced.filter { $0 != nonce } + [bootNonce]).suffix(3))
+        }
         (bootNonce, highest, window) = (nonce, 0, 0)
     }
 

@@ -73,6 +73,7 @@ extension PathFinder {
         guard !address.isVirtual,
             address.isUsableCandidate || (address.ip.isLoopback && address.port != 0)
         else { return }
+        if now < twins.searchUntil { twins.probe(address, at: now) }
         addTarget(address, source: source, at: now)
     }
 

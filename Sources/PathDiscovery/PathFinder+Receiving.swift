@@ -18,10 +18,15 @@ extension PathFinder {
                 let kind = EnvelopeKind(rawValue: datagram[3])
             else { throw .malformed }
             switch kind {
+            case .claim:
+                try receiveClaim(datagram, from: source, at: now, random: &random, into: &actions)
+            case .claimRequest:
+                try receiveClaimRequest(
+                    datagram, from: source, at: now, random: &random, into: &actions)
             case .hello:
                 try receiveHello(datagram, from: source, at: now, random: &random, into: &actions)
             case .welcome:
-                try receiveWelcome(datagram, from: source, at: now, into: &actions)
+                try receiveWelcome(datagram, from: source, at: now, random: &random, into: &actions)
             case .member:
                 try receiveMessage(
                     datagram, from: source, at: now, random: &random, into: &actions)
@@ -60,6 +65,7 @@ extension PathFinder {
             sendContact(.welcome, hello.transaction, to: source, random: &random, into: &actions)
             return
         }
+        guard !defersContact(from: source, at: now) else { return }
         // A hello may be a replay, so its source address proves nothing: the path to a member stays
         // where it is.
         let isFirstPath =
@@ -84,7 +90,7 @@ extension PathFinder {
 
     private mutating func receiveWelcome(
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
-        into actions: inout [PathAction]
+        random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
         let (welcome, credential) = try openContact(datagram, .welcome)
         let node = credential.node
@@ -92,12 +98,15 @@ extension PathFinder {
         guard node != localNode else {
             // The transaction is of this life, so this is no replay, and a node drops its own hellos.
             firstContact.remove(target)
-            hasDuplicateIdentity = true
+            handleTwin(welcome, from: source, at: now)
             return
         }
+        guard !defersContact(from: source, at: now) else { return }
         try addNewcomer(credential, into: &actions)
         let roundTrip = firstContact.finish(target, at: now)
         peers[node]?.capabilities = welcome.capabilities
+        requestClaimsIfReplaced(
+            welcome.bootNonce, of: node, at: source, random: &random, into: &actions)
         messages.acceptBoot(welcome.bootNonce, of: node)
         recordObserved(welcome.observed, by: node, at: source, now: now, into: &actions)
         introduce(
@@ -124,6 +133,7 @@ extension PathFinder {
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
         let opened = try messages.open(datagram, configuration)
+        guard !defersContact(from: source, at: now) else { return }
         let node = opened.sender
         var message: PathMessage?
         if PathMessage.isPathMessage(opened.body) {
@@ -141,6 +151,8 @@ extension PathFinder {
             challenge(node, at: source, now: now, random: &random, into: &actions)
             return
         }
+        requestClaimsIfReplaced(
+            opened.bootNonce, of: node, at: source, random: &random, into: &actions)
         let (isNewest, isFirstProof) = try messages.accept(opened)
         // A message about a path that is known to work says nothing about others. Were it followed by
         // probes, two slow ends with two paths each would never stop.

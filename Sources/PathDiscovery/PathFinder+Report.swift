@@ -45,7 +45,7 @@ extension PathFinder {
             peer.fingerprint(into: &fingerprint)
         }
         messages.fingerprint(into: &fingerprint)
-        fingerprint.mix(hasDuplicateIdentity)
+        twins.fingerprint(into: &fingerprint)
         ownAddresses.fingerprint(into: &fingerprint)
         punching.fingerprint(into: &fingerprint)
         extraSockets.fingerprint(into: &fingerprint)

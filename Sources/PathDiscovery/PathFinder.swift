@@ -15,6 +15,7 @@ import NetAddress
 ///                                     ``PortGuessing``     where a NAT gives every flow another port
 ///     nothing answers by UDP          ``StreamFallback``   TCP and TLS
 ///     others need a relay             ``RelayServer``      this node forwards
+///     another node has this key       ``TwinTable``        claims, until one of the two concedes
 package struct PathFinder {
     var configuration: PathConfiguration
     /// Everybody who showed a certificate.
@@ -33,11 +34,12 @@ package struct PathFinder {
     var streams = StreamFallback()
     /// What the mesh itself carries.
     var overlay = OverlayDestinations()
-    /// Somebody else answered a fresh hello with this node's key: a machine with a copy of its disk.
-    package internal(set) var hasDuplicateIdentity = false
+    var twins = TwinTable()
+    /// Decides against a twin which node keeps the identity.
+    package var seniority = Seniority()
     private var lastTimeout: BootInstant?
     /// Bytes of the datagrams made since the start, by what they say.
-    package private(set) var sentBytes: [String: UInt64] = [:]
+    package internal(set) var sentBytes: [String: UInt64] = [:]
 
     /// The body of a member message: the envelope's maximum less header, hint, counters and tag.
     package static let messageLimit = 1_100
@@ -52,13 +54,14 @@ package struct PathFinder {
 
     /// When ``timeout(at:random:into:)`` wants to run next.
     package var deadline: BootInstant? {
+        guard twins.quietUntil == nil else { return twins.deadline }
         var first = earlier(firstContact.deadline, peers.deadline)
         first = earlier(first, punching.deadline)
         // Whether streams are needed matters only while somebody is searched for.
         if first != nil || streams.hasStreams || extraSockets.hasFlows {
             first = earlier(first, streams.deadline)
         }
-        first = earlier(first, guessing.deadline)
+        first = earlier(first, earlier(guessing.deadline, twins.deadline))
         return earlier(first, earlier(relayClient.deadline, relayServer.deadline))
     }
 
@@ -70,6 +73,8 @@ package struct PathFinder {
     package mutating func timeout(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
+        sendDueClaims(at: now, random: &random, into: &actions)
+        guard twins.quietUntil == nil else { return }
         if wasSuspended(at: now) { revalidateAllPaths(at: now, random: &random, into: &actions) }
         lastTimeout = now
         for address in firstContact.due(at: now) {

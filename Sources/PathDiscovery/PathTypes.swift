@@ -18,6 +18,8 @@ package struct PathConfiguration: Sendable {
     package var capabilities: UInt32
     /// Drawn at start: tells restarts apart in replay windows.
     package var bootNonce: UInt64
+    /// Sent to a twin in identity claims.
+    package var hostname = ""
     /// Whether somebody executes ``SocketCommand``.
     package var canOpenSockets = false
     /// Checks an encoded certificate to the mesh root; pure.

@@ -198,4 +198,6 @@ package enum PathCapability {
     package static let relays: UInt32 = 1 << 1
     /// Was told to guess ports where two NATs leave nothing else.
     package static let guessesPorts: UInt32 = 1 << 2
+    /// Exchanges identity claims with a twin, and concedes if it is outranked.
+    package static let sendsClaims: UInt32 = 1 << 6
 }

@@ -61,6 +61,9 @@ package actor NodeRuntime {
     var peersWithoutAddress: [String] = []
     /// Whether the log says that something waits for the disk.
     var saysDiskIsFull = false
+    var hasNotedConcession = false
+    /// Gets one element when the node gives up its identity: why that was not stored, or `nil`.
+    nonisolated let concessions = AsyncStream<StorageError?>.makeStream()
 
     package nonisolated var unownedExecutor: UnownedSerialExecutor {
         thread.asUnownedSerialExecutor()
@@ -136,6 +139,7 @@ package actor NodeRuntime {
         endOverduePings()
         endWatches()
         publish()
+        noteConcession()
         if hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
             store.flush(ledger: node.durableLedgerEntries)
             answerEverybody()

@@ -77,10 +77,12 @@ package final class NodeService: Service {
 
         let store: NodeStore
         let identity: NodeIdentity
+        let hadIdentity: Bool
         do throws(StorageError) {
             let opened: StateDirectory
             if let directory { opened = directory } else { opened = try StateDirectory(location) }
             store = try NodeStore(opened)
+            hadIdentity = try opened.holds(IdentityFile.name)
             identity = try store.identity()
         } catch {
             throw ServiceProblem.storage(error)
@@ -111,7 +113,8 @@ package final class NodeService: Service {
             token: token, identity: identity, certificate: certificate,
             hostname: config.hostname, listenPort: port)
         configuration.choices = config.choices
-        configuration.stateDirectory = store.directory.path
+        configuration.identityOrigin = NodeService.identityOrigin(
+            isStored: hadIdentity, in: store.directory, logger)
         configuration.outsideNetworks =
             (try? OutsideNetwork.current(except: device?.name)) ?? []
         configuration.internet = (try? InternetFamilies.current()) ?? []
@@ -324,6 +327,20 @@ extension NodeService {
         return try wrapSystem { () throws(SystemCallError) in
             try UDPSocket.group(of: shards, port: 0, firewallMark: firewallMark)
         }
+    }
+
+    private static func identityOrigin(
+        isStored: Bool, in directory: StateDirectory, _ logger: Logger
+    ) -> IdentityOrigin {
+        let hasMoved = HardwareFingerprint.record(in: directory)
+        guard isStored else { return .generated }
+        guard hasMoved else { return .stored }
+        logger.notice(
+            """
+            \(directory.path) was last used on other hardware; this machine keeps its identity \
+            unless another running machine has it, too
+            """)
+        return .storedOnOtherHardware
     }
 
     /// Locks the state directory when it exists; making it is left for later.

@@ -17,6 +17,8 @@ package enum ServiceProblem: Error, CustomStringConvertible {
     case storage(StorageError)
     /// The exit node cannot be used, with the reason.
     case noExit(String)
+    /// The datastore of a copied machine cannot be stopped or renamed, with the reason.
+    case copiedDatastore(String)
     /// The node was running and cannot go on.
     case failed(String)
 
@@ -34,6 +36,8 @@ package enum ServiceProblem: Error, CustomStringConvertible {
         case .netlink(let error): "\(error)"
         case .storage(let error): "\(error)"
         case .noExit(let reason): "the exit node cannot be used: \(reason)"
+        case .copiedDatastore(let reason):
+            "this machine is a copy, and its datastore cannot be moved aside: \(reason)"
         case .failed(let reason): reason
         }
     }
@@ -56,6 +60,8 @@ package enum ServiceProblem: Error, CustomStringConvertible {
                 + "directory with --state-dir"
         case .noIssuer: "make a token with `edgevpn-swift token new`"
         case .noExit: "install iproute2 and nftables, or leave --exit-node out"
+        case .copiedDatastore:
+            "fix that error and start the node again; it then gets a new identity"
         case .system, .netlink, .failed: "look at the log for the cause"
         case .storage(let error): error.fix
         }

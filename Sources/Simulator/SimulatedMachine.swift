@@ -46,6 +46,8 @@ final class SimulatedMachine {
     /// What the node wrote down in each of its lives; see ``SimulationOptions/keepsLogs``.
     var foundingLogs: [String] = []
     var keepsLog = false
+    /// What the node is told about its keys at its next start.
+    var identityOrigin = IdentityOrigin.generated
     /// Counts the snapshots that the node published for packet threads.
     var snapshots = 0
     /// What packets needed of them, by the sessions' indices.
@@ -131,6 +133,7 @@ final class SimulatedMachine {
         configuration.exitFallback = exitFallback
         configuration.guessesPorts = guessesPorts
         configuration.hasClusterData = disk.datastore != .none
+        configuration.identityOrigin = identityOrigin
         configuration.keepsFoundingLog = keepsLog
         if keepsLog { foundingLogs.append("") }
         node = Node(

@@ -58,10 +58,15 @@ package final class Simulation {
         random = SeededGenerator(seed: options.seed)
         datastores.grantBytes = options.grantBytes
         var token = SimulationToken(options: options, random: &random)
-        rootKey = token.rootKey
-        let drawn = (0..<options.machines).map { _ in
-            (delay: random.duration(in: .zero...options.startSpread), seed: random.next())
+        var drawn: [(delay: Duration, seed: UInt64)] = []
+        for _ in 0..<options.machines {
+            drawn.append((random.duration(in: .zero...options.startSpread), random.next()))
         }
+        if options.namesFounder, let first = drawn.first {
+            let founder = SimulatedDisk(identitySeed: first.seed).identity.node
+            token = SimulationToken(options: options, founder: founder, random: &random)
+        }
+        rootKey = token.rootKey
         if options.policy?.mode == .voters {
             for machine in drawn.dropLast(options.agents + options.growth) {
                 token.name(voter: SimulatedDisk(identitySeed: machine.seed).identity.node)
@@ -76,6 +81,7 @@ package final class Simulation {
                     role: index >= options.machines - options.agents ? .agent : .auto,
                     usesLocalDiscovery: options.usesLocalDiscovery))
             machines[index].usesDHT = options.usesDHT
+            if options.startsWithStoredKeys { machines[index].identityOrigin = .stored }
             machines[index].keepsLog = options.keepsLogs
             machines[index].fixedIPv4 = options.fixedAddresses[index]
             machines[index].outsideNetworks = options.outsideNetworks[index] ?? []
@@ -223,6 +229,7 @@ package final class Simulation {
         machine.withNode { $0.receive(input, at: machine.clock.now(now), into: &actions) }
         carryOut(actions, of: machine)
         noteStep(of: machine)
+        if let twin = machine.withNode({ $0.concededTo }) { renewIdentity(of: machine, twin) }
     }
 
     /// Plans the next wake-up of a node that just did something.

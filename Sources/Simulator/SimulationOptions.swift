@@ -11,6 +11,9 @@ package struct SimulationOptions: Sendable {
     package var machines: Int
     /// The founding policy of the token; `nil` for a mesh without one.
     package var policy: GenesisPolicy?
+    /// The token names the first machine as the founder, as that of `token new` does; it replaces
+    /// ``policy``.
+    package var namesFounder = false
     /// The last so many machines are agents by wish: they never vote and never found.
     package var agents = 0
     /// The last so many machines come with what `token grow` prints: they never vote and never found.
@@ -54,6 +57,8 @@ package struct SimulationOptions: Sendable {
     /// Folds every node's whole state into the trace after each step: slow, and finds the first
     /// step in which two runs differ.
     package var hashesEveryStep = false
+    /// Every node checks at each start whether it is a copy, as one with stored keys does.
+    package var startsWithStoredKeys = false
     /// Every node writes its founding log.
     package var keepsLogs = false
     /// At least so long are the grants of the datastore; real ones take several messages.
@@ -130,6 +135,17 @@ struct SimulationToken {
         }
         token = made.token
         rootKey = made.rootKey
+    }
+
+    /// A token that `founder` alone can bootstrap a cluster with.
+    init(options: SimulationOptions, founder: NodeID, random: inout SeededGenerator) {
+        var request = TokenRequest()
+        request.name = "sim"
+        request.ipv4Plan = options.ipv4Plan
+        guard let made = try? NetworkToken.make(request, founder: founder, random: &random) else {
+            preconditionFailure("the simulation's token request is valid")
+        }
+        (token, rootKey) = made
     }
 
     /// Gives the mesh root's word that a machine may vote, as mode `voters` asks for.

@@ -3,6 +3,7 @@ import Glibc
 import Membership
 import MeshBase
 import MeshNode
+import Runtime
 import Storage
 
 /// This machine as the founder of a mesh that is being made on it.
@@ -46,6 +47,7 @@ enum MachineIdentity {
         } else {
             secrets = IdentitySecrets(signingSeed: .random(), tunnelSecret: .random())
             try IdentityFile.create(secrets, in: directory)
+            HardwareFingerprint.record(in: directory)
         }
         return SigningKey(seed: secrets.signingSeed).publicKey
     }
@@ -53,7 +55,7 @@ enum MachineIdentity {
 
 extension SecretBytes {
     /// Thirty-two bytes of the kernel's generator.
-    fileprivate static func random() -> SecretBytes {
+    static func random() -> SecretBytes {
         var generator = SystemRandomNumberGenerator()
         var bytes = (0..<SecretBytes.count).map { _ in
             UInt8.random(in: .min ... .max, using: &generator)

@@ -32,13 +32,14 @@ enum NodeLauncher {
         // An address that is taken is told before the node changes anything.
         let servers = try await APIListeners.bind(config.api, logger)
         let service: NodeService
+        var config = config
         let executors = ExecutorSlot()
         // A datastore runs on the mesh's device.
         let k3s = config.interfaceName.flatMap { _ in datastore?.k3s?(setup) }
         do {
             let runner = config.interfaceName.flatMap { _ in datastore?.runner(setup) }
             service = try await startService(
-                config, token, runner ?? .etcd, datastorePaths: k3s?.datastorePaths ?? [],
+                &config, token, runner ?? .etcd, datastorePaths: k3s?.datastorePaths ?? [],
                 executors, logger)
         } catch {
             for server in servers { try? await server.close() }
@@ -59,7 +60,8 @@ enum NodeLauncher {
         var node = RunningNode(service.runtime, zone: zone, version: EdgeVPNCommand.version)
         node.proxy = service.proxy
         node.ciphers = ciphers.map(PacketCipherModel.init)
-        var services: [any Service] = [service]
+        let renewal = IdentityRenewal.Watch(service.runtime)
+        var services: [any Service] = [service, renewal]
         if let firewall = FirewallService(config, service, logger) {
             node.firewall = firewall
             services.append(firewall)
@@ -92,7 +94,7 @@ enum NodeLauncher {
         if let notification = ServiceNotification(socket: environment["NOTIFY_SOCKET"]) {
             services.append(
                 NotificationService(
-                    notification: notification, runtime: service.runtime,
+                    notification: notification, runtime: service.runtime, renewal: renewal,
                     pause: ServiceNotification.watchdogPause(environment)))
         }
         let group = ServiceGroup(
@@ -108,16 +110,21 @@ enum NodeLauncher {
         } catch let problem as ServiceProblem {
             throw CommandFailure(problem)
         }
+        if renewal.wantsRestart { try IdentityRenewal.restartProcess() }
     }
 
     /// A directory on a disk that is not mounted yet is waited for; nothing is made in its place.
     private static func startService(
-        _ config: NodeConfig, _ token: NetworkToken, _ datastore: DatastoreRunner,
+        _ config: inout NodeConfig, _ token: NetworkToken, _ datastore: DatastoreRunner,
         datastorePaths: [String], _ executors: ExecutorSlot, _ logger: Logger
     ) async throws -> NodeService {
         var hasTold = false
+        let hostname = config.hostname
         while true {
             do {
+                config.hostname = try await IdentityRenewal.complete(
+                    stateDirectory: config.stateDirectory, hostname: hostname, runner: datastore,
+                    logger: logger)
                 return try NodeService(
                     config, token: token, datastorePaths: datastorePaths, logger: logger
                 ) { directory, key, report in
@@ -207,6 +214,7 @@ private struct LocalExecutor: HostExecuting {
 private struct NotificationService: Service {
     let notification: ServiceNotification
     let runtime: NodeRuntime
+    let renewal: IdentityRenewal.Watch
     /// Between two signs of life; `nil` when nobody waits for them.
     let pause: Duration?
 
@@ -223,7 +231,8 @@ private struct NotificationService: Service {
         } else {
             try await gracefulShutdown()
         }
-        notification.stopping()
+        // The service manager would kill a process that announces its stop and then restarts.
+        if !renewal.wantsRestart { notification.stopping() }
     }
 }
 

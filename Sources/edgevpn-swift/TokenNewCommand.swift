@@ -172,6 +172,10 @@ struct TokenNewCommand: ParsableCommand {
         printError(
             "note: this machine founds the cluster: start it with this token, too. Should it be "
                 + "installed anew before the cluster is ready, make a new token")
+        printError(
+            "note: leave \(founder.directory.path) out of disk images: it holds the founder's key, "
+                + "and copies that cannot reach each other would each bootstrap a cluster. For an "
+                + "image, create the token with --nodes COUNT")
     }
 
     private func request(_ problems: inout [ConfigProblem], isFounder: Bool) -> TokenRequest {

@@ -150,6 +150,7 @@ struct TrapTests {
             Place(
                 "PathDiscovery/MemberMessages.swift", "compared before, or counted here; " + key,
                 times: 7),
+            Place("PathDiscovery/TwinTable.swift", key, times: 3),
             Place("PathDiscovery/UPnP.swift", compared),
             Place("Runtime/NameServerLoop.swift", key),
             Place("Runtime/NodeStore.swift", counted),

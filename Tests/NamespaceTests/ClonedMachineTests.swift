@@ -1,41 +1,68 @@
-// Three machines on one switch:  anna --- bert --- copy, all on lan0. The disk of copy is anna's.
+// Machines on one switch, some of which start from a copy of another one's state directory.
 
 import Foundation
 import Testing
 
-extension MeshTests {
-    @Suite struct ClonedMachineTests {
-        /// Whoever copies a machine with its state has two of one identity. Both say so, and what to
-        /// do; neither brings the other members into disorder.
-        @Test func twoMachinesWithOneIdentitySaySo() async throws {
-            try await withMesh { mesh in
-                let machines = try await mesh.lan(["anna", "bert", "copy"])
-                let (anna, bert, copy) = (machines[0], machines[1], machines[2])
-                let first = try await anna.up(["--interface", "none"])
-                _ = try await bert.up(["--interface", "none"])
-                try await anna.sees(bert, "alive")
-                try await bert.sees(anna, "alive")
-                first.send(SIGTERM)
-                #expect(try await first.end(within: waitLimit) == 0)
-                try FileManager.default.copyItem(atPath: anna.state, toPath: copy.state)
+@Suite(.serialized) struct ClonedMachineTests {
+    @Test("Three machines from an image taken after `token new` become one cluster")
+    func imageOfTheFounder() async throws {
+        try await withClusterLab(count: 3, policy: ["--no-found"]) { cluster in
+            let nodes = cluster.nodes
+            try await cluster.makeToken(on: nodes[0])
+            for copy in nodes.dropFirst() { try await copy.copyState(of: nodes[0]) }
+            for node in nodes { try node.start(["--hostname", "pi"]) }
+            let statuses = try await cluster.settle(
+                nodes, servers: 3, agents: 0, within: .seconds(180))
+            #expect(Set(statuses.map(\.node.id)).count == 3)
+            let authorities = nodes.map { Lab.contents(of: "\($0.files)/ca.crt") }
+            #expect(Set(authorities).count == 1)
+            #expect(nodes.count { $0.log.contains("this machine is a copy") } == 2)
+        }
+    }
 
-                _ = try await anna.up(["--interface", "none"])
-                let command = try copy.upCommand.map { $0 == "copy" ? "anna" : $0 }
-                let second = try copy.host.start(command + ["--interface", "none"])
-                try await copy.answers(second)
-                #expect(try await anna.status().node.id == copy.status().node.id)
-                for machine in [anna, copy] {
-                    try await eventually("\(machine.name) says it", within: .seconds(90)) {
-                        let status = try await machine.ask(["status"])
-                        return status.output.contains("a copy of this machine's identity")
-                    }
-                }
-                #expect(second.output.contains("a copy of this machine's identity"))
-                // Without the copy it is an ordinary machine again.
-                second.send(SIGKILL)
-                try await anna.sees(bert, "alive", within: .seconds(60))
-                try await bert.sees(anna, "alive", within: .seconds(60))
+    @Test(
+        "A clone of a running server joins under a new identity and leaves the original alone",
+        arguments: [ClusterLab.Kind.etcd, .k3s])
+    func cloneOfAServer(kind: ClusterLab.Kind) async throws {
+        try await withClusterLab(count: 2, policy: ["--no-found"], kind: kind) { cluster in
+            let (original, copy) = (cluster.nodes[0], cluster.nodes[1])
+            try await cluster.makeToken(on: original)
+            try original.start()
+            let before = try await cluster.settle(
+                [original], servers: 1, agents: 0, within: .seconds(90))
+            let datastore = try #require(original.datastore())
+            try await copy.copyState(of: original)
+            try copy.start(["--hostname", original.name])
+
+            let after = try await cluster.settle(
+                [original, copy], servers: 2, agents: 0, within: .seconds(180))
+            #expect(after[0].node.id == before[0].node.id)
+            #expect(after[0].node.ipv4 == before[0].node.ipv4)
+            #expect(after[1].node.id != before[0].node.id)
+            #expect(original.datastore() == datastore)
+            #expect(original.log.contains("this machine keeps its identity"))
+            #expect(copy.log.contains("using \(original.name)-"))
+            for name in ["copied/identity", "cluster.fenced-g1/record"] {
+                #expect(FileManager.default.fileExists(atPath: "\(copy.state)/\(name)"))
             }
+
+            // The restarted process still handles signals.
+            let daemon = try #require(copy.daemon)
+            daemon.send(SIGTERM)
+            #expect(try await daemon.end(within: waitLimit) == 0)
+        }
+    }
+}
+
+extension ClusterNode {
+    /// Copies everything that `original` has on its disk, except its API socket.
+    fileprivate func copyState(of original: ClusterNode) async throws {
+        let names = try FileManager.default.contentsOfDirectory(atPath: original.directory)
+        let sources = names.filter { $0 != "api" }.map { "\(original.directory)/\($0)" }
+        // A running server may remove a file while it is being copied.
+        try await eventually("the disk of \(original.name) is copied") {
+            try await host.attempt(["cp", "-a", "--sparse=always"] + sources + [directory]).status
+                == 0
         }
     }
 }

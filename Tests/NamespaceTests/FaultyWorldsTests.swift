@@ -180,10 +180,6 @@ import Testing
             let (bert, copy) = (operators[1], operators[2])
             try await stop(try await bert.starts())
             try FileManager.default.copyItem(atPath: machines[1].state, toPath: machines[2].state)
-            let processes = [try await bert.starts(), try await copy.starts()]
-            let words = try await copy.diagnosis("a copy of this machine's identity")
-            for process in processes { try await stop(process) }
-            try await copy.types(copy.command("mv ", in: words))
             for one in [bert, copy] { try await one.starts() }
             try await bert.isWell(beside: "copy")
             try await copy.isWell(beside: "bert")

@@ -88,7 +88,7 @@ extension ClusterLab {
     }
 
     /// Replaces the token by one that names `node` the founder.
-    fileprivate func makeToken(on node: ClusterNode) async throws {
+    func makeToken(on node: ClusterNode) async throws {
         let made = try LabProcess.start(
             [try Lab.binary(), "token", "new", "--dht", "off", "--state-dir", node.state],
             in: lab.directory)

@@ -62,8 +62,8 @@ func duplicateIdentity() {
     var site = Site([testConfiguration(1), copy])
     site.finders[0].addCandidate(site.addresses[1], source: .lan, at: site.now)
     site.settle()
-    #expect(site.finders[0].hasDuplicateIdentity)
-    #expect(!site.finders[1].hasDuplicateIdentity)
+    #expect(site.finders[0].hasTwinEvents)
+    #expect(!site.finders[1].hasTwinEvents)
     #expect(introductions(site.log[0] + site.log[1]).isEmpty)
 
     // The hello and the welcome of an earlier life, played to a later one.
@@ -79,13 +79,13 @@ func duplicateIdentity() {
             datagram, from: earlier.addresses[1], at: earlier.now, random: &earlier.random,
             into: &actions)
     }
-    #expect(!restarted.hasDuplicateIdentity)
+    #expect(!restarted.hasTwinEvents)
 
     // Its own hello that comes back to it is nothing either.
     var mirror = Site([testConfiguration(1), testConfiguration(1)])
     mirror.finders[0].addCandidate(mirror.addresses[1], source: .lan, at: mirror.now)
     mirror.settle()
-    #expect(!mirror.finders[0].hasDuplicateIdentity && !mirror.finders[1].hasDuplicateIdentity)
+    #expect(!mirror.finders[0].hasTwinEvents && !mirror.finders[1].hasTwinEvents)
 }
 
 @Test("Two members can talk when one of them knows an address of the other")

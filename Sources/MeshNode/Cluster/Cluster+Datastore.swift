@@ -19,8 +19,10 @@ extension Cluster {
         return outcome
     }
 
-    private func apply(_ result: ClusterAction, _ context: inout StepContext) {
+    private mutating func apply(_ result: ClusterAction, _ context: inout StepContext) {
         switch result {
+        case .host(let command) where hold != nil:
+            hold?.commands.append(command)
         case .host(let command):
             context.act(.host(command))
         case .send(let node, let message):

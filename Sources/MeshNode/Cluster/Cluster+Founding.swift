@@ -13,7 +13,7 @@ extension Cluster {
         _ input: FoundingInput, _ context: inout StepContext
     ) -> FoundingRefusal? {
         var results: [FoundingAction] = []
-        let refusal = loggedStep(input, into: &results, &context)
+        let refusal = holdBack(input) ? nil : loggedStep(input, into: &results, &context)
         for result in results { apply(result, &context) }
         context.emit(.foundingAdvanced)
         return refusal

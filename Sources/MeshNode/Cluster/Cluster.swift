@@ -30,6 +30,8 @@ struct Cluster: Sendable {
     var summary: FoundingSummary?
     /// The server to which the shared address of the Kubernetes API leads from here.
     var serviceServer: NodeID?
+    /// Set while the node checks whether it is a copy.
+    var hold: ClusterHold?
 
     init(_ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant) {
         node = configuration.identity.node
@@ -56,7 +58,8 @@ struct Cluster: Sendable {
     }
 
     var deadline: BootInstant? {
-        earlier(earlier(founding.deadline, leases.deadline), coordinator.deadline)
+        earlier(
+            earlier(holdsFounding ? nil : founding.deadline, leases.deadline), coordinator.deadline)
     }
 
     /// Whether this machine may get a part in a datastore.

@@ -104,11 +104,8 @@ extension Members {
         let addresses = reached.compactMap { member in
             ([member.endpoint].compactMap { $0 } + (member.record?.endpoints ?? []))
                 .first { !$0.ip.isLinkLocal && !$0.isVirtual }
-        }.prefix(64)
-        var writer = ByteWriter()
-        writer.write(UInt8(addresses.count))
-        for address in addresses { address.encode(into: &writer) }
-        return writer.bytes
+        }
+        return PeerCache.encode(addresses)
     }
 }
 

@@ -125,6 +125,25 @@ extension Members {
         }
     }
 
+    /// Forgets the sessions, the endpoint and the handshake timestamps of a member.
+    mutating func resetTunnel(with member: NodeID, _ context: inout StepContext) {
+        guard let key = known[member]?.certificate.staticKey else { return }
+        var results: [TunnelAction] = []
+        tunnels.removePeer(key, into: &results)
+        configureTunnel(with: member)
+        apply(results, &context)
+        pathLost(to: member, &context)
+    }
+
+    /// Takes every session away from the packet threads, without notifying any member.
+    mutating func dropAllSessions(_ context: inout StepContext) {
+        for member in known.keys {
+            known[member]?.sending = nil
+            known[member]?.sessions = []
+        }
+        context.act(.forwardingChanged)
+    }
+
     // MARK: - Paths
 
     /// An authenticated tunnel packet came from `address`.

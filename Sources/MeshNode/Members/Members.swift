@@ -20,8 +20,6 @@ struct Members: Sendable {
     let token: NetworkToken
     let identity: NodeIdentity
     let suites: PacketSuites
-    /// Where the node's state is, for messages.
-    let stateDirectory: String
     /// This machine's own.
     var certificate: MembershipCertificate
     /// Everybody with a verified certificate, this node excluded.
@@ -31,7 +29,6 @@ struct Members: Sendable {
     var keyRivals: [MembershipCertificate] = []
     /// What the mesh's root took back.
     var revoked = RevocationList()
-    var reportsDuplicate = false
     var tunnels: TunnelDevice
     var swim: SwimInstance
     var election = ElectionState()
@@ -55,7 +52,6 @@ struct Members: Sendable {
         token = configuration.token
         identity = configuration.identity
         suites = configuration.suites
-        stateDirectory = configuration.stateDirectory
         certificate = configuration.certificate
         tunnels = TunnelDevice(
             privateKey: identity.staticKey, lastTimestamp: restored.timestamp)
@@ -83,13 +79,6 @@ struct Members: Sendable {
 
     /// Whether the root took this machine's own certificate back.
     var isRevoked: Bool { revoked.covers(certificate) }
-
-    /// Tells once for the log that another machine has this one's identity.
-    mutating func reportDuplicate(_ context: inout StepContext) {
-        guard !reportsDuplicate else { return }
-        reportsDuplicate = true
-        context.log(.error, duplicateWarning)
-    }
 }
 
 /// What the founding means for sessions.

@@ -215,10 +215,7 @@ extension Reachability {
 
     /// Tries the addresses that an earlier run remembered; see ``Members/peerCache``.
     mutating func addCached(_ bytes: [UInt8], at now: BootInstant) {
-        var reader = ByteReader(bytes)
-        guard let count = try? reader.readByte() else { return }
-        for _ in 0..<count {
-            guard let address = try? SocketAddress(from: &reader) else { return }
+        for address in PeerCache.decode(bytes) {
             paths.addCandidate(address, source: .cache, at: now)
         }
     }

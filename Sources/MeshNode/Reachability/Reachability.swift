@@ -28,7 +28,6 @@ struct Reachability {
     var connected: Set<NodeID> = []
     /// A machine on the same link that is in another mesh, the last one that was found.
     var stranger: IPAddress?
-    private var reportedDuplicate = false
 
     /// Draws the nonce of this boot, then what each service draws.
     init(
@@ -73,7 +72,7 @@ struct Reachability {
         if !source.isVirtual, receiveDHT(bytes, from: source, &context) { return }
         switch bytes.first {
         case 1, 2, 3, 5, 6:
-            context.emit(.handshake(bytes, from: source))
+            if paths.quietUntil == nil { context.emit(.handshake(bytes, from: source)) }
         case EnvelopeFormat.magic[0]:
             if RelayFrame.channel(of: bytes) != nil {
                 receiveRelayed(bytes, from: source, &context)
@@ -92,10 +91,6 @@ struct Reachability {
         paths.receive(
             bytes, from: source, at: context.now.boot, random: &context.random, into: &results)
         apply(results, &context)
-        if paths.hasDuplicateIdentity, !reportedDuplicate {
-            reportedDuplicate = true
-            context.emit(.duplicateIdentity)
-        }
     }
 
     /// Forwards a datagram on a channel of others, and decapsulates one of ours.
@@ -167,9 +162,10 @@ extension PathConfiguration {
             staticKey: identity.staticKey, credential: configuration.certificate.encode(),
             suites: configuration.suites.rawValue,
             capabilities: Members.joinsPieces | Members.propagatesMarks | Members.routesPods
-                | Cluster.namesVoters
+                | Cluster.namesVoters | PathCapability.sendsClaims
                 | (configuration.relay == .off ? 0 : PathCapability.relays)
                 | (configuration.guessesPorts ? PathCapability.guessesPorts : 0),
             bootNonce: bootNonce, verifyCredential: token.credentialVerifier())
+        hostname = configuration.hostname
     }
 }

@@ -36,10 +36,6 @@ extension Records {
                 context.drop("ledger \(reason)")
             }
         }
-        if ledger.isCloned, !reportedDuplicate {
-            reportedDuplicate = true
-            context.emit(.duplicateIdentity)
-        }
         for id in erased { context.emit(.entryErased(id)) }
         for entry in changed { context.emit(.entryChanged(entry)) }
         if !erased.isEmpty || !changed.isEmpty { context.emit(.entriesRead) }

@@ -35,7 +35,6 @@ struct Records: Sendable {
     /// Checks an encoded certificate.
     var verify: @Sendable ([UInt8]) -> MembershipCertificate?
     var ledger: LedgerState
-    var reportedDuplicate = false
 
     var plans: AddressPlans
     var address = OwnAddress()

@@ -7,7 +7,7 @@ extension Node {
         if membership.isRevoked {
             result.append("this machine's certificate was withdrawn by the mesh's root")
         }
-        if membership.reportsDuplicate { result.append(membership.duplicateWarning) }
+        if let twinWarning { result.append(twinWarning) }
         if let problem = records.addressProblem(mesh) { result.append(problem) }
         if let rival = records.addressRival(in: members), let ipv4 {
             result.append(
@@ -44,16 +44,5 @@ extension Node {
             "\(others.count + 1) machines are called \(configuration.hostname), and the mesh has to "
             + "say \(renamed.joined(separator: ", ")): start that one with a name of its own, "
             + "`edgevpn-swift up --hostname \(renamed.first ?? "NAME")` or a better one"
-    }
-}
-
-extension Members {
-    var duplicateWarning: String {
-        let remedy =
-            stateDirectory.isEmpty
-            ? "stop one of them, and give it an empty state directory"
-            : "stop both nodes, say `mv \(stateDirectory) \(stateDirectory).copy` on the machine "
-                + "that is the copy, and start them again"
-        return "another machine runs with a copy of this machine's identity: " + remedy
     }
 }

@@ -1,0 +1,34 @@
+import ClusterPlan
+import Glibc
+
+extension ClusterExecutor {
+    /// Stops the datastore of a machine that is a copy of another one, and renames its data.
+    ///
+    /// Does nothing without a record: a datastore that this mesh did not set up is left alone.
+    package static func setAsideCopiedDatastore(_ settings: Settings) async throws(HostFailure) {
+        let paths = HostPaths(directory: settings.directory)
+        guard fileExists(paths.record) else { return }
+        if namesProcessOfAnotherMachine(paths.process) { removeFile(paths.process) }
+        let generation = (try? HostRecord(parsing: try readText(paths.record)))?.cluster.generation
+        let (reports, continuation) = AsyncStream<HostReport>.makeStream()
+        let executor = ClusterExecutor(settings: settings) { continuation.yield($0) }
+        executor.execute(.setAside(generation: generation ?? 0))
+        defer { executor.shutDown() }
+        for await report in reports {
+            if report == .asideSet { return }
+            if case .failed(let reason) = report { throw HostFailure(reason) }
+        }
+        throw HostFailure("interrupted")
+    }
+
+    /// Machines that share a kernel share process IDs, so a copied PID file may name the
+    /// original's datastore.
+    private static func namesProcessOfAnotherMachine(_ processFile: String) -> Bool {
+        guard let id = (try? readText(processFile))?.split(separator: " ").first else {
+            return false
+        }
+        var (own, other) = (stat(), stat())
+        return stat("/proc/self/ns/net", &own) == 0 && stat("/proc/\(id)/ns/net", &other) == 0
+            && own.st_ino != other.st_ino
+    }
+}

@@ -1,0 +1,69 @@
+import MeshBase
+import NetAddress
+import PathDiscovery
+
+/// Where a node's keys come from, as far as its machine can tell.
+package enum IdentityOrigin: Hashable, Sendable {
+    /// Generated in this run, so no other machine has them.
+    case generated
+    /// Read from the disk, on the hardware that used them last.
+    case stored
+    /// Read from the disk, which was last used on other hardware: it was moved or copied.
+    case storedOnOtherHardware
+}
+
+/// The short wait after a start in which a node with stored keys looks for a running twin, before it
+/// votes or starts a datastore.
+struct IdentityCheck: Hashable, Sendable {
+    enum Phase: Hashable, Sendable {
+        case checking
+        case passed
+        /// The node has given up its identity and handles no more input.
+        case conceded(to: Twin)
+    }
+
+    var phase: Phase
+    /// Where the previous run was reachable. If this disk is a copy, the original is there.
+    let previousEndpoints: [SocketAddress]
+    /// When the machine first had an address.
+    var networkSince: BootInstant?
+    /// Nothing suggests a copy: hardware and address are those of the previous run.
+    var isOrdinaryStart = false
+    /// A twin of an earlier release is running, which neither node can resolve.
+    var unresolvedTwin: Twin?
+    private let startedAt: BootInstant
+    private let hasClusterData: Bool
+    private let isMovedFounder: Bool
+
+    /// A twin on the LAN, or behind a member, responds in less.
+    private static let ordinaryWait = Duration.milliseconds(500)
+    /// Ends after the quiet time, so that members can report an existing cluster first.
+    private static let cautiousWait = Duration.milliseconds(1_500)
+    /// Machines that are switched on together boot within this time of each other.
+    private static let movedFounderWait = Duration.seconds(15)
+    /// DHCP takes less. A machine without any network may still bootstrap a cluster.
+    private static let networkWait = Duration.seconds(10)
+    /// Bounds the check, and with it the inputs that wait for its end.
+    private static let longestWait = Duration.seconds(30)
+
+    init(_ configuration: NodeConfiguration, previous: MachineRecord?, at now: BootInstant) {
+        phase = configuration.identityOrigin == .generated ? .passed : .checking
+        previousEndpoints = previous?.endpoints ?? []
+        startedAt = now
+        hasClusterData = configuration.hasClusterData
+        isMovedFounder =
+            configuration.identityOrigin == .storedOnOtherHardware && !configuration.hasClusterData
+            && configuration.token.soleFounder == configuration.identity.node
+    }
+
+    /// When the check ends. A twin that is still contesting the identity prolongs it.
+    func end(hasRival: Bool) -> BootInstant {
+        let latest = startedAt + Self.longestWait
+        guard !hasRival else { return latest }
+        guard let networkSince else {
+            return startedAt + (hasClusterData ? Self.cautiousWait : Self.networkWait)
+        }
+        let usual = isOrdinaryStart ? Self.ordinaryWait : Self.cautiousWait
+        return min(latest, networkSince + (isMovedFounder ? Self.movedFounderWait : usual))
+    }
+}

@@ -1,0 +1,218 @@
+import MeshBase
+import NetAddress
+
+// How two running nodes with one key find each other and settle which one keeps it:
+//   1. a node sends signed claims: at its start, to an address whose hello has its own key, and to
+//      a member that requests one because two runs of the node take turns
+//   2. a member forwards each claim to the other addresses at which it has seen that node
+//   3. a twin responds with its own claim, which echoes the stamp of the first
+//   4. the node with the lower rank concedes
+// Only the node's own key signs a claim and only a fresh echo counts, so neither another member nor
+// a replay can make a node concede.
+extension PathFinder {
+    /// How long a node that may be a copy contacts no member: three claims and their responses.
+    package static let quietTime = Duration.seconds(1)
+    /// A node that meets no member in this time was isolated during its search.
+    private static let firstContactTime = Duration.milliseconds(1_500)
+    /// A claim that echoes an older stamp may come from a twin that has stopped since.
+    private static let echoLifetime = Duration.seconds(5)
+
+    // MARK: - For the node
+
+    /// Sends claims to `addresses`, to all candidates, and to those that are added until `end`.
+    package mutating func searchForTwins(
+        at addresses: [SocketAddress], until end: BootInstant, now: BootInstant
+    ) {
+        twins.searchUntil = end
+        twins.retry = (now + Self.firstContactTime, addresses)
+        for address in addresses + firstContact.addresses.map(\.address) {
+            twins.probe(address, at: now)
+        }
+    }
+
+    /// Until this instant the node exchanges nothing but claims; `nil` if it is not quiet.
+    package var quietUntil: BootInstant? {
+        get { twins.quietUntil }
+        set { twins.quietUntil = newValue }
+    }
+
+    /// Whether a twin is running that has neither conceded nor outranked this node yet.
+    package var hasRival: Bool { !twins.rivals.isEmpty }
+
+    package var hasTwinEvents: Bool { !twins.events.isEmpty }
+
+    /// Returns what was established since the last call.
+    package mutating func takeTwinEvents() -> [TwinEvent] {
+        defer { twins.events = [] }
+        return twins.events
+    }
+
+    /// Notifies `members` that this run has given up the identity, so that they drop its sessions.
+    package mutating func announceConcession(
+        to members: [NodeID], at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [PathAction]
+    ) {
+        for address in members.compactMap({ peers[$0]?.selected }) {
+            sendClaim(
+                to: address, echo: .none, isConcession: true, at: now, random: &random,
+                into: &actions)
+        }
+    }
+
+    // MARK: - Sending
+
+    mutating func sendDueClaims(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        guard let due = twins.deadline, due <= now else { return }
+        if let end = twins.quietUntil, end <= now { twins.quietUntil = nil }
+        for (address, echo) in twins.takeDueClaims(at: now) {
+            sendClaim(to: address, echo: echo, at: now, random: &random, into: &actions)
+        }
+    }
+
+    private mutating func sendClaim(
+        to address: SocketAddress, echo: IdentityClaim.Stamp, isConcession: Bool = false,
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        let claim = IdentityClaim(
+            node: localNode,
+            stamp: IdentityClaim.Stamp(bootNonce: configuration.bootNonce, instant: now),
+            echo: echo, isConcession: isConcession, rank: seniority.rank(at: now),
+            hostname: configuration.hostname)
+        let body = claim.encode(meshID: configuration.meshID, key: configuration.signingKey)
+        sendCounted(
+            configuration.keys.sealContact(.claim, body, random: &random), to: address,
+            into: &actions)
+    }
+
+    private mutating func sendCounted(
+        _ datagram: [UInt8], to address: SocketAddress, into actions: inout [PathAction]
+    ) {
+        sentBytes["identity claim", default: 0] += UInt64(datagram.count)
+        actions.append(.send(datagram, to: address))
+    }
+
+    // MARK: - Receiving
+
+    /// Whether to ignore a member's datagram, since any response could move the member's path away
+    /// from the original. A node that started in isolation repeats its search at its first contact.
+    mutating func defersContact(from source: SocketAddress, at now: BootInstant) -> Bool {
+        if let retry = twins.retry, retry.after <= now {
+            twins.quietUntil = now + Self.quietTime
+            searchForTwins(at: retry.addresses, until: now + Self.quietTime, now: now)
+        }
+        twins.retry = nil
+        guard twins.quietUntil != nil else { return false }
+        twins.probe(source, at: now)
+        return true
+    }
+
+    mutating func receiveClaimRequest(
+        _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [PathAction]
+    ) throws(PathDropReason) {
+        guard configuration.keys.openContact(datagram)?.count == IdentityClaim.paddedCount else {
+            throw .unauthenticated
+        }
+        try replayLimits.admitMessage(datagram, from: source, at: now, random: &random)
+        sendClaim(to: source, echo: .none, at: now, random: &random, into: &actions)
+    }
+
+    mutating func receiveClaim(
+        _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [PathAction]
+    ) throws(PathDropReason) {
+        guard let body = configuration.keys.openContact(datagram),
+            let claim = IdentityClaim.decode(
+                body, meshID: configuration.meshID,
+                isKnown: { $0 == localNode || peers[$0] != nil })
+        else { throw .unauthenticated }
+        guard claim.stamp.bootNonce != configuration.bootNonce || claim.node != localNode else {
+            throw .ownMessage
+        }
+        guard !twins.hasConceded(claim.stamp.bootNonce) else { throw .replayed }
+        try replayLimits.admitMessage(datagram, from: source, at: now, random: &random)
+        if claim.node == localNode {
+            handleTwin(claim, from: source, at: now, random: &random, into: &actions)
+        } else {
+            // Two nodes that both started in isolation are then quiet at the same time.
+            if twins.retry != nil { _ = defersContact(from: source, at: now) }
+            forward(claim, datagram, from: source, into: &actions)
+        }
+    }
+
+    private mutating func handleTwin(
+        _ claim: IdentityClaim, from source: SocketAddress, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        let isFresh =
+            claim.echo.bootNonce == configuration.bootNonce && claim.echo.instant <= now
+            && now - claim.echo.instant < Self.echoLifetime
+        guard isFresh else {
+            // A member forwards a claim to every twin. Responding to one that is meant for a third
+            // twin would never end.
+            guard claim.echo == .none, !claim.isConcession else { return }
+            sendClaim(to: source, echo: claim.stamp, at: now, random: &random, into: &actions)
+            return
+        }
+        let twin = Twin(hostname: claim.hostname, address: source)
+        if claim.isConcession {
+            twins.recordConcession(of: claim.stamp.bootNonce)
+            twins.events.append(.conceded(twin))
+        } else if (claim.rank, claim.stamp.bootNonce)
+            > (seniority.rank(at: now), configuration.bootNonce)
+        {
+            sendClaim(
+                to: source, echo: claim.stamp, isConcession: true, at: now, random: &random,
+                into: &actions)
+            twins.events.append(.outranked(by: twin))
+        } else {
+            twins.recordRival(claim.stamp, at: source, now: now)
+        }
+    }
+
+    /// Handles a fresh welcome with this node's own key.
+    mutating func handleTwin(
+        _ welcome: ContactMessage, from source: SocketAddress, at now: BootInstant
+    ) {
+        if welcome.capabilities & PathCapability.sendsClaims != 0 {
+            twins.probe(source, at: now)
+        } else {
+            twins.events.append(.cannotConcede(Twin(hostname: "", address: source)))
+        }
+    }
+
+    // MARK: - Twins of members
+
+    /// Passes a member's claim on to wherever else that member has been seen.
+    private mutating func forward(
+        _ claim: IdentityClaim, _ datagram: [UInt8], from source: SocketAddress,
+        into actions: inout [PathAction]
+    ) {
+        let node = claim.node
+        if let selected = peers[node]?.selected { twins.recordSighting(of: node, at: selected) }
+        twins.recordSighting(of: node, at: source)
+        let others = twins.addresses(of: node).filter { $0 != source }
+        for address in others { sendCounted(datagram, to: address, into: &actions) }
+        if claim.isConcession, messages.hasAccepted(claim.stamp.bootNonce, of: node) {
+            twins.recordConcession(of: claim.stamp.bootNonce)
+            twins.events.append(.memberCopyConceded(node, elsewhere: others))
+        }
+    }
+
+    /// Requests claims from a member if the run that has just proved to be alive at `source` was
+    /// replaced by another one before. A restart never brings a run back, so these are twins.
+    mutating func requestClaimsIfReplaced(
+        _ bootNonce: UInt64, of node: NodeID, at source: SocketAddress,
+        random: inout SeededGenerator, into actions: inout [PathAction]
+    ) {
+        guard messages.wasReplaced(bootNonce, of: node) else { return }
+        if let selected = peers[node]?.selected { twins.recordSighting(of: node, at: selected) }
+        twins.recordSighting(of: node, at: source)
+        let padding = [UInt8](repeating: 0, count: IdentityClaim.paddedCount)
+        sendCounted(
+            configuration.keys.sealContact(.claimRequest, padding, random: &random), to: source,
+            into: &actions)
+    }
+}

@@ -1,0 +1,143 @@
+import MeshBase
+import NetAddress
+
+/// A second running node with this node's key.
+package struct Twin: Hashable, Sendable {
+    /// Empty if the twin runs a release that sends no claims.
+    package let hostname: String
+    /// Where its claims come from: the twin itself, or a member that forwards them.
+    package let address: SocketAddress
+}
+
+/// What the exchange of identity claims has established.
+package enum TwinEvent: Hashable, Sendable {
+    /// The twin outranks this node, which must give up the identity.
+    case outranked(by: Twin)
+    /// The twin gave up the identity.
+    case conceded(Twin)
+    /// The twin runs a release that sends no claims, and never concedes.
+    case cannotConcede(Twin)
+    /// A copy of this member conceded, and the sessions with the member may lead to that copy.
+    case memberCopyConceded(NodeID, elsewhere: [SocketAddress])
+}
+
+/// The state of a node's search for twins, and of the twins of members whose claims it forwards.
+struct TwinTable {
+    /// A twin that proved that it is running, and that does not outrank this node so far.
+    struct Rival {
+        var address: SocketAddress
+        var stamp: IdentityClaim.Stamp
+        var heardAt: BootInstant
+        var nextClaim: BootInstant
+    }
+
+    private struct Probe {
+        var due: BootInstant
+        var sent = 0
+    }
+
+    /// Until then the node contacts no member, so that a copy takes over no path or session.
+    var quietUntil: BootInstant?
+    /// Until then every new candidate address is probed.
+    var searchUntil = BootInstant.zero
+    /// Where to search again if the first search reached no member; `nil` after the first contact.
+    var retry: (after: BootInstant, addresses: [SocketAddress])?
+    /// By boot nonce.
+    private(set) var rivals: [UInt64: Rival] = [:]
+    var events: [TwinEvent] = []
+    private var probes: [SocketAddress: Probe] = [:]
+    /// Boot nonces of runs whose concession was handled, oldest first.
+    private var conceded: [UInt64] = []
+    /// Where runs of members were seen, oldest first.
+    private var sightings: [(node: NodeID, address: SocketAddress)] = []
+
+    /// Between two claims to one address.
+    private static let claimInterval = Duration.milliseconds(300)
+    /// Claims to an address at which no twin responds.
+    private static let probeCount = 3
+    /// A rival that is unresponsive for ten claims has stopped.
+    private static let rivalLifetime = Duration.seconds(3)
+    /// The peer cache and the neighbours on a large LAN.
+    private static let probeLimit = 128
+    /// More copies than this take turns: each one concedes to any twin that outranks it.
+    private static let rivalLimit = 16
+    /// A rack of machines that boot from one image.
+    private static let concessionLimit = 256
+    /// Members that start within the same moment.
+    private static let sightingLimit = 256
+    /// Three copies of one member.
+    private static let sightingsPerMember = 3
+
+    var deadline: BootInstant? {
+        guard !probes.isEmpty || !rivals.isEmpty else { return quietUntil }
+        let claims = probes.values.map(\.due) + rivals.values.map(\.nextClaim)
+        return earlier(quietUntil, claims.min())
+    }
+
+    // MARK: - This node's twins
+
+    mutating func probe(_ address: SocketAddress, at now: BootInstant) {
+        guard probes[address] == nil, probes.count < Self.probeLimit else { return }
+        probes[address] = Probe(due: now)
+    }
+
+    /// Records a fresh claim of a twin. A new rival gets a claim at once.
+    mutating func recordRival(
+        _ stamp: IdentityClaim.Stamp, at address: SocketAddress, now: BootInstant
+    ) {
+        let known = rivals[stamp.bootNonce]
+        guard known != nil || rivals.count < Self.rivalLimit else { return }
+        rivals[stamp.bootNonce] = Rival(
+            address: address, stamp: stamp, heardAt: now, nextClaim: known?.nextClaim ?? now)
+    }
+
+    /// Returns the claims to send now, and schedules the next ones.
+    mutating func takeDueClaims(
+        at now: BootInstant
+    ) -> [(address: SocketAddress, echo: IdentityClaim.Stamp)] {
+        var due: [(address: SocketAddress, echo: IdentityClaim.Stamp)] = []
+        for (address, probe) in probes.sorted(by: { $0.key < $1.key }) where probe.due <= now {
+            due.append((address, .none))
+            let next = Probe(due: now + Self.claimInterval, sent: probe.sent + 1)
+            probes[address] = next.sent < Self.probeCount ? next : nil
+        }
+        rivals = rivals.filter { now - $0.value.heardAt < Self.rivalLifetime }
+        for (nonce, rival) in rivals.sorted(by: { $0.key < $1.key }) where rival.nextClaim <= now {
+            due.append((rival.address, rival.stamp))
+            rivals[nonce]?.nextClaim = now + Self.claimInterval
+        }
+        return due
+    }
+
+    func hasConceded(_ bootNonce: UInt64) -> Bool { conceded.contains(bootNonce) }
+
+    mutating func recordConcession(of bootNonce: UInt64) {
+        rivals[bootNonce] = nil
+        conceded = Array((conceded + [bootNonce]).suffix(Self.concessionLimit))
+    }
+
+    // MARK: - Twins of members
+
+    mutating func recordSighting(of node: NodeID, at address: SocketAddress) {
+        sightings.removeAll { $0.node == node && $0.address == address }
+        if addresses(of: node).count >= Self.sightingsPerMember,
+            let oldest = sightings.firstIndex(where: { $0.node == node })
+        {
+            sightings.remove(at: oldest)
+        }
+        sightings = Array((sightings + [(node, address)]).suffix(Self.sightingLimit))
+    }
+
+    func addresses(of node: NodeID) -> [SocketAddress] {
+        sightings.filter { $0.node == node }.map(\.address)
+    }
+
+    func fingerprint(into hash: inout Fingerprint) {
+        hash.mix(deadline)
+        hash.mix(retry?.after)
+        for nonce in rivals.keys.sorted() + conceded { hash.mix(nonce) }
+        for address in probes.keys.sorted() + sightings.map(\.address) {
+            hash.mix(address.description)
+        }
+    }
+}

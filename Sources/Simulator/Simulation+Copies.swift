@@ -1,0 +1,33 @@
+import MeshBase
+import MeshNode
+import PathDiscovery
+
+/// Disks that are copied or restored from a backup.
+extension Simulation {
+    /// A machine's disk at one instant.
+    package struct DiskImage {
+        fileprivate let disk: SimulatedDisk
+    }
+
+    package func takeImage(of index: Int) -> DiskImage { DiskImage(disk: machines[index].disk) }
+
+    /// Replaces the disk of a machine that is down.
+    package func writeImage(
+        _ image: DiskImage, to index: Int, as origin: IdentityOrigin = .stored
+    ) {
+        precondition(!machines[index].isUp, "a running machine keeps its disk")
+        machines[index].disk = image.disk
+        machines[index].identityOrigin = origin
+        tell("\(machines[index].name) gets a disk image")
+    }
+
+    /// Does what the daemon does when its node has conceded.
+    func renewIdentity(of machine: SimulatedMachine, _ twin: Twin) {
+        stop(machine)
+        let peerCache = PeerCache.adding(twin.address, to: machine.disk.peerCache)
+        machine.disk = SimulatedDisk(identitySeed: random.next())
+        machine.disk.peerCache = peerCache
+        machine.written = [:]
+        add(.start(machine: machine.index), after: .milliseconds(500))
+    }
+}

@@ -1,0 +1,249 @@
+import Consensus
+import Cryptography
+import MeshBase
+import MeshNode
+import Simulator
+import Testing
+
+/// Machines whose disks are copied or restored, as whole nodes.
+@Suite struct CopyWorldTests {
+    private static let never = Duration.seconds(1_000_000)
+
+    /// Machines with a token that names the first one. Those in `spare` do not start by themselves.
+    private func world(
+        seed: UInt64, machines: Int, spare: [Int],
+        change: (inout SimulationOptions) -> Void = { _ in }
+    ) -> Simulation {
+        var options = SimulationOptions(seed: seed, machines: machines)
+        options.namesFounder = true
+        options.startsWithStoredKeys = true
+        options.startSpread = .zero
+        for index in spare { options.latecomers[index] = Self.never }
+        change(&options)
+        return Simulation(options: options)
+    }
+
+    private func expectCluster(_ world: Simulation, servers: Int, agents: Int) throws {
+        let isWell = world.run(until: world.now + .seconds(240)) {
+            $0.clusterMembers == (servers, agents)
+        }
+        try #require(isWell, "\(world.storyTail())")
+        #expect(world.safetyViolations == [])
+    }
+
+    private func count(_ text: String, in world: Simulation) -> Int {
+        world.story.count { $0.contains(text) }
+    }
+
+    @Test(
+        "Three machines from an image of the founder bootstrap one cluster",
+        arguments: [0, 300, 1_400, 2_500, 60_000], UInt64(1)...3)
+    func imageOfTheFounder(delay: Int, seed: UInt64) throws {
+        let world = world(seed: seed, machines: 3, spare: []) {
+            $0.latecomers = [1: .milliseconds(delay), 2: .milliseconds(delay)]
+        }
+        for index in 1...2 { world.writeImage(world.takeImage(of: 0), to: index) }
+        try expectCluster(world, servers: 3, agents: 0)
+        #expect(count("this node founds the cluster", in: world) == 1, "\(world.storyTail())")
+        #expect(count("this machine is a copy", in: world) == 2)
+        if delay >= 2_500 { #expect(count("n0 stops", in: world) == 0) }
+    }
+
+    @Test("The machine that made the token keeps its identity if a copy boots a little earlier")
+    func originalHardwareWins() throws {
+        let world = world(seed: 4, machines: 3, spare: []) { $0.latecomers = [0: .seconds(8)] }
+        for index in 1...2 {
+            world.writeImage(world.takeImage(of: 0), to: index, as: .storedOnOtherHardware)
+        }
+        try expectCluster(world, servers: 3, agents: 0)
+        #expect(count("n0 stops", in: world) == 0, "\(world.storyTail())")
+    }
+
+    @Test("A founder's disk that was moved to other hardware keeps its identity and bootstraps")
+    func movedDisk() throws {
+        let world = world(seed: 5, machines: 3, spare: [])
+        world.writeImage(world.takeImage(of: 0), to: 0, as: .storedOnOtherHardware)
+        try expectCluster(world, servers: 3, agents: 0)
+        #expect(count("this machine is a copy", in: world) == 0)
+    }
+
+    @Test(
+        "A clone of a running server starts no datastore and takes over no session",
+        arguments: [true, false], UInt64(6)...8)
+    func cloneOfAServer(reachesOriginal: Bool, seed: UInt64) throws {
+        let world = world(seed: seed, machines: 4, spare: [3])
+        try expectCluster(world, servers: 3, agents: 0)
+        let original = try #require(world.status(of: 2))
+        let sessions = {
+            (0...1).map { world.node(of: $0)?.members[original.id]?.sending?.localIndex }
+        }
+        let before = sessions()
+        if !reachesOriginal { world.separate([2, 3]) }
+        world.writeImage(world.takeImage(of: 2), to: 3)
+        let storyStart = world.story.count
+        world.crash(3, downTime: .zero)
+        world.run(until: world.now + .seconds(2))
+        let story = world.story[storyStart...].prefix { !$0.contains("n3 stops") }
+        #expect(story.contains { $0.contains("this machine is a copy") }, "\(world.storyTail())")
+        #expect(!story.contains { $0.contains("n3 datastore runs") })
+        #expect(sessions() == before)
+        try expectCluster(world, servers: 3, agents: 1)
+        #expect(world.status(of: 2)?.id == original.id)
+        #expect(world.status(of: 2)?.ipv4 == original.ipv4)
+        #expect(world.status(of: 3)?.id != original.id)
+    }
+
+    @Test(
+        "A clone that started in isolation concedes when the network heals, even if it is older",
+        arguments: [true, false], UInt64(9)...11)
+    func isolatedClone(reachesOriginal: Bool, seed: UInt64) throws {
+        let world = world(seed: seed, machines: 4, spare: [3])
+        try expectCluster(world, servers: 3, agents: 0)
+        let original = try #require(world.status(of: 2)?.id)
+        world.split([3])
+        world.writeImage(world.takeImage(of: 2), to: 3)
+        world.crash(3, downTime: .zero)
+        world.run(until: world.now + .seconds(30))
+        world.shutDown(2, downTime: .seconds(1))
+        world.run(until: world.now + .seconds(90))
+        world.rejoin()
+        if !reachesOriginal { world.separate([2, 3]) }
+        let hasConceded = world.run(until: world.now + .seconds(60)) {
+            $0.status(of: 3)?.id != original
+        }
+        try #require(hasConceded, "\(world.storyTail())")
+        #expect(world.status(of: 2)?.id == original)
+        try expectCluster(world, servers: 3, agents: 1)
+    }
+
+    @Test(
+        "An image that bootstrapped in isolation joins the other cluster without raising an alarm",
+        arguments: UInt64(16)...19)
+    func isolatedImage(seed: UInt64) throws {
+        let world = world(seed: seed, machines: 3, spare: [])
+        world.writeImage(world.takeImage(of: 0), to: 2)
+        world.split([2])
+        world.run(until: world.now + .seconds(60))
+        try #require(count("this node founds the cluster", in: world) == 2)
+        world.rejoin()
+        let isOne = world.run(until: world.now + .seconds(120)) { world in
+            count("n2 stops", in: world) == 1 && world.clusterMembers == (3, 0)
+        }
+        #expect(isOne, "\(world.storyTail())")
+        #expect(count("alarm", in: world) == 0, "\(world.storyTail())")
+    }
+
+    @Test("If both clusters of an image have members, the advised reset leads to one cluster")
+    func twoClustersWithMembers() throws {
+        let world = world(seed: 21, machines: 4, spare: []) {
+            $0.latecomers = [2: .seconds(5), 3: .seconds(5)]
+        }
+        world.writeImage(world.takeImage(of: 0), to: 2)
+        world.split([2, 3])
+        world.run(until: world.now + .seconds(60))
+        world.rejoin()
+        world.move(2)
+        world.run(until: world.now + .seconds(60))
+        let advice = try #require(world.status(of: 1)?.founding.alarm, "\(world.storyTail())")
+        #expect(advice.contains("cluster reset --even-if-ready"))
+
+        let token = try #require(world.node(of: 1)?.configuration.token)
+        let reset = FoundingReset(
+            generation: 2, meshID: token.meshID, policyHash: try #require(token.policy?.hash)
+        ) { world.rootKey.sign($0).bytes }
+        try world.perform(on: 1) { try $0.execute(.reset(reset.encoded), at: $1, into: &$2) }
+        world.run(until: world.now + .seconds(30))
+        let isOne = world.run(until: world.now + .seconds(1_300)) { $0.clusterMembers == (3, 1) }
+        #expect(isOne, "\(world.storyTail())")
+    }
+
+    @Test("Twins that both have sessions with a member are detected when they take turns there")
+    func twinsTakeTurns() throws {
+        let world = world(seed: 20, machines: 4, spare: [3])
+        try expectCluster(world, servers: 3, agents: 0)
+        let original = try #require(world.status(of: 2)?.id)
+        world.run(until: world.now + .seconds(10))
+        // The copy meets the members while the original is unreachable.
+        world.split([2])
+        world.separate([2, 3])
+        world.writeImage(world.takeImage(of: 2), to: 3)
+        world.crash(3, downTime: .zero)
+        world.run(until: world.now + .seconds(10))
+        try #require(world.status(of: 3)?.id == original)
+        world.split([])
+        let hasConceded = world.run(until: world.now + .seconds(60)) {
+            $0.status(of: 3)?.id != original
+        }
+        try #require(hasConceded, "\(world.storyTail())")
+        #expect(world.status(of: 2)?.id == original)
+        world.run(until: world.now + .seconds(6))
+        for index in 0...1 {
+            let before = world.pongs(of: index)
+            world.command(.ping(id: 1, original), on: index)
+            world.run(until: world.now + .seconds(1))
+            #expect(world.pongs(of: index) == before + 1, "\(world.storyTail())")
+        }
+        let hasItsRecordBack = world.run(until: world.now + .seconds(30)) {
+            $0.node(of: 0)?.members[original]?.record?.hostname == "n2"
+        }
+        #expect(hasItsRecordBack)
+    }
+
+    @Test("A clone behind another NAT is found through a member", arguments: UInt64(12)...14)
+    func cloneBehindANAT(seed: UInt64) throws {
+        let world = world(seed: seed, machines: 3, spare: [2]) {
+            $0.usesLocalDiscovery = false
+            $0.nats = [nil, .symmetric, .symmetric]
+            $0.faults.delay = .milliseconds(10)...(.milliseconds(60))
+        }
+        try expectCluster(world, servers: 2, agents: 0)
+        let original = world.status(of: 1)?.id
+        world.writeImage(world.takeImage(of: 1), to: 2)
+        world.crash(2, downTime: .zero)
+        world.run(until: world.now + .seconds(1))
+        #expect(count("n2 stops", in: world) == 1, "\(world.storyTail())")
+        try expectCluster(world, servers: 3, agents: 0)
+        #expect(world.status(of: 1)?.id == original)
+    }
+
+    @Test("A machine restored from a backup keeps its identity and catches up without a warning")
+    func restoredBackup() throws {
+        let world = world(seed: 15, machines: 3, spare: [])
+        try expectCluster(world, servers: 3, agents: 0)
+        let original = world.status(of: 2)?.id
+        let backup = world.takeImage(of: 2)
+        let keys = ["a", "b", "c", "d"]
+        for value in UInt8(1)...3 {
+            for key in keys + ["kept"] { world.write([value], key: key, on: 2) }
+        }
+        world.run(until: world.now + .seconds(20))
+        world.crash(2)
+        world.writeImage(backup, to: 2)
+        world.split([2])
+        world.crash(2, downTime: .zero)
+        world.run(until: world.now + .seconds(1))
+        // The mesh holds later versions of each of these entries.
+        for key in keys { world.write([9], key: key, on: 2) }
+        world.rejoin()
+        let isWell = world.run(until: world.now + .seconds(120)) { $0.complaints.isEmpty }
+        #expect(isWell, "\(world.complaints)")
+        #expect(world.status(of: 2)?.id == original)
+        #expect(world.status(of: 2)?.warnings == [])
+        #expect(count("copy", in: world) == 0)
+    }
+
+    @Test(
+        "Crashes, moves, duplicates and delays never make a node give up its identity",
+        arguments: UInt64(1)...6)
+    func hostileWorld(seed: UInt64) {
+        var options = SimulationOptions.hostile(seed: seed)
+        options.startsWithStoredKeys = true
+        let world = Simulation(options: options)
+        world.run(until: world.now + .seconds(120))
+        world.heal()
+        let isWell = world.run(until: world.now + .seconds(900)) { $0.complaints.isEmpty }
+        #expect(isWell, "\(world.complaints)")
+        #expect(count("copy", in: world) == 0)
+        #expect(world.safetyViolations == [])
+    }
+}
