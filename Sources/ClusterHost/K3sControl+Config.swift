@@ -11,7 +11,7 @@ extension K3sControl {
     ///   - secret: an agent's bootstrap token, or the password that all agents share.
     ///   - authority: the verified CA certificate that the server must present.
     ///   - file: holds the secret during the request.
-    func clusterConfig(
+    package func clusterConfig(
         of server: IPAddress, secret: String, authority: [UInt8], file: String
     ) -> K3sClusterConfig? {
         let user =

@@ -8,7 +8,8 @@ extension K3sControl {
     ///   - own: this agent's name. Since Kubernetes 1.32 a kubelet may read its own Node and no other
     ///     (AuthorizeNodeWithSelectors); that one is the answer then.
     ///   - columns: as ``K3sPlan/nodes(inList:)`` reads them.
-    func nodes(own: String?, columns: String = K3sPlan.nodeColumns) throws(HostFailure) -> [K3sNode]
+    package func nodes(own: String?, columns: String = K3sPlan.nodeColumns) throws(HostFailure)
+        -> [K3sNode]
     {
         let form = ["--no-headers", "-o", columns]
         var result = run(["get", "nodes"] + form, limit: 10_000)

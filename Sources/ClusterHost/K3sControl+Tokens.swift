@@ -33,7 +33,7 @@ extension K3sControl {
     /// - Parameters:
     ///   - authority: the file with the certificate that the server must show.
     ///   - file: where the token stands meanwhile; no argument holds it.
-    func isRefused(
+    package func isRefused(
         _ token: K3sBootstrapToken, by server: IPAddress, authority: String, file: String
     ) -> Bool {
         let isReady = run(
@@ -85,7 +85,7 @@ extension K3sControl {
     }
 
     /// Whoever has a copy of them gets in no more.
-    func removeAgentTokens(of node: String) throws(HostFailure) {
+    package func removeAgentTokens(of node: String) throws(HostFailure) {
         let listed = run(
             [
                 "-n", "kube-system", "get", "secrets", "--no-headers", "--field-selector",

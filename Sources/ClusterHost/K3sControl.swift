@@ -3,14 +3,24 @@ import MeshBase
 import NetAddress
 
 /// The `kubectl` within K3s or k0s, run with a kubeconfig file.
-struct K3sControl {
+package struct K3sControl {
     /// A name or a path; see ``call(_:limit:)``.
     let program: String
     let kubeconfig: String
     /// Ends a running command when readable.
     let interrupt: Int32
     /// The arguments that come first in every kubectl command.
-    var leadingArguments: [String] = ["kubectl"]
+    private let leadingArguments: [String]
+
+    package init(
+        program: String, kubeconfig: String, interrupt: Int32,
+        leadingArguments: [String] = ["kubectl"]
+    ) {
+        self.program = program
+        self.kubeconfig = kubeconfig
+        self.interrupt = interrupt
+        self.leadingArguments = leadingArguments
+    }
 
     /// Milliseconds. K3s' etcd elects within ten seconds.
     static let limit = 15_000
@@ -29,7 +39,7 @@ struct K3sControl {
     }
 
     /// When a Node's kubelet last renewed its Lease, by its own clock; `nil` when there is none.
-    func leaseRenewal(of node: String) -> String? {
+    package func leaseRenewal(of node: String) -> String? {
         let result = run(
             [
                 "-n", "kube-node-lease", "get", "lease", node, "--ignore-not-found",
@@ -41,7 +51,7 @@ struct K3sControl {
     }
 
     /// Whether the API server finds itself ready.
-    func checkReadiness() throws(HostFailure) {
+    package func checkReadiness() throws(HostFailure) {
         let result = run(["get", "--raw=/readyz"], limit: 5_000)
         guard result.succeeded, result.output.hasPrefix("ok") else {
             throw HostFailure("the API server is not ready: \(result.problem)")
@@ -51,7 +61,7 @@ struct K3sControl {
     /// Returns the CA certificates that a server publishes, unverified.
     ///
     /// The server ignores the token. Without any credentials, kubectl prompts for a user name.
-    func authority(of server: IPAddress) -> [UInt8]? {
+    package func authority(of server: IPAddress) -> [UInt8]? {
         let result = call(
             [
                 "kubectl", "--kubeconfig=/dev/null", "--server", K3sPlan.serverURL(server),
@@ -63,7 +73,7 @@ struct K3sControl {
 
     /// Deletes a Node: K3s then removes its member, and its node password and its token go, too. It may
     /// be listed as leaving afterwards, while its finalizers are at work.
-    func remove(_ node: K3sNode) throws(HostFailure) {
+    package func remove(_ node: K3sNode) throws(HostFailure) {
         try removeAgentTokens(of: node.name)
         if node.isLeaving {
             try finishRemoval(of: node.name)
@@ -106,7 +116,7 @@ struct K3sControl {
     }
 
     /// The joiner that holds the place, and the identity of its reservation.
-    func reservation() throws(HostFailure) -> (id: String, name: String)? {
+    package func reservation() throws(HostFailure) -> (id: String, name: String)? {
         let result = run(
             [
                 "-n", "kube-system", "get", "configmap", K3sControl.place, "--ignore-not-found",
@@ -118,7 +128,7 @@ struct K3sControl {
     }
 
     /// Takes the place; whether it was free.
-    func reserve(for name: String) throws(HostFailure) -> Bool {
+    package func reserve(for name: String) throws(HostFailure) -> Bool {
         let result = run(
             [
                 "-n", "kube-system", "create", "configmap", K3sControl.place,
@@ -131,7 +141,7 @@ struct K3sControl {
         return false
     }
 
-    func releaseReservation() throws(HostFailure) {
+    package func releaseReservation() throws(HostFailure) {
         let result = run(
             ["-n", "kube-system", "delete", "configmap", K3sControl.place, "--ignore-not-found"],
             limit: K3sControl.limit)

@@ -42,7 +42,16 @@ package func removeStartGates(root: String, k3sConfiguration: String) -> [String
 package func stopDatastore(stateDirectory: String) -> Bool {
     let paths = HostPaths(directory: stateDirectory + "/cluster")
     let service = SupervisedService(supervisor: [], processFile: paths.process) { _ in }
-    guard service.adopt(unit: "") else { return false }
+    let isSupervised = service.adopt(unit: "")
+    // Only the kubeadm driver stores a pod subnet. Its datastore runs in pods.
+    if (try? PodNetwork.subnet(in: paths.directory)) != nil {
+        KubeletService(
+            child: isSupervised ? service : nil, directory: paths.directory, interface: ""
+        )
+        .stop()
+        PodNetwork.removeConfiguration()
+        return true
+    }
     service.stop()
-    return true
+    return isSupervised
 }

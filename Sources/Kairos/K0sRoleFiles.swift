@@ -1,4 +1,5 @@
 import Configuration
+import YAML
 
 /// The `k0s` and `k0s-worker` sections, as arguments and variables for each role.
 package struct K0sRoleFiles: Hashable, Sendable {

@@ -11,9 +11,11 @@ extension Datastore {
         kind.nameLimit = 63
         kind.serverPorts = [2379, 2380, 6443, 10250]
         kind.agentPorts = [10250]
-        return Datastore(kind: kind, check: checkKubeadm) { setup in
+        var datastore = Datastore(kind: kind, check: checkKubeadm) { setup in
             .driven { KubeadmDriver(setup: setup, directory: $0, interrupt: $1) }
         }
+        datastore.adminKubeconfig = { _ in KubeadmFiles.adminKubeconfig }
+        return datastore
     }()
 }
 

@@ -1,5 +1,4 @@
 import ClusterPlan
-import Glibc
 import MeshBase
 import NetAddress
 
@@ -37,16 +36,7 @@ final class KubeadmDriver: DatastoreDriver {
     }
 
     func service(child: SupervisedService) -> any InitSystem {
-        KubeletService(
-            child: usesSystemd ? nil : child, record: HostPaths(directory: directory).record
-        ) {
-            let tasks = "/run/containerd/io.containerd.runtime.v2.task/k8s.io"
-            for task in directoryEntries(tasks) {
-                if let id = pid_t((try? readText("\(tasks)/\(task)/init.pid")) ?? "") {
-                    kill(id, SIGKILL)
-                }
-            }
-        }
+        KubeletService(child: usesSystemd ? nil : child, directory: directory, interface: interface)
     }
 
     // MARK: - Data
@@ -84,9 +74,9 @@ final class KubeadmDriver: DatastoreDriver {
     }
 
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
-        // Without a record, what is on this machine is not the mesh's.
+        // Without a record, the files on this machine are not the mesh's.
         guard record != nil else { return }
-        PodNetwork.remove(interface: interface)
+        PodNetwork.removeConfiguration()
         try KubeadmFiles.moveAside(into: "fenced-g\(generation)")
     }
 
@@ -147,7 +137,8 @@ final class KubeadmDriver: DatastoreDriver {
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool { node.name == record.name }
 
     func connectPods(of nodes: [K3sNode], _ record: HostRecord) throws(HostFailure) {
-        let network = PodNetwork(of: record.name, among: nodes, subnet: try kubeadm.podSubnet())
+        let network = PodNetwork(
+            of: record.name, among: nodes, subnet: try PodNetwork.subnet(in: directory))
         try network?.apply(interface: interface, directory: directory)
     }
 

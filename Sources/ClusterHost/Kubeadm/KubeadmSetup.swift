@@ -22,25 +22,16 @@ struct KubeadmSetup {
     /// Secret; removed once the machine has joined.
     private var joinFile: String { directory + "/kubeadm-join.yaml" }
     private var discoveryFile: String { directory + "/kubeadm-discovery.yaml" }
-    private var podSubnetFile: String { directory + "/pod-subnet" }
     private var finishedMarker: String { directory + "/kubeadm-finished" }
 
     var isFinished: Bool { fileExists(finishedMarker) }
-
-    func podSubnet() throws(HostFailure) -> IPPrefix {
-        let text = String(try readText(podSubnetFile).prefix { !$0.isWhitespace })
-        guard let subnet = IPPrefix(text) else {
-            throw HostFailure("\(podSubnetFile) is damaged; copy it from another machine")
-        }
-        return subnet
-    }
 
     // MARK: - The first server
 
     func prepareInit(_ record: HostRecord) throws(HostFailure) {
         guard !isFinished else { return }
         try writeInitFile(record, to: initFile)
-        try writeFile(podSubnetFile, Array((try configuration().podSubnet + "\n").utf8))
+        try PodNetwork.store(subnet: try configuration().podSubnet, in: directory)
         // The checks reject the files of an earlier attempt, which passed them already.
         guard !fileExists(KubeadmFiles.adminKubeconfig) else { return }
         try kubeadm.run(
@@ -96,7 +87,8 @@ struct KubeadmSetup {
         return KubeadmGrant(
             token: token,
             certificateKey: role == .server ? try uploadCertificates(record, token, kubectl) : nil,
-            podSubnet: try podSubnet(), authority: try readFile(KubeadmFiles.authority))
+            podSubnet: try PodNetwork.subnet(in: directory),
+            authority: try readFile(KubeadmFiles.authority))
     }
 
     /// Stores the CA keys, encrypted with a new key, in a Secret that is deleted with `token`.
@@ -143,7 +135,7 @@ struct KubeadmSetup {
             throw HostFailure("the CA in the grant is not the one that the mesh certified")
         }
         if fileExists(joinFile) { try discardJoin() }
-        try writeFile(podSubnetFile, Array("\(grant.podSubnet)\n".utf8))
+        try PodNetwork.store(subnet: "\(grant.podSubnet)", in: directory)
         try writeFile(
             discoveryFile, Array(KubeadmConfiguration.discoveryText(grant, server: server).utf8))
         let text = try configuration().joinText(

@@ -9,9 +9,10 @@ import MeshBase
 final class KubeletService: InitSystem {
     /// `nil` if systemd runs the kubelet.
     private let child: SupervisedService?
-    /// The host record. Without it, a kubelet on this machine is not the mesh's.
-    private let record: String
-    private let stopPods: () -> Void
+    /// The executor's.
+    private let directory: String
+    /// The mesh's.
+    private let interface: String
 
     private static let unit: String = "kubelet.service"
     private static let permit: String = "/run/edgevpn-kubelet-permit"
@@ -32,10 +33,10 @@ final class KubeletService: InitSystem {
         """,
     ]
 
-    init(child: SupervisedService?, record: String, stopPods: @escaping () -> Void) {
+    init(child: SupervisedService?, directory: String, interface: String) {
         self.child = child
-        self.record = record
-        self.stopPods = stopPods
+        self.directory = directory
+        self.interface = interface
     }
 
     func start(_ order: ServiceOrder) throws(HostFailure) {
@@ -54,14 +55,20 @@ final class KubeletService: InitSystem {
     func extend(to deadline: BootInstant) { child?.extend(to: deadline) }
 
     func stop() {
-        guard fileExists(record) else { return }
+        // Without a record, a kubelet on this machine is not the mesh's.
+        guard fileExists(HostPaths(directory: directory).record) else { return }
         if let child {
             child.stop()
         } else {
             removeFile(Self.permit)
             try? systemctl("stop", Self.unit)
         }
-        stopPods()
+        Workloads(
+            containerdSocket: "/run/containerd/containerd.sock",
+            mountRoots: [KubeadmFiles.kubelet + "/pods", KubeadmFiles.kubelet + "/plugins"],
+            devices: [PodNetwork.bridge], cniNetwork: PodNetwork.name, interface: interface,
+            podNetworks: [try? PodNetwork.subnet(in: directory)].compactMap(\.self)
+        ).stop()
     }
 
     func adopt(unit: String) -> Bool { child?.adopt(unit: unit) ?? isRunning }
@@ -74,6 +81,10 @@ final class KubeletService: InitSystem {
         let lines = Set(shown.split(separator: "\n"))
         return lines.isDisjoint(with: ["ActiveState=inactive", "ActiveState=failed"])
             || !lines.contains("Job=")
+    }
+
+    func exitCause(logFile: String) -> String {
+        child?.exitCause(logFile: logFile) ?? "see `journalctl -u \(Self.unit)`"
     }
 
     var processID: pid_t? { child?.processID }

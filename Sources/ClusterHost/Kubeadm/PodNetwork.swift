@@ -11,6 +11,8 @@ package struct PodNetwork: Hashable, Sendable {
     package let routes: [IPPrefix: IPAddress]
     private let subnet: IPPrefix
 
+    static let name: String = "edgevpn"
+    static let bridge: String = "cni0"
     static let configurationFile: String = "/etc/cni/net.d/10-edgevpn.conflist"
     private static let table: String = "ip edgevpn-pods"
 
@@ -33,6 +35,19 @@ package struct PodNetwork: Hashable, Sendable {
         self.subnet = subnet
     }
 
+    /// Reads the cluster's pod subnet from the executor's directory.
+    static func subnet(in directory: String) throws(HostFailure) -> IPPrefix {
+        let file = directory + "/pod-subnet"
+        guard let subnet = IPPrefix(String(try readText(file).prefix { !$0.isWhitespace })) else {
+            throw HostFailure("\(file) is damaged; copy it from another machine")
+        }
+        return subnet
+    }
+
+    static func store(subnet: String, in directory: String) throws(HostFailure) {
+        try writeFile(directory + "/pod-subnet", Array((subnet + "\n").utf8))
+    }
+
     /// Brings the kernel and the CNI configuration in line with this network.
     ///
     /// - Parameters:
@@ -47,27 +62,27 @@ package struct PodNetwork: Hashable, Sendable {
             throw HostFailure("cannot masquerade pod traffic: nft failed: \(loaded.problem)")
         }
         try updateFile(Self.configurationFile, Array(configuration(mtu: String(mtuText)).utf8))
-        try Self.setRoutes(routes, interface: interface)
+        try setRoutes(on: interface)
     }
 
-    /// Removes what ``apply(interface:directory:)`` added.
-    static func remove(interface: String) {
+    /// Removes the CNI configuration and the masquerading. ``Workloads`` removes the bridge and routes.
+    static func removeConfiguration() {
         removeFile(configurationFile)
         _ = nft(["delete table \(table)"])
-        try? setRoutes([:], interface: interface)
     }
 
     /// Uses only the reference CNI plugins, which every kubeadm installation has.
     private func configuration(mtu: String) -> String {
         let bridge: JSONValue = [
-            "type": "bridge", "bridge": "cni0", "isDefaultGateway": true, "hairpinMode": true,
+            "type": "bridge", "bridge": .string(Self.bridge), "isDefaultGateway": true,
+            "hairpinMode": true,
             "mtu": .literal(mtu),
             "ipam": [
                 "type": "host-local", "ranges": [[["subnet": "\(own)"]]],
             ],
         ]
         let list: JSONValue = [
-            "cniVersion": "0.4.0", "name": "edgevpn",
+            "cniVersion": "0.4.0", "name": .string(Self.name),
             "plugins": [bridge, ["type": "portmap", "capabilities": ["portMappings": true]]],
         ]
         return list.text + "\n"
@@ -92,9 +107,7 @@ package struct PodNetwork: Hashable, Sendable {
         runCommand([locateProgram("nft") ?? "nft"] + arguments, limit: 10_000, interrupt: -1)
     }
 
-    private static func setRoutes(_ routes: [IPPrefix: IPAddress], interface: String)
-        throws(HostFailure)
-    {
+    private func setRoutes(on interface: String) throws(HostFailure) {
         do throws(NetlinkError) {
             let netlink = try Netlink()
             guard let index = netlink.index(of: interface) else { return }

@@ -9,6 +9,7 @@ import NetAddress
 // output how far it is, and waits to be killed. As `internal-supervise` it is the supervisor.
 //
 //     ClusterHostProbe daemon DIRECTORY ADDRESS SECONDS release|hold
+//     ClusterHostProbe kubectl DIRECTORY ADDRESS NODE
 //     ClusterHostProbe stop-k3s-workloads INTERFACE
 
 let arguments = CommandLine.arguments
@@ -19,6 +20,11 @@ if arguments.count == 3, arguments[1] == "stop-k3s-workloads" {
     let problems = stopK3sWorkloads(K3sSettings(interface: arguments[2]))
     for problem in problems { print(problem) }
     exit(problems.isEmpty ? 0 : 1)
+}
+if arguments.count == 5, arguments[1] == "kubectl", let server = IPAddress(arguments[3]) {
+    var check = KubectlCheck(directory: arguments[2], server: server, node: arguments[4])
+    try check.run()
+    exit(check.hasFailed ? 1 : 0)
 }
 guard arguments.count == 6, arguments[1] == "daemon", let address = IPAddress(arguments[3]),
     let seconds = Int(arguments[4])
