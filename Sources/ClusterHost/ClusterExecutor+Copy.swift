@@ -12,7 +12,7 @@ extension ClusterExecutor {
         let generation = (try? HostRecord(parsing: try readText(paths.record)))?.cluster.generation
         let (reports, continuation) = AsyncStream<HostReport>.makeStream()
         let executor = ClusterExecutor(settings: settings) { continuation.yield($0) }
-        executor.execute(.setAside(generation: generation ?? 0))
+        executor.execute(.setAside(generation: generation ?? 0, reason: "this machine is a copy"))
         defer { executor.shutDown() }
         for await report in reports {
             if report == .asideSet { return }

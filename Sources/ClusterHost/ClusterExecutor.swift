@@ -26,6 +26,8 @@ package final class ClusterExecutor: Sendable {
         /// Where the operator's programs around the first start are; see ``BootstrapHooks``.
         package var hookDirectory = "/etc/edgevpn/hooks"
         package var runner = DatastoreRunner.etcd
+        /// Writes a line to the daemon's log; called on the executor's thread.
+        package var log: @Sendable (String) -> Void = { _ in }
         /// How long the datastore of a driver may take to join; short of the coordinator's limit for a
         /// command.
         package var joinTimeout = Duration.seconds(150)
@@ -59,7 +61,15 @@ package final class ClusterExecutor: Sendable {
         self.directory = directory
         self.report = report
         startThread(named: "evpn-cluster") {
-            settings.runner.make(settings, mailbox, report).run()
+            let rollback = RollbackDetector()
+            let host = settings.runner.make(settings, mailbox) { outcome in
+                if case .exited(let reason) = outcome {
+                    settings.log("the datastore stopped: \(reason)")
+                }
+                rollback.note(outcome)
+                report(outcome)
+            }
+            host.run(rollback)
         }
     }
 

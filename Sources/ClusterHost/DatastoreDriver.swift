@@ -74,6 +74,8 @@ protocol DatastoreDriver: AnyObject {
     func discardJoin() throws(HostFailure)
     /// Brings this machine's pod network up to date, if the datastore does not do that itself.
     func connectPods(of nodes: [K3sNode], _ record: HostRecord) throws(HostFailure)
+    /// The end of etcd's log, if etcd is not part of the started process.
+    func etcdOutput(_ record: HostRecord) -> String?
     /// - Throws: with the reason while this machine's part does not serve yet.
     func checkReadiness(_ record: HostRecord) throws(HostFailure)
     /// Why the member that runs here is none any more, if so: it joins anew.
@@ -98,6 +100,10 @@ protocol DatastoreDriver: AnyObject {
     ) throws(HostFailure) -> [UInt8]?
     /// Removes a member or an agent; it may be gone already.
     func remove(_ node: K3sNode, _ record: HostRecord) throws(HostFailure)
+    /// Stops the pods that outlive the datastore's process, and removes their mounts and network.
+    ///
+    /// - Returns: a message for each step that failed.
+    func stopWorkloads(_ record: HostRecord?) -> [String]
     /// Renames the data; the datastore has stopped.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure)
 }
@@ -127,6 +133,8 @@ extension DatastoreDriver {
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {}
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {}
     func discardJoin() throws(HostFailure) {}
+    func stopWorkloads(_ record: HostRecord?) -> [String] { [] }
+    func etcdOutput(_ record: HostRecord) -> String? { nil }
     func connectPods(of nodes: [K3sNode], _ record: HostRecord) throws(HostFailure) {}
     func settingsHash() throws(HostFailure) -> Bytes32? { nil }
     func checkSettings(_ record: HostRecord) throws(HostFailure) {}

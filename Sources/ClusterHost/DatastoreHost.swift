@@ -34,19 +34,22 @@ protocol DatastoreHost: AnyObject {
     /// - Parameter servers: machines that say they are ready servers.
     func restartExisting(servers: [IPAddress])
     func probe()
+    /// Removes a member that never became a voter; does nothing if it is one by now.
     func evict(_ memberID: UInt64)
     /// Removes a member or an agent under its name or its address; it may be gone already.
-    func expel(_ identity: HostIdentity) throws(HostFailure)
+    func expel(_ identity: HostIdentity, reason: String) throws(HostFailure)
+    /// The last lines that the datastore's etcd wrote, with their timestamps.
+    func recentOutput() -> String
     /// Whether a service in this record's phase must end with the daemon.
     func isBound(_ record: HostRecord) -> Bool
 }
 
 extension DatastoreHost {
     /// Until the daemon ends.
-    func run() {
+    func run(_ rollback: RollbackDetector) {
         while true {
             switch mailbox.next() {
-            case .command(let command): execute(command)
+            case .command(let command): execute(command, rollback)
             case .processEnded(let id): takeEnd(of: id)
             case .shutDown:
                 let record = try? loadRecord()
@@ -58,7 +61,7 @@ extension DatastoreHost {
         }
     }
 
-    private func execute(_ command: HostCommand) {
+    private func execute(_ command: HostCommand, _ rollback: RollbackDetector) {
         do throws(HostFailure) {
             switch command {
             case .inspect:
@@ -67,30 +70,34 @@ extension DatastoreHost {
                 found(identity, generation: generation, deadline: deadline)
             case .extendDeadline(let deadline): service.extend(to: deadline)
             case .release(let cluster): release(cluster)
-            case .stop:
-                isExpectedToRun = false
-                stopDatastore()
-            case .setAside(let generation):
-                isExpectedToRun = false
-                stopDatastore()
-                try setDataAside(generation: generation)
+            case .stop: stopDatastore()
+            case .setAside(let generation, let reason):
+                try moveDataAside(generation: generation, reason: reason)
                 report(.asideSet)
             case .makeRequest(let identity): report(.requestMade(try makeRequest(identity)))
             case .admit(let admission): report(admit(admission))
             case .startJoined(let delivery): startJoined(delivery)
             case .startAgent(let delivery): startAgent(delivery)
-            case .restartExisting(let servers): restartExisting(servers: servers)
-            case .probe: probe()
+            case .restartExisting(let servers):
+                guard rollback.isProven(by: recentOutput) else {
+                    return restartExisting(servers: servers)
+                }
+                stopDatastore()
+                report(.startFailed(.dataLost, reason: RollbackDetector.reason))
+            case .probe:
+                // Some datastores restart their etcd themselves and never exit.
+                guard rollback.isProven(by: recentOutput) else { return probe() }
+                stopDatastore()
+                report(.exited(reason: RollbackDetector.reason))
             case .evict(let memberID): evict(memberID)
-            case .expel(let leaver, let nonce):
-                try expel(leaver)
+            case .expel(let leaver, let nonce, let reason):
+                try expel(leaver, reason: reason)
                 report(.expelled(leaver.node, nonce: nonce))
             case .retire(let generation):
                 isExpectedToRun = false
                 // The marker first: a machine that dies here must not join again.
                 try writeFile(leftMarker, Array("generation \(generation)\n".utf8))
-                stopDatastore()
-                try setDataAside(generation: generation)
+                try moveDataAside(generation: generation, reason: "an operator ran `cluster leave`")
                 report(.retired)
             }
         } catch {
@@ -107,7 +114,26 @@ extension DatastoreHost {
         report(.exited(reason: "\(serviceName) ended: \(lastLogLine())"))
     }
 
+    /// Stops the datastore, renames its data, and logs the new location.
+    private func moveDataAside(generation: UInt32, reason: String) throws(HostFailure) {
+        stopDatastore()
+        let parent = parentDirectory(paths.directory)
+        let before = Set(directoryEntries(parent))
+        try setDataAside(generation: generation)
+        guard
+            let name = directoryEntries(parent).first(where: {
+                !before.contains($0) && $0.contains(".fenced-g")
+            })
+        else { return }
+        log(
+            "moved this machine's \(serviceName) data aside (\(parent)/\(name), and any other "
+                + "data directory with the suffix .fenced-g\(generation)): \(reason)")
+    }
+
     // MARK: - Parts
+
+    /// Writes a line to the daemon's log. Every removal and every rename of data must call this.
+    func log(_ line: String) { settings.log(line) }
 
     /// Present on a machine that has left for good.
     private var leftMarker: String { settings.directory + ".left" }
@@ -125,6 +151,8 @@ extension DatastoreHost {
     /// The line of the datastore's output that explains its last exit.
     func lastLogLine() -> String { service.exitCause(logFile: paths.log) }
 
+    func recentOutput() -> String { readLogLines(paths.log) }
+
     var hooks: BootstrapHooks {
         BootstrapHooks(directory: settings.hookDirectory, interrupt: mailbox.interrupt)
     }
@@ -141,6 +169,7 @@ extension DatastoreHost {
 
     /// Also one that an earlier life of the daemon left and that this one has not taken over yet.
     private func stopDatastore() {
+        isExpectedToRun = false
         if fileExists(paths.record) { _ = service.adopt(unit: unitName) }
         service.stop()
     }

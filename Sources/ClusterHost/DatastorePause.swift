@@ -50,7 +50,7 @@ package struct DatastorePause: Hashable, Sendable {
     ) -> CommandMailbox.Substitute? {
         guard case .command(.restartExisting) = letter, let pause = DatastorePause(in: directory)
         else { return nil }
-        let failure: StartFailure = pause.kind == .outdated ? .removed : .transient
+        let failure: StartFailure = pause.kind == .outdated ? .removed : .inProgress
         return (
             .command(.stop(reason: pause.reason)),
             { report(.startFailed(failure, reason: pause.reason)) }

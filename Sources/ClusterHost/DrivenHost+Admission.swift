@@ -28,11 +28,7 @@ extension DrivenHost {
             }
             for _ in 0..<DrivenHost.roundLimit {
                 var nodes = try driver.nodes(record)
-                let admission = withoutTheSilent(admission, nodes)
-                for index in nodes.indices
-                where nodes[index].isReady && K3sPlan.isFormerLife(nodes[index], of: admission) {
-                    nodes[index].isReady = !driver.isSilent(nodes[index], at: bootTime)
-                }
+                let admission = checkPredecessor(of: admission, in: &nodes)
                 let step = K3sPlan.admissionStep(
                     admission, nodes: nodes,
                     reservation: try driver.place.holder(nodes.filter { !$0.isLeaving }))
@@ -44,14 +40,14 @@ extension DrivenHost {
                     return .mustConfirm(joiner: joiner, nonce: nonce, memberID: memberID)
                 case .remove(let name):
                     guard let node = nodes.first(where: { $0.name == name }) else { continue }
-                    try remove(node, record)
+                    let reason = admission.removalReason(name: node.name, ipv4: node.ipv4)
+                    try remove(node, record, reason: reason)
                 case .reserve:
                     guard try driver.place.take(for: admission.joiner.name) else {
                         return postponed(.anotherJoining)
                     }
                 case .grantServer:
-                    guard
-                        nodes.allSatisfy({ !$0.isServer || $0.isVoter || $0.isLeaving })
+                    guard nodes.allSatisfy({ !$0.isLearner || $0.isLeaving })
                     else { return postponed(.anotherJoining) }
                     return try grant(admission, .server, record, nodes) ?? postponed(.unhealthy)
                 case .grantAgent:
@@ -70,15 +66,17 @@ extension DrivenHost {
         return try driver.settingsHash() == certified
     }
 
-    /// The mesh needs a moment to see that a machine is gone. A server with the joiner's host name
-    /// that takes no connection has most likely come back as the joiner.
-    private func withoutTheSilent(_ admission: Admission, _ nodes: [K3sNode]) -> Admission {
+    /// Adds what this server can observe of the Node that the joiner may replace.
+    private func checkPredecessor(of admission: Admission, in nodes: inout [K3sNode]) -> Admission {
         var admission = admission
-        admission.livingNamesakes = admission.livingNamesakes.filter { name in
-            guard let node = nodes.first(where: { $0.name == name }), node.isServer,
-                name != admission.joiner.name
-            else { return true }
-            return driver.takesConnections(node)
+        let name = admission.predecessor(among: nodes.filter { !$0.isLeaving }.map(\.name))
+        guard let index = nodes.firstIndex(where: { $0.name == name }) else { return admission }
+        let node = nodes[index]
+        if admission.livingNamesakes.contains(node.name) {
+            admission.isHostnameShared = node.isServer && driver.takesConnections(node)
+        }
+        if node.isReady, !admission.isHostnameShared {
+            nodes[index].isReady = !driver.isSilent(node, at: bootTime)
         }
         return admission
     }
@@ -104,17 +102,24 @@ extension DrivenHost {
             joiner: admission.joiner.node, nonce: admission.nonce, role: role, sealed: sealed)
     }
 
-    func expel(_ identity: HostIdentity) throws(HostFailure) {
+    func expel(_ identity: HostIdentity, reason: String) throws(HostFailure) {
         let record = try loadRecord()
         for node in try driver.nodes(record)
         where identity.isMember(named: node.name, at: node.ipv4) {
             try driver.place.release(from: node.name)
-            try remove(node, record)
+            try remove(node, record, reason: reason)
         }
     }
 
     /// The second time finishes a deletion that does not come to an end by itself.
-    private func remove(_ node: K3sNode, _ record: HostRecord) throws(HostFailure) {
+    private func remove(_ node: K3sNode, _ record: HostRecord, reason: String) throws(HostFailure) {
+        // Logged first, because a removal that fails halfway has already deleted something.
+        if !node.isLeaving {
+            let role = node.isServer ? "server" : "agent"
+            log(
+                "removing the \(role) \(node.name) and its credentials from \(serviceName): \(reason)"
+            )
+        }
         try driver.remove(node, record)
         for rest in try driver.nodes(record) where rest.id == node.id && rest.isLeaving {
             try driver.remove(rest, record)
@@ -123,10 +128,10 @@ extension DrivenHost {
 
     func evict(_ memberID: UInt64) {
         if let record = try? loadRecord(), let nodes = try? driver.nodes(record),
-            let node = nodes.first(where: { $0.id == memberID })
+            let node = nodes.first(where: { $0.id == memberID && $0.isLearner })
         {
             try? driver.place.release(from: node.name)
-            try? remove(node, record)
+            try? remove(node, record, reason: "it did not become a voting member in time")
         }
         report(.evicted(memberID: memberID))
     }

@@ -51,7 +51,8 @@ extension DrivenHost {
             case .server:
                 if let loss = try driver.lossOfMember(record) {
                     service.stop()
-                    return report(.startFailed(.removed, reason: loss))
+                    let isRemoved = driver.removal(record) != nil
+                    return report(.startFailed(isRemoved ? .removed : .dataLost, reason: loss))
                 }
                 try run(record, isNew: false, servers: servers)
             case .agent:
@@ -91,7 +92,7 @@ extension DrivenHost {
             } catch {
                 if !isMember, isStillStarting(record) {
                     let reason = "\(driver.name) is still starting (\(error.description))"
-                    return report(.startFailed(.transient, reason: reason))
+                    return report(.startFailed(.inProgress, reason: reason))
                 }
                 // The others may not be up yet; who joins must be seen to have joined.
                 guard isMember, service.isRunning, !mailbox.isInterrupted(within: 0)

@@ -47,6 +47,10 @@ final class DrivenHost: DatastoreHost {
     /// The message for a service that has exited.
     var exitMessage: String { "\(driver.name) ended: \(service.exitCause(logFile: paths.log))" }
 
+    func recentOutput() -> String {
+        (try? loadRecord()).flatMap(driver.etcdOutput) ?? readLogLines(paths.log)
+    }
+
     func inspect() throws(HostFailure) -> LocalDatastore {
         let units = [driver.unit(.server), driver.unit(.agent)]
         if isForeign {
@@ -78,7 +82,13 @@ final class DrivenHost: DatastoreHost {
     }
 
     func setDataAside(generation: UInt32) throws(HostFailure) {
-        if !isForeign { try driver.setDataAside(try? loadRecord(), generation: generation) }
+        if !isForeign {
+            let record = try? loadRecord()
+            for problem in driver.stopWorkloads(record) {
+                log("cleaning up after pods: \(problem)")
+            }
+            try driver.setDataAside(record, generation: generation)
+        }
         try moveAside(paths.directory, suffix: ".fenced-g\(generation)")
     }
 

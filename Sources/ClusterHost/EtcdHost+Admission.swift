@@ -23,7 +23,7 @@ extension EtcdHost {
             for _ in 0..<EtcdHost.roundLimit {
                 let members = try control.members(at: endpoint)
                 let step = EtcdPlan.admissionStep(
-                    admission, members: members, silence: silence(members, admission.joiner))
+                    admission, members: members, silence: silence(members, admission))
                 switch step {
                 case .postpone(let reason):
                     return .postponed(joiner: joiner, nonce: nonce, reason)
@@ -33,10 +33,9 @@ extension EtcdHost {
                     return .mustConfirm(joiner: joiner, nonce: nonce, memberID: memberID)
                 case .grantAgent: return try grant(admission, request, .agent, members, server: nil)
                 case .remove(let memberID):
-                    let result = control.remove(memberID, at: endpoint)
-                    guard result.succeeded || result.errors.contains("member not found") else {
-                        return .postponed(joiner: joiner, nonce: nonce, .unhealthy)
-                    }
+                    guard let member = members.first(where: { $0.id == memberID }) else { continue }
+                    let reason = admission.removalReason(name: member.name, ipv4: member.ipv4)
+                    try remove(member.id, named: member.name, at: endpoint, reason: reason)
                 case .addLearner:
                     return try addServer(admission, request, members, at: endpoint)
                 }
@@ -48,11 +47,11 @@ extension EtcdHost {
     }
 
     /// How long members with the joiner's host name have been silent, as far as this server saw.
-    private func silence(_ members: [DatastoreMember], _ joiner: HostIdentity)
+    private func silence(_ members: [DatastoreMember], _ admission: Admission)
         -> [UInt64: Duration]
     {
-        let namesakes = members.filter { EtcdPlan.isNamesake($0, of: joiner) }
-        for member in namesakes {
+        let predecessor = admission.predecessor(among: members.map(\.name))
+        for member in members where member.name == predecessor {
             if let address = member.ipv4, !answers(address, port: UInt16(EtcdPlan.clientPort)) {
                 silentSince[member.id] = silentSince[member.id] ?? bootTime
             } else {
@@ -79,12 +78,16 @@ extension EtcdHost {
         // The answer lists the membership as of this change, so of two servers that admit at the
         // same time exactly the later sees one member too many, and takes its own back.
         guard addition.count <= admission.serverLimit else {
-            _ = control.remove(addition.id, at: endpoint)
+            try remove(
+                addition.id, named: joiner.name, at: endpoint,
+                reason: "it was just added, but another machine got the last server slot")
             return postponed(.anotherJoining)
         }
         // Whoever has a certificate of etcd can give a member a URL of any length.
         guard addition.initialCluster.utf8.count <= JoinGrant.Server.initialClusterLimit else {
-            _ = control.remove(addition.id, at: endpoint)
+            try remove(
+                addition.id, named: joiner.name, at: endpoint,
+                reason: "it was just added, but the member list is too long for a grant")
             return postponed(.unhealthy)
         }
         var authorityKey = try readFile(paths.authorityKey)
@@ -114,24 +117,39 @@ extension EtcdHost {
             joiner: admission.joiner.node, nonce: admission.nonce, role: role, sealed: sealed)
     }
 
-    func expel(_ identity: HostIdentity) throws(HostFailure) {
+    func expel(_ identity: HostIdentity, reason: String) throws(HostFailure) {
         let endpoint = [try loadRecord().address]
-        let leavers = try control.members(at: endpoint).filter {
-            identity.isMember(named: $0.name, at: $0.ipv4)
+        for member in try control.members(at: endpoint)
+        where identity.isMember(named: member.name, at: member.ipv4) {
+            try remove(member.id, named: member.name, at: endpoint, reason: reason)
         }
-        for member in leavers {
-            let result = control.remove(member.id, at: endpoint)
-            guard result.succeeded || result.errors.contains("member not found") else {
-                throw HostFailure("member remove: \(result.problem)")
-            }
+        guard try control.agents(at: endpoint).contains(where: { $0.node == identity.node }) else {
+            return
         }
         try control.removeAgent(identity.node, at: endpoint)
+        log("removed the agent \(identity.name) from etcd: \(reason)")
     }
 
     func evict(_ memberID: UInt64) {
-        if let record = try? loadRecord() {
-            _ = control.remove(memberID, at: [record.address])
+        if let endpoint = try? [loadRecord().address],
+            let member = try? control.members(at: endpoint).first(where: { $0.id == memberID }),
+            member.isLearner || !member.isStarted
+        {
+            try? remove(
+                member.id, named: member.name, at: endpoint,
+                reason: "it did not become a voting member in time")
         }
         report(.evicted(memberID: memberID))
+    }
+
+    /// Removes a member, which may be gone already, and logs the removal.
+    private func remove(
+        _ id: UInt64, named name: String, at endpoint: [IPAddress], reason: String
+    ) throws(HostFailure) {
+        let result = control.remove(id, at: endpoint)
+        if result.errors.contains("member not found") { return }
+        guard result.succeeded else { throw HostFailure("member remove: \(result.problem)") }
+        let label = name.isEmpty ? "without a name" : name
+        log("removed the member \(label) (ID \(String(id, radix: 16))) from etcd: \(reason)")
     }
 }

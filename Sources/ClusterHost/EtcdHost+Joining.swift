@@ -24,7 +24,9 @@ extension EtcdHost {
             guard let server = grant.server else { throw HostFailure("the grant is malformed") }
             let authority = try CertificateAuthority(
                 certificate: grant.authority, key: server.authorityKey)
-            try moveAside(paths.data, suffix: ".old")
+            if let aside = try moveAside(paths.data, suffix: ".old") {
+                log("moved the data of an unfinished join aside to \(aside)")
+            }
             try storeAuthority(grant.authority, key: authority.rawKey)
             try writeFile(paths.certificate, Array(certificatePEM(grant.certificate).utf8))
             let identity = delivery.identity
@@ -102,7 +104,7 @@ extension EtcdHost {
 
     private func runMember(_ record: HostRecord, isNew: Bool) throws(HostFailure) {
         guard isNew || fileExists(paths.writeAheadLog) else {
-            report(.startFailed(.removed, reason: "the datastore's data on this machine is lost"))
+            report(.startFailed(.dataLost, reason: "the datastore's data on this machine is lost"))
             return
         }
         if !service.adopt(unit: unitName) {

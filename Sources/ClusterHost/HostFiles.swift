@@ -66,6 +66,12 @@ func fileExists(_ path: String) -> Bool {
     access(path, F_OK) == 0
 }
 
+/// Returns seconds since 1970, or 0 for a file that cannot be read.
+func modificationTime(_ path: String) -> Int {
+    var file = stat()
+    return stat(path, &file) == 0 ? Int(file.st_mtim.tv_sec) : 0
+}
+
 /// Makes a directory that only the owner enters; an existing one is tightened.
 func makeDirectory(_ path: String) throws(HostFailure) {
     if mkdir(path, 0o700) != 0, errno != EEXIST {

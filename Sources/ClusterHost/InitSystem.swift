@@ -76,6 +76,12 @@ extension InitSystem {
     }
 }
 
+/// Returns the complete lines at the end of a log.
+func readLogLines(_ path: String) -> String {
+    let text = readLogEnd(path)
+    return fileSize(path) ?? 0 > text.utf8.count ? String(text.drop { !$0.isNewline }) : text
+}
+
 /// Returns the last mebibyte of a log, which holds the stack traces of a panic.
 ///
 /// - Parameter start: the offset before which nothing is read.

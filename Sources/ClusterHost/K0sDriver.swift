@@ -228,6 +228,15 @@ final class K0sDriver: DatastoreDriver {
         guard result.succeeded else { throw HostFailure("delete node: \(result.problem)") }
     }
 
+    func stopWorkloads(_ record: HostRecord?) -> [String] {
+        let containerd = settings.runDirectory + "/containerd"
+        guard record != nil, fileExists(containerd) else { return [] }
+        return Workloads(
+            containerdSocket: containerd + ".sock", mountRoots: [containerd, data + "/kubelet"],
+            devices: ["kube-bridge"], cniNetwork: "mynet", interface: "", podNetworks: []
+        ).stop()
+    }
+
     /// Renames the entries of the data directory, because the directory itself is a mount point on Kairos.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
         let mark = ".fenced-g"

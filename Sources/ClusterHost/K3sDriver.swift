@@ -132,15 +132,14 @@ final class K3sDriver: DatastoreDriver {
         return hash == record.cluster.caHash ? nil : hash
     }
 
-    /// Stops the pods and renames the cluster's data. The operator's files and local volumes stay.
+    func stopWorkloads(_ record: HostRecord?) -> [String] {
+        guard record != nil || fileExists(k3s.dropIn) else { return [] }
+        removeServiceRoutes()
+        return stopK3sWorkloads(k3s)
+    }
+
+    /// Renames the cluster's data. The operator's files and local volumes stay.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
-        if record != nil || fileExists(k3s.dropIn) {
-            let problems = stopK3sWorkloads(k3s).map { $0 + "\n" }.joined()
-            if !problems.isEmpty {
-                try? writeFile(directory + "/pod-cleanup-problem", Array(problems.utf8))
-            }
-            removeServiceRoutes()
-        }
         try K3sDataDirectory(path: k3s.dataDirectory)
             .moveClusterDataAside(suffix: ".fenced-g\(generation)")
         removeFile(k3s.dropIn)

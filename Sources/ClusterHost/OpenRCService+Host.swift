@@ -1,5 +1,4 @@
 import ClusterPlan
-import Glibc
 
 extension OpenRCService {
     /// The gate script stays, because a running supervise-daemon uses it to restart K3s.
@@ -18,10 +17,5 @@ extension OpenRCService {
         let logs = [logFile, "/var/log/k3s.log", "/var/log/k3s-agent.log"]
         let latest = logs.max { modificationTime($0) < modificationTime($1) } ?? logFile
         return DatastoreLog.exitCause(in: readLogEnd(latest)) ?? "no log"
-    }
-
-    private func modificationTime(_ path: String) -> Int {
-        var file = stat()
-        return stat(path, &file) == 0 ? Int(file.st_mtim.tv_sec) : 0
     }
 }

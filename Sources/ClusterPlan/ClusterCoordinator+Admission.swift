@@ -10,6 +10,9 @@ extension ClusterCoordinator {
         var grants: [IssuedGrant] = []
         /// As many as joiners; they ask again.
         var leavers: [Leaver] = []
+        /// The latest finished removals. A late copy of such a request must not remove a machine
+        /// that has rejoined since.
+        var departures: [Visit] = []
         /// Each starts programs and writes to the datastore, and any member can ask for it.
         var removals = RateLimit()
 
@@ -111,8 +114,16 @@ extension ClusterCoordinator {
             preference: peer.mayServe ? request.preference : .agent,
             serverLimit: wantedServers, replaces: request.replaces,
             cluster: cluster)
-        admission.livingNamesakes = livingNames(of: peer)
+        let namesakes = peers.values.filter { $0.id != peer.id && $0.hostname == peer.hostname }
+        admission.livingNamesakes = Set(
+            namesakes.filter {
+                mayBeAlive($0, patience: ClusterTiming.detectionLimit, at: now.boot)
+            }
+            .map { datastoreName(of: $0) })
         admission.renamedMachines = Set(renamedMachines.keys)
+        admission.isHostnameShared = namesakes.contains {
+            ranTogether($0.id, peer.id, at: now.boot)
+        }
         if let index = admissions.queue.firstIndex(where: { $0.joiner.node == peer.id }) {
             admissions.queue[index] = admission
         } else if admissions.queue.count < AdmissionQueue.queueLimit {
@@ -121,13 +132,6 @@ extension ClusterCoordinator {
             answer(peer.id, .wait(nonce: nonce, .busy), into: &actions)
         }
         return nil
-    }
-
-    /// What living machines with the host name of `peer` are called in the datastore.
-    private func livingNames(of peer: ClusterPeer) -> Set<String> {
-        Set(
-            peers.values.filter { $0.isAlive && $0.hostname == peer.hostname }
-                .map { datastoreName(of: $0) })
     }
 
     /// The host finished one admission.
@@ -159,6 +163,8 @@ extension ClusterCoordinator {
         case .mustConfirm(let joiner, let nonce, let memberID):
             answer(joiner, .confirm(nonce: nonce, memberID: memberID), into: &actions)
         case .expelled(let leaver, let nonce):
+            admissions.departures.append(.init(joiner: leaver, nonces: [nonce]))
+            admissions.departures = admissions.departures.suffix(AdmissionQueue.visitLimit)
             answer(leaver, .left(nonce: nonce), into: &actions)
             observed.noteChange(at: now.boot)
         default: break
@@ -169,7 +175,7 @@ extension ClusterCoordinator {
         for part in grant.parts { answer(grant.joiner, .part(part), into: &actions) }
     }
 
-    private func answer(
+    func answer(
         _ node: NodeID, _ message: JoinMessage, into actions: inout [ClusterAction]
     ) {
         actions.append(.send(to: node, message.encoded))

@@ -33,9 +33,9 @@ extension ClusterCoordinator {
         case .running(let cluster, let role):
             guard !supersede(cluster, at: now, into: &actions) else { return }
             advanceRunning(cluster, role, at: now, into: &actions)
-        case .settingAside(let generation, _):
+        case .settingAside(let generation, let reason):
             if pending == nil, notBefore == nil {
-                order(.setAside(generation: generation), at: now, into: &actions)
+                order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
             }
         case .leaving(let departure): advanceLeaving(departure, at: now, into: &actions)
         case .alarmed, .retired: break
@@ -85,7 +85,10 @@ extension ClusterCoordinator {
         }
         // The registers wait for the data of an abandoned start that came not as far as data.
         if founding.phase == .fenced, !founding.isOwner, emptiedFor != founding.generation {
-            order(.setAside(generation: founding.generation &- 1), at: now, into: &actions)
+            let reason = "the bootstrap on this machine was abandoned"
+            order(
+                .setAside(generation: founding.generation &- 1, reason: reason), at: now,
+                into: &actions)
             return
         }
         guard founding.phase == .starting, founding.isOwner,
@@ -171,7 +174,7 @@ extension ClusterCoordinator {
         actions.append(.host(.stop(reason: reason)))
         trouble = reason
         enter(.settingAside(generation: generation, reason: reason), at: now)
-        order(.setAside(generation: generation), at: now, into: &actions)
+        order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
     }
 
     private mutating func advanceHalted(

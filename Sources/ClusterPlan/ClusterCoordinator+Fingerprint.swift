@@ -14,6 +14,9 @@ extension ClusterCoordinator {
             print.mix(peer.hostname)
             print.mix(peer.dnsLabel)
             print.mix(peer.isAlive)
+            print.mix(peer.isObserved)
+            print.mix(sightings[id]?.since)
+            print.mix(sightings[id]?.until)
             print.mix(peer.mayServe)
         }
         for owner in roleFacts.keys.sorted() {
@@ -43,6 +46,9 @@ extension ClusterCoordinator {
         print.mix(notBefore)
         print.mix(startedAt)
         print.mix(startFailures)
+        print.mix(outage?.since)
+        print.mix(outage?.failures ?? 0)
+        print.mix(outage?.othersHaveQuorum ?? false)
         print.mix(outsideSince)
         print.mix(heirSince)
         print.mix(isSucceeding)
@@ -107,6 +113,7 @@ extension ClusterCoordinator {
             print.mix(departure.sendAt)
             print.mix(departure.giveUpAt)
             print.mix(departure.isRemoved)
+            print.mix(departure.rejoinReason ?? "")
         case .retired: print.mix(12)
         }
     }
@@ -144,7 +151,7 @@ extension ClusterCoordinator {
             print.mix(leaver.nonce)
         }
         admissions.removals.fingerprint(into: &print)
-        for visit in admissions.visits {
+        for visit in admissions.visits + admissions.departures {
             print.mix(visit.joiner)
             for nonce in visit.nonces { print.mix(nonce) }
         }

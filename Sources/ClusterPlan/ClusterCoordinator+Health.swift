@@ -15,19 +15,22 @@ extension ClusterCoordinator {
         machines.reserveCapacity(peers.count)
         for (id, peer) in peers {
             let fact = roleFacts[id].flatMap { $0.cluster == cluster ? $0 : nil }
+            let presence = presence[id] ?? (peer.isAlive ? .here : .silent)
             machines[id] = ClusterEvidence.Machine(
-                name: peer.dnsLabel, presence: presence[id] ?? (peer.isAlive ? .here : .silent),
-                role: fact?.role, isReady: fact?.isReady ?? true, standing: standings[id],
-                mayServe: peer.mayServe)
+                name: peer.dnsLabel, presence: presence, role: fact?.role,
+                isReady: fact?.isReady ?? true, standing: standings[id], mayServe: peer.mayServe,
+                mayBeBooting: mayBeBooting(id, presence, at: now))
         }
+        let condition = condition(at: now)
         if takesPart {
             machines[configuration.node]?.role = ownRole
-            machines[configuration.node]?.isReady = isOwnPartWell(at: now)
+            machines[configuration.node]?.isReady = condition == .working
             machines[configuration.node]?.standing = standing(at: now).now
         }
         // Whoever has just started has not met everybody.
         let hasMetAll = startedAt.map { now >= $0 + ClusterTiming.hearing } ?? true
-        let members = knownMembers.map { member in
+        let list = memberList
+        let members = list.members.map { member in
             ClusterEvidence.Member(
                 name: member.name, node: machine(behind: member), isVoter: !member.isLearner,
                 isStarted: member.isStarted, isStalled: isStalled(member, at: now))
@@ -39,19 +42,18 @@ extension ClusterCoordinator {
             serverLimit: wantedServers, revoked: revoked, detail: trouble,
             isRestorable: configuration.kind.isRestorable)
         evidence.isFoundingInVain = cluster == nil && takesPart && !trouble.isEmpty
+        evidence.condition = condition
+        evidence.isCrashLooping = outage?.isCrashLoop ?? false
+        evidence.isOutageLong = outage?.isLong(at: now) ?? false
+        evidence.othersHaveQuorum = outage?.othersHaveQuorum ?? false
+        evidence.hasJustStarted = !hasRun(for: ClusterTiming.bootLimit, at: now)
+        evidence.isMemberListReliable =
+            switch list.source {
+            case .current, .thisRun: true
+            case .earlierRun: !evidence.hasJustStarted
+            case .absentServers: false
+            }
         return evidence
-    }
-
-    /// A member keeps its name while its address is being settled.
-    private func machine(behind member: DatastoreMember) -> NodeID? {
-        if let ipv4 = member.ipv4,
-            let node = peers.values.filter({ $0.ipv4 == ipv4 }).map(\.id).min()
-        {
-            return node
-        }
-        return peers.values.first {
-            datastoreName(of: $0) == member.name
-        }?.id
     }
 
     private func isStalled(_ member: DatastoreMember, at now: BootInstant) -> Bool {
@@ -61,23 +63,13 @@ extension ClusterCoordinator {
     }
 
     /// What this machine is in the datastore, once it was.
-    private var ownRole: DatastoreRole? {
+    var ownRole: DatastoreRole? {
         switch stage {
         case .running(_, let role), .restarting(_, let role): role
         case .leaving(let departure): departure.role
         case .inspecting, .empty, .founding, .halted, .requesting, .starting, .settingAside,
             .retired, .alarmed:
             nil
-        }
-    }
-
-    private func isOwnPartWell(at now: BootInstant) -> Bool {
-        switch stage {
-        case .running: answers(at: now)
-        case .restarting: false
-        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .settingAside,
-            .leaving, .retired, .alarmed:
-            true
         }
     }
 
@@ -137,18 +129,10 @@ extension ClusterCoordinator {
         if ownRole != nil { isSucceeding = false }
         let (standing, due) = standing(at: now.boot)
         standingDue = due
-        if case .restarting = stage { admitSlowStart(at: now, into: &actions) }
         let isHeir = ownRole == .agent && configuration.role == .auto
         let former = published[ClusterFactKey.standing] ?? standings[configuration.node]?.encoded
         guard standing.obstacle != .none || isHeir || former != nil, former != standing.encoded
         else { return }
         publish(ClusterFactKey.standing, standing.encoded, into: &actions)
-    }
-    /// An earlier life of this node may have said that its datastore works.
-    private mutating func admitSlowStart(at now: Now, into actions: inout [ClusterAction]) {
-        let since = observed.answeredAt ?? now.boot
-        observed.answeredAt = since
-        let due = since + ClusterTiming.silenceLimit
-        if due <= now.boot { withdrawFacts(into: &actions) } else { standingDue = due }
     }
 }

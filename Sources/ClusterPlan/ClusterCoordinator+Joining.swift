@@ -135,8 +135,13 @@ extension ClusterCoordinator {
         return credibleServers(among: others.keys + (isReadyServer ? [configuration.node] : []))
     }
 
-    /// Those of the certified cluster.
-    package var readyServers: [NodeID] { founding.readyCluster.map(readyServers(of:)) ?? [] }
+    /// Those of the certified cluster. A server that was not heard from since this node started has
+    /// only a stored fact, and is listed only while there is no other.
+    package var readyServers: [NodeID] {
+        let servers = founding.readyCluster.map(readyServers(of:)) ?? []
+        let present = servers.filter { peers[$0]?.isPresent == true }
+        return present.isEmpty ? servers : present
+    }
 
     /// The other ready servers, and the owner while it has not said anything; in node order.
     func serversToAsk(in cluster: ClusterIdentity) -> [NodeID] {

@@ -29,12 +29,16 @@ extension ClusterCoordinator {
         var giveUpAt: BootInstant?
         /// A server has removed this machine.
         var isRemoved = false
+        /// Why the machine joins again after its removal; `nil` if it leaves permanently.
+        var rejoinReason: String?
     }
 
     /// A machine that asks this server to remove it from the datastore.
     struct Leaver: Hashable, Sendable {
         var identity: HostIdentity
         var nonce: [UInt8]
+        /// For the log.
+        var reason: String
     }
 
     /// Begins to leave; `cluster status` tells how far it is.
@@ -65,7 +69,20 @@ extension ClusterCoordinator {
         guard pending == nil, notBefore == nil else { return }
         // After a reset nobody is left who could remove it, or needs to.
         if current.isRemoved || founding.generation > current.cluster.generation {
-            order(.retire(generation: current.cluster.generation), at: now, into: &actions)
+            let generation = current.cluster.generation
+            if let reason = current.rejoinReason {
+                enter(.settingAside(generation: generation, reason: reason), at: now)
+                order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
+            } else {
+                order(.retire(generation: generation), at: now, into: &actions)
+            }
+            return
+        }
+        let isWaiting = current.giveUpAt.map { now.boot < $0 } ?? false
+        if current.rejoinReason != nil, !isWaiting, !hasOtherReadyServer {
+            // The others lost their quorum before the removal, so they may need this member.
+            enter(.restarting(current.cluster, current.role), at: now)
+            order(.restartExisting(servers: serverAddresses), at: now, into: &actions)
             return
         }
         var departure = current
@@ -94,13 +111,20 @@ extension ClusterCoordinator {
     }
 
     /// A machine says that it leaves; the tunnel says that it is that machine.
-    mutating func takeLeave(_ nonce: [UInt8], from peer: ClusterPeer) -> ClusterDropReason? {
+    mutating func takeLeave(
+        _ nonce: [UInt8], from peer: ClusterPeer, into actions: inout [ClusterAction]
+    ) -> ClusterDropReason? {
+        if admissions.departures.contains(.init(joiner: peer.id, nonces: [nonce])) {
+            answer(peer.id, .left(nonce: nonce), into: &actions)
+            return nil
+        }
         guard isReadyServer, let identity = identity(of: peer) else { return .unexpected }
         guard !isNameContested(of: peer) else { return .contestedName }
-        if case .expel(let current, _) = pending?.command, current.node == peer.id { return nil }
+        if case .expel(let current, _, _) = pending?.command, current.node == peer.id { return nil }
         admissions.leavers.removeAll { $0.identity.node == peer.id }
         guard admissions.leavers.count < AdmissionQueue.queueLimit else { return nil }
-        admissions.leavers.append(Leaver(identity: identity, nonce: nonce))
+        admissions.leavers.append(
+            Leaver(identity: identity, nonce: nonce, reason: "that node asked to leave or rejoin"))
         return nil
     }
 

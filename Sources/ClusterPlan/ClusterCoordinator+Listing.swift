@@ -77,8 +77,13 @@ extension NodeID {
     /// Whether a name in the datastore ends with the digits of this machine; the host name before
     /// them may change.
     func bears(memberName name: String) -> Bool {
-        name.utf8.count > 7 && name.dropLast(6).last == "-"
-            && UInt64(name.suffix(6), radix: 16) == bytes.prefix64 >> 40
+        NodeID.digits(inMemberName: name) == bytes.prefix64 >> 40
+    }
+
+    /// The six hex digits at the end of a name in the datastore; `nil` for a name of another form.
+    static func digits(inMemberName name: String) -> UInt64? {
+        guard name.utf8.count > 7, name.dropLast(6).last == "-" else { return nil }
+        return UInt64(name.suffix(6), radix: 16)
     }
 }
 

@@ -76,7 +76,9 @@ extension ClusterCoordinator {
             return
         }
         if role == .server, let leaver = admissions.takeLeaver(at: now.boot) {
-            order(.expel(leaver.identity, nonce: leaver.nonce), at: now, into: &actions)
+            order(
+                .expel(leaver.identity, nonce: leaver.nonce, reason: leaver.reason), at: now,
+                into: &actions)
             return
         }
         if role == .server, !admissions.queue.isEmpty {
@@ -124,7 +126,7 @@ extension ClusterCoordinator {
     /// The machine behind a client of the datastore; `nil` for machines outside the mesh.
     private func agent(of client: DatastoreClient) -> ClusterAgent? {
         let known = peers.values.filter { peer in
-            client.ipv4 != nil && peer.ipv4 == client.ipv4
+            peer.isAtAddress(client.ipv4, of: client.name)
                 || datastoreName(of: peer) == client.name
         }
         // A machine whose certificate was taken back is known by what it said before.
@@ -159,9 +161,11 @@ extension ClusterCoordinator {
     ) {
         let isHealthy = observed.last?.isHealthy ?? false
         if isHealthy { trouble = "" }
-        let fact = RoleFact(
-            cluster: cluster, role: role,
-            isReady: role == .server ? isReadyServer : isHealthy, name: ownName)
+        let fact = RoleFact(cluster: cluster, role: role, isReady: isServing, name: ownName)
+        // The ledger can return an entry that another run of this identity wrote.
+        if let stored = roleFacts[configuration.node], stored != fact {
+            published[ClusterFactKey.role] = nil
+        }
         publish(ClusterFactKey.role, fact.encoded, into: &actions)
         if role == .server, isHealthy, let members = observed.last?.members {
             let list = MemberListFact(cluster: cluster, members: members)

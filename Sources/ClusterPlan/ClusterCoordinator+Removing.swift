@@ -41,23 +41,27 @@ extension ClusterCoordinator {
         let member = last.members.first { $0.name == name }
         let currentName = renamedMachines[name] ?? name
         let bearers = peers.values.filter { peer in
-            datastoreName(of: peer) == currentName
-                || member?.ipv4 != nil && peer.ipv4 == member?.ipv4
+            datastoreName(of: peer) == currentName || peer.isAtAddress(member?.ipv4, of: name)
         }
         guard name != ownName, !bearers.contains(where: { $0.id == configuration.node }) else {
             throw .itself
         }
-        guard !bearers.contains(where: { $0.isAlive }) else { throw .alive(name) }
+        let isAlive = bearers.contains {
+            mayBeAlive($0, patience: ClusterTiming.hearing, at: now.boot)
+        }
+        guard !isAlive else { throw .alive(name) }
         let peer = bearers.min { $0.id < $1.id }
         let node = peer?.id ?? last.agents.first { $0.name == name }?.node ?? NodeID(.zero)
         // What is not known of it compares equal to nobody's.
         let identity = HostIdentity(
             name: name, node: node, ipv4: member?.ipv4 ?? peer?.ipv4 ?? .v4(0),
             ipv6: peer?.ipv6 ?? .v6(0, 0), dnsName: "")
-        if case .expel(let current, _) = pending?.command, current.name == name { return name }
+        if case .expel(let current, _, _) = pending?.command, current.name == name { return name }
         admissions.leavers.removeAll { $0.identity.name == name }
-        admissions.leavers.insert(
-            Leaver(identity: identity, nonce: random.bytes(JoinMessage.nonceCount)), at: 0)
+        let leaver = Leaver(
+            identity: identity, nonce: random.bytes(JoinMessage.nonceCount),
+            reason: "an operator ran `cluster remove`")
+        admissions.leavers.insert(leaver, at: 0)
         step(at: now, random: &random, into: &actions)
         return name
     }

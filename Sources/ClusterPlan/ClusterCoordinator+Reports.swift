@@ -61,7 +61,7 @@ extension ClusterCoordinator {
             startFailures = 0
             enter(.running(cluster, role), at: now)
         case .startFailed(let failure, let reason):
-            takeStartFailure(failure, reason, at: now, random: &random)
+            takeStartFailure(failure, reason, at: now, random: &random, into: &actions)
         case .observed(let observation): takeObservation(observation, at: now, into: &actions)
         case .unobservable(let reason): takeProbeFailure(reason, at: now, into: &actions)
         case .evicted: observed.noteChange(at: now.boot)
@@ -94,9 +94,17 @@ extension ClusterCoordinator {
     }
 
     private mutating func takeStartFailure(
-        _ failure: StartFailure, _ reason: String, at now: Now, random: inout SeededGenerator
+        _ failure: StartFailure, _ reason: String, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
     ) {
         trouble = reason
+        if failure == .inProgress { outage = nil } else { outage?.noteFailure() }
+        if failure == .dataLost, case .restarting(let cluster, let role) = stage,
+            mayReplaceLostData(at: now.boot)
+        {
+            beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
+            return
+        }
         switch failure {
         case .removed:
             guard case .starting(let cluster, _) = stage else {
@@ -105,7 +113,7 @@ extension ClusterCoordinator {
                 return
             }
             enter(.settingAside(generation: cluster.generation, reason: reason), at: now)
-        case .transient, .badGrant:
+        case .transient, .badGrant, .dataLost, .inProgress:
             var pause = random.duration(in: ClusterTiming.restartRange)
             var limit = ClusterTiming.agentBackoffLimit
             if case .starting(_, let role) = stage {
@@ -150,6 +158,8 @@ extension ClusterCoordinator {
             enter(.restarting(cluster, role), at: now)
             notBefore = now.boot + random.duration(in: ClusterTiming.restartRange)
             withdrawFacts(into: &actions)
+            updateReadiness(at: now.boot, into: &actions)
+            outage?.noteFailure()
         case .inspecting, .empty, .halted, .requesting, .starting, .restarting, .settingAside,
             .leaving, .retired, .alarmed:
             break
@@ -175,7 +185,7 @@ extension HostReport {
             (.admit(let admission), .mustConfirm(let joiner, let nonce, _)):
             joiner == admission.joiner.node && nonce == admission.nonce
         case (.evict(let ordered), .evicted(let memberID)): memberID == ordered
-        case (.expel(let leaver, let nonce), .expelled(let node, let answered)):
+        case (.expel(let leaver, let nonce, _), .expelled(let node, let answered)):
             node == leaver.node && answered == nonce
         case (.retire, .retired): true
         case (_, .failed): true

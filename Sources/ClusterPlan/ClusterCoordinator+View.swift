@@ -5,7 +5,8 @@ extension ClusterCoordinator {
     /// What this node knows about the cluster, for people and programs.
     package var view: ClusterView {
         ClusterView(
-            phase: viewPhase, role: viewRole, members: viewMembers, agents: knownAgents,
+            phase: viewPhase, role: viewRole, isServing: isServing, members: viewMembers,
+            agents: knownAgents,
             reason: viewReason, isAddressFixed: isAddressFixed)
     }
 
@@ -30,7 +31,7 @@ extension ClusterCoordinator {
         case .requesting, .starting: return .joining
         case .restarting, .running: return founding.isOwner ? .ready : .joined
         case .settingAside: return .fenced
-        case .leaving: return .joined
+        case .leaving(let departure): return departure.rejoinReason == nil ? .joined : .joining
         case .retired: return .none
         case .alarmed: return .alarm
         }
@@ -57,9 +58,10 @@ extension ClusterCoordinator {
             case .requesting(let attempt): attempt.answer.text
             case .starting: "starting as a member of the datastore"
             case .restarting: "starting the datastore with its own data"
-            case .running:
-                observed.last?.isHealthy ?? true ? "" : "the datastore does not answer"
+            case .running: runningReason
             case .settingAside(_, let reason): reason
+            case .leaving(let departure) where departure.rejoinReason != nil:
+                "rejoining: asking a server to remove the previous member"
             case .leaving(let departure):
                 departure.isRemoved
                     ? "stopping after it was removed" : "leaving: asking a server to remove it"
@@ -71,23 +73,18 @@ extension ClusterCoordinator {
         return first + " (" + told.dropFirst().joined(separator: "; ") + ")"
     }
 
+    private var runningReason: String {
+        guard let last = observed.last else { return "waiting for the datastore to respond" }
+        guard last.isHealthy else { return "the datastore does not answer" }
+        return isServing ? "" : "this machine is not a voting member of the datastore"
+    }
+
     private var isAddressFixed: Bool {
         switch stage {
         case .inspecting, .empty, .retired, .alarmed: false
         case .requesting(let attempt): attempt.target != nil
         case .founding, .halted, .starting, .restarting, .running, .settingAside, .leaving: true
         }
-    }
-
-    /// The members as this machine saw them last, or as a server published them.
-    var knownMembers: [DatastoreMember] {
-        seesOthers ? observed.last?.members ?? publishedMembers : publishedMembers
-    }
-
-    /// Since Kubernetes 1.32 an agent sees no machine but itself, and servers' facts say more.
-    private var seesOthers: Bool {
-        guard case .running(_, .agent) = stage, let last = observed.last else { return true }
-        return !last.members.isEmpty
     }
 
     private var viewMembers: [ClusterMember] {
@@ -107,7 +104,7 @@ extension ClusterCoordinator {
     }
 
     /// The cluster that facts must speak of to be shown here.
-    private var shownCluster: ClusterIdentity? {
+    var shownCluster: ClusterIdentity? {
         switch stage {
         case .running(let cluster, _), .restarting(let cluster, _), .starting(let cluster, _):
             cluster
@@ -118,18 +115,7 @@ extension ClusterCoordinator {
         }
     }
 
-    /// What the credible ready server with the lowest id published; live ones first.
-    private var publishedMembers: [DatastoreMember] {
-        guard let cluster = shownCluster else { return [] }
-        let owners = memberFacts.keys.sorted().filter { memberFacts[$0]?.cluster == cluster }
-        let alive = owners.filter { peers[$0]?.isAlive ?? false && roleFacts[$0]?.isReady ?? false }
-        guard
-            let owner = credibleServers(among: alive).first ?? credibleServers(among: owners).first
-        else { return [] }
-        return memberFacts[owner]?.members ?? []
-    }
-
-    /// The same for agents.
+    /// The agents as this machine saw them last, or as they report themselves.
     var knownAgents: [ClusterAgent] {
         if seesOthers, let observation = observed.last { return observation.agents }
         guard let cluster = shownCluster else { return [] }

@@ -13,6 +13,7 @@ import NetAddress
 ///                        \-> requesting -> starting -> running (joined) <-> restarting
 ///     any -> settingAside -> empty
 ///     running -> leaving -> retired
+///     running, restarting -> leaving -> settingAside (to rejoin)
 ///
 /// Nothing that could let another machine in (authority, address, grant) leaves the owner before
 /// `ready` is certified: only `running` servers of the certified cluster answer requests and
@@ -23,6 +24,8 @@ package struct ClusterCoordinator: Sendable {
     var founding = FoundingSummary(phase: .none)
     /// As many as the mesh has; the caller bounds it.
     var peers: [NodeID: ClusterPeer] = [:]
+    /// At most one per peer.
+    var sightings: [NodeID: Sighting] = [:]
     /// One small fact per owner; the ledger bounds the owners.
     var roleFacts: [NodeID: RoleFact] = [:]
     var memberFacts: [NodeID: MemberListFact] = [:]
@@ -35,6 +38,7 @@ package struct ClusterCoordinator: Sendable {
     var pending: PendingCommand?
     var admissions = AdmissionQueue()
     var observed = ObservedDatastore()
+    var outage: Outage?
     /// What was published last, so that only changes are published.
     var published: [String: [UInt8]] = [:]
     var notBefore: BootInstant?
@@ -86,6 +90,7 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) {
         peers = Dictionary(list.map { ($0.id, $0) }, uniquingKeysWith: { _, last in last })
+        updateSightings(at: now.boot)
         step(at: now, random: &random, into: &actions)
     }
 
@@ -147,7 +152,7 @@ package struct ClusterCoordinator: Sendable {
                 takeRefusal(nonce, reason, from: sender, at: now, random: &random)
             case .confirm(let nonce, let memberID):
                 takeConfirm(nonce, memberID, from: sender, at: now, random: &random)
-            case .leave(let nonce): takeLeave(nonce, from: peer)
+            case .leave(let nonce): takeLeave(nonce, from: peer, into: &actions)
             case .left(let nonce): takeLeft(nonce, from: sender)
             }
         if let refusal {
@@ -170,6 +175,7 @@ package struct ClusterCoordinator: Sendable {
     ) {
         advance(at: now, random: &random, into: &actions)
         succeedIfDue(at: now, random: &random, into: &actions)
+        updateReadiness(at: now.boot, into: &actions)
         publishStanding(at: now, into: &actions)
     }
 
@@ -287,6 +293,14 @@ enum ClusterTiming {
     static let foundingRetry = Duration.seconds(5)
     /// Machines find each other and exchange their ledgers in less, where they can.
     static let hearing = Duration.seconds(10)
+    /// Machines that are powered on together have booted and started their datastores in less.
+    static let bootLimit = Duration.seconds(180)
+    /// The mesh detects that a node is down in less, also on a busy machine.
+    static let detectionLimit = Duration.seconds(60)
+    /// One exit may be a `kill`, and a second may follow from the first.
+    static let crashLoopCount = 3
+    /// After a start, facts from the disk are refreshed and a cloned identity is detected in less.
+    static let rejoinDelay = Duration.seconds(15)
     /// Grants are short-lived; a joiner asks every two seconds.
     static let grantLifetime = Duration.seconds(120)
 }

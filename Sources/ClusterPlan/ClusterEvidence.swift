@@ -26,10 +26,13 @@ package struct ClusterEvidence: Hashable, Sendable {
         package var standing: ClusterStanding?
         /// See ``ClusterPeer/mayServe``.
         package var mayServe: Bool
+        /// Whether it was not heard from since a recent start of this node, or shut down recently.
+        package var mayBeBooting: Bool
 
         package init(
             name: String, presence: MachinePresence = .here, role: DatastoreRole? = nil,
-            isReady: Bool = true, standing: ClusterStanding? = nil, mayServe: Bool = true
+            isReady: Bool = true, standing: ClusterStanding? = nil, mayServe: Bool = true,
+            mayBeBooting: Bool = false
         ) {
             self.name = name
             self.presence = presence
@@ -37,6 +40,7 @@ package struct ClusterEvidence: Hashable, Sendable {
             self.isReady = isReady
             self.standing = standing
             self.mayServe = mayServe
+            self.mayBeBooting = mayBeBooting
         }
     }
 
@@ -79,6 +83,17 @@ package struct ClusterEvidence: Hashable, Sendable {
     package var isFoundingInVain = false
     /// Whether one server's data can become a cluster again without the others.
     package var isRestorable: Bool
+    package var condition = LocalCondition.working
+    /// Whether this machine's datastore exited or failed to start several times in a row.
+    package var isCrashLooping = false
+    /// Whether this machine's datastore has been down for longer than a start takes.
+    package var isOutageLong = false
+    /// Whether the other servers have a quorum. Set only while this machine's datastore is down.
+    package var othersHaveQuorum = false
+    /// Whether machines that were powered on together with this one may still be booting.
+    package var hasJustStarted = false
+    /// Whether ``members`` is the newest list that can be expected.
+    package var isMemberListReliable = true
 
     package init(
         node: NodeID, founding: FoundingSummary.Phase = .ready,
@@ -114,6 +129,17 @@ extension ClusterEvidence {
 
     /// Whether the datastore can decide; `true` while nobody knows its members.
     package var hasQuorum: Bool { voters.isEmpty || answering * 2 > voters.count }
+
+    /// Voters whose machines answer, whatever their datastores do.
+    var present: Int { voters.count { $0.node.flatMap { machines[$0] }?.presence == .here } }
+
+    /// Whether the machines that do not answer are enough to explain a lost quorum.
+    var isLostByAbsence: Bool { present * 2 <= voters.count }
+
+    /// Servers whose machines do not answer.
+    var absentees: [NodeID] {
+        members.compactMap(\.node).filter { machines[$0]?.presence != .here }
+    }
 }
 
 // MARK: - Succession
@@ -138,7 +164,8 @@ extension ClusterEvidence {
         let isUnderWay = machines.values.contains {
             $0.presence == .here && $0.standing?.obstacle == .becomesServer
         }
-        guard !isUnderWay, members.allSatisfy({ $0.isVoter && $0.isStarted && answers($0) })
+        guard isMemberListReliable, !isUnderWay,
+            members.allSatisfy({ $0.isVoter && $0.isStarted && answers($0) })
         else { return .postponed }
         let heirs = machines.filter { _, machine in
             machine.presence == .here && machine.role == .agent && machine.isReady

@@ -6,6 +6,9 @@ extension ClusterFinding {
         case .quorumLost: "quorum-lost"
         case .serverAbsent: "server-down"
         case .serverFails: "server-failing"
+        case .starting: "starting"
+        case .notListed: "not-a-member"
+        case .leaving: "leaving"
         case .serverStalled: "server-not-started"
         case .serverListedAsAgent: "server-listed-as-agent"
         case .memberUnknown: "member-unknown"
@@ -33,6 +36,9 @@ extension ClusterFinding {
                 isOwn
                     ? "the datastore on this machine does not answer"
                     : "the datastore on the server \(name) does not answer"
+            case .starting: "the datastore on this machine is starting and has not responded yet"
+            case .notListed: "this machine is not a voting member of the datastore"
+            case .leaving: "this machine is being removed from the datastore"
             case .serverStalled: "\(name) was admitted as a server and did not come up"
             case .serverListedAsAgent:
                 "\(name) says that it is a server, and the datastore lists it as an agent"
@@ -53,24 +59,32 @@ extension ClusterFinding {
         return detail.isEmpty ? words : "\(words) (\(detail))"
     }
 
-    /// What to do about it.
+    /// What to do about it: the harmless step first, then the last resort, if there is one.
     package var remedy: String {
+        ([firstStep] + [lastResort.map(advice)].compactMap { $0 }).joined(separator: "; ")
+    }
+
+    private var firstStep: String {
         switch issue {
-        case .quorumLost: quorumRemedy
-        case .serverAbsent:
-            "start \(name) or its network again"
-                + (canRemove ? "; if it is lost for good, say `\(removal)`" : "")
+        case .quorumLost:
+            absentees.isEmpty
+                ? "run `edgevpn-swift doctor` on each server to see why its datastore is down"
+                : "start \(absentees.joined(separator: " and ")) again"
+        case .serverAbsent: "start \(name) or its network again"
         case .serverFails:
-            "look at the datastore's log on \(place), and restart the datastore there"
+            isOwn
+                ? "fix that error (the datastore's log has the details); the node retries by itself"
+                : "wait if \(name) is starting; otherwise run `edgevpn-swift doctor` there"
+        case .starting: "wait; `edgevpn-swift wait-for cluster` returns when it is ready"
+        case .notListed: "wait; a server that was removed normally rejoins by itself"
+        case .leaving: "wait; the removal needs another server that is ready"
         case .serverStalled:
-            "look at `edgevpn-swift cluster status` and the node's log on \(place); the others take "
-                + "its place back in a few minutes, and it tries again"
-        case .serverListedAsAgent:
-            "restart the datastore on \(place); if it stays so, say `edgevpn-swift cluster leave` "
-                + "there"
-        case .memberUnknown, .memberRevoked: "say `\(removal)` on a server"
-        case .agentAbsent:
-            "nothing, if somebody switched it off; if it is gone for good, say `\(removal)`"
+            "look at `edgevpn-swift cluster status` and the node's log on \(place); it tries again "
+                + "by itself"
+        case .serverListedAsAgent: "restart the datastore on \(place)"
+        case .memberUnknown: "start that machine's node if it still exists"
+        case .memberRevoked: "make sure that the other servers are ready"
+        case .agentAbsent: "nothing, if somebody switched it off"
         case .agentFails: "look at the datastore's log on \(place)"
         case .joinFails(let obstacle): obstacle.remedy(on: place)
         case .foundingFails: "mend what is said there; the node tries it again by itself"
@@ -93,15 +107,25 @@ extension ClusterFinding {
         }
     }
 
-    private var quorumRemedy: String {
-        guard !absentees.isEmpty else { return "look at the datastore's log on the servers" }
-        let start = "start \(absentees.joined(separator: " and ")) again"
-        guard isRestorable else {
-            return start + "; if that is impossible, its manual says how one server goes on alone"
+    private func advice(_ step: DestructiveStep) -> String {
+        switch step {
+        case .remove where issue == .memberRevoked: "then run `\(removal)` on a server"
+        case .remove: "if it is permanently lost, run `\(removal)` on a server"
+        case .rejoin:
+            "if the problem persists, run `edgevpn-swift cluster rejoin` on \(place) to replace its "
+                + "data with a copy from the other servers"
+        case .restoreWithoutAbsentees:
+            "if that is impossible, run this on a remaining server: `edgevpn-swift cluster restore"
+                + absentees.map { " --without \($0)" }.joined() + "`"
+        case .restoreElsewhere:
+            "if the data is damaged, run `edgevpn-swift cluster restore` on a server whose data is "
+                + "intact"
+        case .restoreSnapshot:
+            "if the data is damaged, run `edgevpn-swift cluster restore SNAPSHOT`, because no other "
+                + "server has a copy"
+        case .manualRecovery:
+            "if that is impossible, follow the datastore's manual to recover from one server"
         }
-        let without = absentees.map { " --without \($0)" }.joined()
-        return start + "; if that is impossible, say on a server that is left: "
-            + "`edgevpn-swift cluster restore\(without)`"
     }
 
     private var subject: String { isOwn ? "this machine" : name }

@@ -21,6 +21,12 @@ package struct ClusterFinding: Hashable, Sendable {
         case serverAbsent(MachinePresence)
         /// The machine answers, and its datastore does not work.
         case serverFails
+        /// The datastore on this machine has not responded since it started.
+        case starting
+        /// The datastore does not list this server as a voting member.
+        case notListed
+        /// This machine is being removed from the datastore.
+        case leaving
         /// It was admitted as a server, and never started or never caught up.
         case serverStalled
         /// It calls itself a server, and the datastore lists it as an agent.
@@ -55,16 +61,14 @@ package struct ClusterFinding: Hashable, Sendable {
     package var detail: String = ""
     /// The host names of servers that do not answer, where the others lack a quorum.
     package var absentees: [String] = []
-    /// Whether the datastore can go on from the data of one server alone.
-    package var isRestorable = false
-    /// Whether the datastore has the quorum that a removal takes.
-    package var canRemove = true
+    /// The destructive step that the remedy may name, if the evidence justifies one.
+    package var lastResort: DestructiveStep?
 }
 
 extension ClusterFinding {
     package var level: Level {
         switch issue {
-        case .quorumLost, .revoked, .foundingFails: .outage
+        case .quorumLost, .revoked, .foundingFails, .starting, .notListed, .leaving: .outage
         case .serverFails, .agentFails, .joinFails: isOwn ? .outage : .problem
         case .serverAbsent, .serverStalled, .serverListedAsAgent, .memberUnknown, .memberRevoked:
             .problem
@@ -93,6 +97,11 @@ extension ClusterEvidence {
             }
         }
         result += joinFindings
+        // This machine is not ready even if no member list mentions it.
+        if condition != .working, !result.contains(where: { $0.level == .outage }) {
+            result.append(about(node, failure(of: node, as: machines[node]?.role)))
+        }
+        for index in result.indices { result[index].lastResort = lastResort(for: result[index]) }
         return result.enumerated().sorted { left, right in
             let (a, b) = (left.element, right.element)
             return a.level != b.level ? a.level > b.level : left.offset < right.offset
@@ -100,15 +109,13 @@ extension ClusterEvidence {
     }
 
     private var quorumFindings: [ClusterFinding] {
-        guard !hasQuorum else { return [] }
+        guard !hasQuorum, isLostByAbsence || condition != .starting else { return [] }
         // Those that are there cannot work without the others, and are not to blame.
         let answering = isLostByAbsence ? present : answering
         var finding = ClusterFinding(
             issue: .quorumLost(answering: answering, voters: voters.count), machine: nil, name: "",
             isOwn: false)
-        finding.absentees = members.compactMap(\.node).filter { machines[$0]?.presence != .here }
-            .map(name)
-        finding.isRestorable = isRestorable
+        finding.absentees = absentees.map(name)
         return [finding]
     }
 
@@ -118,7 +125,6 @@ extension ClusterEvidence {
         }
         var finding = about(id, .serverAbsent(machine.presence))
         finding.memberName = member.name.isEmpty ? nil : member.name
-        finding.canRemove = hasQuorum
         if machine.presence != .here { return [finding] }
         if member.isStalled {
             finding.issue = .serverStalled
@@ -128,16 +134,18 @@ extension ClusterEvidence {
         guard machine.role == .server, !machine.isReady, hasQuorum || !isLostByAbsence else {
             return []
         }
-        finding.issue = .serverFails
+        finding.issue = failure(of: id, as: .server)
         return [finding]
     }
 
-    /// Whether the machines that do not answer are enough to explain a lost quorum.
-    private var isLostByAbsence: Bool { present * 2 <= voters.count }
-
-    /// Voters whose machines answer, whatever their datastores do.
-    private var present: Int {
-        voters.count { $0.node.flatMap { machines[$0] }?.presence == .here }
+    /// What to report about a machine whose datastore is not ready.
+    private func failure(of id: NodeID, as role: DatastoreRole?) -> ClusterFinding.Issue {
+        switch id == node ? condition : .failing {
+        case .starting: .starting
+        case .unlisted: .notListed
+        case .leaving: .leaving
+        case .working, .failing: role == .agent ? .agentFails : .serverFails
+        }
     }
 
     private var agentFindings: [ClusterFinding] {
@@ -155,7 +163,7 @@ extension ClusterEvidence {
                 return finding
             }
             guard machine.role == .agent, !machine.isReady, hasQuorum else { return nil }
-            finding.issue = .agentFails
+            finding.issue = failure(of: agent.node, as: .agent)
             return finding
         }
     }
@@ -164,7 +172,7 @@ extension ClusterEvidence {
     private var joinFindings: [ClusterFinding] {
         let inside = Set(members.compactMap(\.node) + agents.map(\.node))
         return machines.keys.sorted().compactMap { id in
-            guard let machine = machines[id], machine.presence == .here,
+            guard let machine = machines[id], machine.presence == .here, !machine.mayBeBooting,
                 let obstacle = machine.standing?.obstacle, obstacle != .none,
                 obstacle != .becomesServer
             else { return nil }

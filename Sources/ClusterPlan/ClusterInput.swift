@@ -9,6 +9,7 @@ package enum ClusterInput: Hashable, Sendable {
     case message([UInt8], from: NodeID)
     case report(HostReport)
     case leave
+    case rejoin
     case remove(machine: String)
     case timeout
 }
@@ -16,11 +17,13 @@ package enum ClusterInput: Hashable, Sendable {
 /// Why an operator's wish is not granted.
 package enum ClusterRefusal: Error, Hashable, Sendable {
     case leaving(ClusterLeaveProblem)
+    case rejoining(ClusterRejoinProblem)
     case removing(ClusterRemoveProblem)
 
     package var text: String {
         switch self {
         case .leaving(let problem): problem.text
+        case .rejoining(let problem): problem.text
         case .removing(let problem): problem.text
         }
     }
@@ -50,6 +53,12 @@ extension ClusterCoordinator {
                 try leave(at: now, random: &random, into: &actions)
             } catch {
                 throw .leaving(error)
+            }
+        case .rejoin:
+            do throws(ClusterRejoinProblem) {
+                try rejoin(at: now, random: &random, into: &actions)
+            } catch {
+                throw .rejoining(error)
             }
         case .remove(let machine):
             do throws(ClusterRemoveProblem) {

@@ -59,6 +59,8 @@ package struct ClusterPeer: Hashable, Sendable {
     package var dnsLabel: String
     /// A hint for choosing whom to ask; it grants nothing.
     package var isAlive: Bool
+    /// Whether ``isAlive`` was observed since this node started. Until then a peer counts as alive.
+    package var isObserved: Bool
     /// Whether it may become a server: in the founding mode `voters` only machines that the admin
     /// key named may, everywhere else all may.
     package var mayServe: Bool
@@ -67,8 +69,8 @@ package struct ClusterPeer: Hashable, Sendable {
 
     package init(
         id: NodeID, staticKey: StaticPublicKey, ipv4: IPAddress?, ipv6: IPAddress,
-        hostname: String, dnsLabel: String? = nil, isAlive: Bool, mayServe: Bool = true,
-        routesPods: Bool = true
+        hostname: String, dnsLabel: String? = nil, isAlive: Bool, isObserved: Bool = true,
+        mayServe: Bool = true, routesPods: Bool = true
     ) {
         self.id = id
         self.staticKey = staticKey
@@ -77,9 +79,12 @@ package struct ClusterPeer: Hashable, Sendable {
         self.hostname = hostname
         self.dnsLabel = dnsLabel ?? hostname
         self.isAlive = isAlive
+        self.isObserved = isObserved
         self.mayServe = mayServe
         self.routesPods = routesPods
     }
+
+    var isPresent: Bool { isAlive && isObserved }
 }
 
 /// Which founding a datastore belongs to: the generation of the claim and the hash of the
@@ -169,6 +174,8 @@ package struct ClusterView: Hashable, Sendable {
     package var phase: Phase
     /// What this machine is in the datastore; `nil` while undecided or outside.
     package var role: DatastoreRole?
+    /// Whether the datastore was observed to work since it started, with this machine as a member.
+    package var isServing: Bool
     /// Sorted by name.
     package var members: [ClusterMember]
     /// Sorted by name.

@@ -32,11 +32,22 @@ package enum DatastoreLog {
             !isSystemds(line)
                 && !["Started ", "Stopped ", "Failed to start "].contains { line.hasPrefix($0) }
         }
-        return (fatalLine(among: output) ?? lines[end]).redacted
+        return message(of: fatalLine(among: output) ?? lines[end]).redacted
+    }
+
+    /// Returns the lines that prove that this member has lost log entries which it acknowledged.
+    ///
+    /// A leader never tells a follower to commit past the last entry that the follower acknowledged,
+    /// so raft panics when that entry is missing (`commitTo` in raft/log.go).
+    package static func rollbackLines(in output: String) -> Set<String> {
+        let lines = output.split(separator: "\n").filter {
+            $0.contains("tocommit(") && $0.contains(") is out of range [lastIndex(")
+        }
+        return Set(lines.map(String.init))
     }
 
     private static func exitCause(among lines: [Substring]) -> String? {
-        (fatalLine(among: lines) ?? lines.last)?.redacted
+        (fatalLine(among: lines) ?? lines.last).map(message)?.redacted
     }
 
     private static func fatalLine(among lines: [Substring]) -> Substring? {
@@ -62,6 +73,21 @@ package enum DatastoreLog {
     private static func isEntry(_ line: Substring) -> Bool {
         ["time=", "level=", "{"].contains { line.hasPrefix($0) } || klogSeverity(line) != nil
             || line.first?.isNumber == true
+    }
+
+    /// Reduces one of etcd's JSON lines to its message and error. Other lines stay as they are.
+    private static func message(of line: Substring) -> Substring {
+        guard line.first == "{", let message = field("msg", in: line) else { return line }
+        return field("error", in: line).map { "\(message): \($0)" } ?? message
+    }
+
+    private static func field(_ name: String, in line: Substring) -> Substring? {
+        guard let key = line.firstRange(of: "\"\(name)\":\"") else { return nil }
+        var isEscaped = false
+        return line[key.upperBound...].prefix { character in
+            defer { isEscaped = !isEscaped && character == "\\" }
+            return isEscaped || character != "\""
+        }
     }
 
     /// The `F` of `F0131 12:00:00.000000 ...`.

@@ -45,6 +45,8 @@ package struct Admission: Hashable, Sendable {
     package var livingNamesakes: Set<String> = []
     /// Names, in the datastore, of machines that have another hostname now.
     package var renamedMachines: Set<String> = []
+    /// Whether another machine is known to use the joiner's hostname at the same time.
+    package var isHostnameShared = false
 
     package init(
         nonce: [UInt8], joiner: HostIdentity, joinerKey: StaticPublicKey, request: [UInt8],
@@ -100,8 +102,8 @@ package enum HostCommand: Hashable, Sendable {
     case release(ClusterIdentity)
     /// Stop the datastore. No answer.
     case stop(reason: String)
-    /// Rename, never delete, what belongs to `generation`. Answered by `asideSet`.
-    case setAside(generation: UInt32)
+    /// Rename, never delete, what belongs to `generation`, and log `reason`. Answered by `asideSet`.
+    case setAside(generation: UInt32, reason: String = "")
     /// Make a key once and a signing request. Answered by `requestMade` or `failed`.
     case makeRequest(HostIdentity)
     /// Serve one joiner. Answered by `admitted`, `postponed`, `refused` or `mustConfirm`.
@@ -115,11 +117,11 @@ package enum HostCommand: Hashable, Sendable {
     case restartExisting(servers: [IPAddress] = [])
     /// Look at health, members and agents. Answered by `observed` or `unobservable`.
     case probe
-    /// Remove a member that never came up. Answered by `evicted`.
+    /// Remove a member that never came up, unless it votes by now. Answered by `evicted`.
     case evict(memberID: UInt64)
     /// Remove a machine that leaves, as member or agent, under its name or its address. Answered by
-    /// `expelled` or `failed`.
-    case expel(HostIdentity, nonce: [UInt8])
+    /// `expelled` or `failed`. `reason` is for the log.
+    case expel(HostIdentity, nonce: [UInt8], reason: String = "")
     /// This machine has left: stop, rename the data, remember it. Answered by `retired` or `failed`.
     case retire(generation: UInt32)
 }
@@ -196,6 +198,10 @@ package enum StartFailure: String, Hashable, Sendable {
     case removed
     /// The grant did not open, names another cluster or machine, or never let this one in.
     case badGrant
+    /// The member's data is missing or was rolled back: join again if the others have a quorum.
+    case dataLost
+    /// Nothing is wrong: a slow start or a restore is under way. Try again, as for `transient`.
+    case inProgress
 }
 
 /// Why a joiner has to come back.

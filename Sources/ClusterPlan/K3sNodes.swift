@@ -8,7 +8,7 @@ package struct K3sNode: Hashable, Sendable {
     package var name: String
     package var ipv4: IPAddress?
     package var isServer: Bool
-    /// A server whose etcd member votes.
+    /// A server whose etcd member has a vote, whether or not the member is reachable.
     package var isVoter: Bool
     package var isReady: Bool
     /// It is being deleted and waits for a finalizer: for everybody but a machine of the same name
@@ -16,10 +16,12 @@ package struct K3sNode: Hashable, Sendable {
     package var isLeaving = false
     /// The Node's `spec.podCIDRs`.
     package var podNetworks: [IPPrefix] = []
+    /// A server whose Node remains although its etcd member is gone, as after a restore.
+    package var hasLostMember = false
 
     package init(
         id: UInt64, name: String, ipv4: IPAddress?, isServer: Bool, isVoter: Bool, isReady: Bool,
-        isLeaving: Bool = false
+        isLeaving: Bool = false, hasLostMember: Bool = false
     ) {
         self.id = id
         self.name = name
@@ -28,7 +30,11 @@ package struct K3sNode: Hashable, Sendable {
         self.isVoter = isVoter
         self.isReady = isReady
         self.isLeaving = isLeaving
+        self.hasLostMember = hasLostMember
     }
+
+    /// A server that is still joining: its etcd member has never had a vote.
+    package var isLearner: Bool { isServer && !isVoter && !hasLostMember }
 
     package var member: DatastoreMember {
         DatastoreMember(id: id, name: name, ipv4: ipv4, isStarted: true, isLearner: !isVoter)
@@ -39,19 +45,22 @@ extension K3sPlan {
     /// More Nodes than a mesh of the planned size has.
     package static let nodeLimit = 4096
 
-    /// What `kubectl get nodes` is asked to print: one line of seven columns per Node.
+    /// What `kubectl get nodes` is asked to print: one line of eight columns per Node.
     package static let nodeColumns =
         "custom-columns=NAME:.metadata.name,UID:.metadata.uid,"
         + "IP:.status.addresses[?(@.type==\"InternalIP\")].address,"
         + "ETCD:.metadata.labels.node-role\\.kubernetes\\.io/etcd,"
-        + "VOTER:.status.conditions[?(@.type==\"EtcdIsVoter\")].status,"
+        + "VOTER:.status.conditions[?(@.type==\"EtcdIsVoter\")].reason,"
         + "READY:.status.conditions[?(@.type==\"Ready\")].status,"
-        + leavingColumn
-
-    package static let leavingColumn = "GONE:.metadata.deletionTimestamp,PODS:.spec.podCIDRs[*]"
+        + "GONE:.metadata.deletionTimestamp,PODS:.spec.podCIDRs[*]"
 
     /// Reads what `kubectl get nodes` printed with ``nodeColumns``; `nil` when a line has another
     /// shape. Versions without the condition EtcdIsVoter label a server only once it votes.
+    ///
+    /// The condition's status is False for an unreachable voter too, so only its reason is read:
+    /// MemberNotLearner, Unhealthy, MemberIsLearner or NotAMember (`manageLearners` and
+    /// `setEtcdStatusCondition` in K3s' pkg/etcd/etcd.go). An unknown reason counts as a voter,
+    /// because a voter is never evicted.
     package static func nodes(inList text: String) -> [K3sNode]? {
         var nodes: [K3sNode] = []
         for line in text.split(separator: "\n") {
@@ -62,12 +71,14 @@ extension K3sPlan {
             let address = fields[2].split(separator: ",").lazy.compactMap { IPAddress(String($0)) }
                 .first { $0.isIPv4 }
             let isServer = fields[3] == "true"
-            nodes.append(
-                K3sNode(
-                    id: id, name: String(fields[0].prefix(253)), ipv4: address, isServer: isServer,
-                    isVoter: isServer && (fields[4] == "True" || fields[4] == "<none>"),
-                    isReady: fields[5] == "True", isLeaving: fields[6] != "<none>"))
-            nodes[nodes.count - 1].podNetworks = PodNetworkFile.networks(in: fields[7])
+            let hasLostMember = isServer && fields[4] == "NotAMember"
+            var node = K3sNode(
+                id: id, name: String(fields[0].prefix(253)), ipv4: address, isServer: isServer,
+                isVoter: isServer && !hasLostMember && fields[4] != "MemberIsLearner",
+                isReady: fields[5] == "True", isLeaving: fields[6] != "<none>",
+                hasLostMember: hasLostMember)
+            node.podNetworks = PodNetworkFile.networks(in: fields[7])
+            nodes.append(node)
         }
         return nodes
     }
@@ -104,48 +115,37 @@ extension K3sPlan {
     ///   - reservation: the joiner that holds the place for joining servers, by its name.
     ///
     /// A Node of the joiner's own name goes only when the joiner names its id (its data and its
-    /// node password are lost, since it asks without any). A Node of the same host name under an
-    /// older identity goes when Kubernetes finds it not ready and no living machine of the mesh
-    /// bears its name. A Node that is being deleted already stands in the way of its own name only:
+    /// node password are lost, since it asks without any). The joiner's predecessor goes when
+    /// Kubernetes finds it not ready and its node is not alive in the mesh. An address alone proves
+    /// nothing. A Node that is being deleted already stands in the way of its own name only:
     /// a kubelet that finds it there would be without a Node soon.
     package static func admissionStep(
         _ admission: Admission, nodes listed: [K3sNode], reservation: String?
     ) -> AdmissionStep {
         let joiner = admission.joiner
-        if let own = listed.first(where: { $0.name == joiner.name }) {
+        if let own = listed.first(where: { joiner.isMember(named: $0.name, at: $0.ipv4) }) {
             return own.isLeaving || admission.replaces == own.id
                 ? .remove(own.name) : .confirm(own.id)
         }
         let nodes = listed.filter { !$0.isLeaving }
-        if let sameAddress = nodes.first(where: { $0.ipv4 == joiner.ipv4 }) {
-            return sameAddress.isReady ? .refuse(.addressInUse) : .remove(sameAddress.name)
+        let predecessor = admission.predecessor(among: nodes.map(\.name))
+        if let former = nodes.first(where: { $0.name == predecessor }) {
+            let isAlive = admission.livingNamesakes.contains(former.name)
+            if !isAlive, !former.isReady { return .remove(former.name) }
+            // The mesh and Kubernetes need a while to see that a machine is gone.
+            let mayFreeSlot = admission.preference != .agent && (former.isServer || !isAlive)
+            if mayFreeSlot || former.ipv4 == joiner.ipv4 { return .postpone(.anotherJoining) }
         }
-        let namesakes = nodes.filter { isFormerLife($0, of: admission) }
-        if let stale = namesakes.first(where: { !$0.isReady }) { return .remove(stale.name) }
+        if nodes.contains(where: { $0.ipv4 == joiner.ipv4 }) { return .refuse(.addressInUse) }
         if admission.preference == .agent { return .grantAgent }
-        // Kubernetes needs a while to see that a machine is gone; its place may become free.
-        if !namesakes.isEmpty { return .postpone(.anotherJoining) }
-        let servers = nodes.filter(\.isServer)
-        if servers.count >= admission.serverLimit {
+        let isAnotherJoining = nodes.contains(where: \.isLearner)
+        if nodes.count(where: \.isServer) >= admission.serverLimit {
             if admission.preference == .server { return .postpone(.full) }
-            return servers.allSatisfy(\.isVoter) ? .grantAgent : .postpone(.anotherJoining)
+            return isAnotherJoining ? .postpone(.anotherJoining) : .grantAgent
         }
         if let reservation {
             return reservation == joiner.name ? .grantServer : .postpone(.anotherJoining)
         }
-        return servers.allSatisfy(\.isVoter) ? .reserve : .postpone(.anotherJoining)
-    }
-
-    /// Whether a Node bears the joiner's host name under another identity that no living machine has.
-    package static func isFormerLife(_ node: K3sNode, of admission: Admission) -> Bool {
-        node.name != admission.joiner.name
-            && hostLabel(node.name) == hostLabel(admission.joiner.name)
-            && !admission.livingNamesakes.contains(node.name)
-            && !admission.renamedMachines.contains(node.name)
-    }
-
-    /// `host` of `host-1a2b3c`.
-    private static func hostLabel(_ name: String) -> Substring {
-        name.dropLast(7)
+        return isAnotherJoining ? .postpone(.anotherJoining) : .reserve
     }
 }

@@ -80,7 +80,7 @@ package struct SimulatedDatastores {
                 clusters[cluster]?.members.removeAll { $0.id == memberID && !$0.isStarted }
             }
             return .evicted(memberID: memberID)
-        case .expel(let leaver, let nonce):
+        case .expel(let leaver, let nonce, _):
             for cluster in clusters.keys {
                 clusters[cluster]?.members.removeAll { $0.name == leaver.name }
                 clusters[cluster]?.agents.removeAll { $0.name == leaver.name }

@@ -9,7 +9,8 @@ struct ClusterCommand: AsyncParsableCommand, NodeCommand {
         commandName: "cluster", abstract: "Inspect and manage the etcd or Kubernetes cluster.",
         subcommands: [
             Status.self, Explain.self, Init.self, Takeover.self, Reset.self, Keep.self, Leave.self,
-            Remove.self, Restore.self, Upgrade.self, Env.self, Kubeconfig.self, MayStart.self,
+            Rejoin.self, Remove.self, Restore.self, Upgrade.self, Env.self, Kubeconfig.self,
+            MayStart.self,
         ], defaultSubcommand: Status.self)
 
     struct Status: AsyncParsableCommand, NodeCommand {

@@ -215,8 +215,8 @@ struct WaitForCommand: AsyncParsableCommand {
         abstract: "Wait until a condition of the mesh holds.",
         discussion: """
             Conditions: node (a node answers here), peers:N (N other machines are alive), \
-            machine:NAME (that machine is alive), cluster (there is a cluster, its datastore has a \
-            quorum, and this machine's part in it works), ledger:BUCKET/KEY (an entry exists). The \
+            machine:NAME (that machine is alive), cluster (the datastore has responded since it \
+            started, has a quorum, and lists this machine), ledger:BUCKET/KEY (an entry exists). The \
             exit code is 0 when it holds, 1 when the time is over.
             """)
 

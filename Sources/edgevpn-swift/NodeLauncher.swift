@@ -132,6 +132,7 @@ enum NodeLauncher {
                         directory: "\(directory)/cluster", privateKey: key,
                         clusterToken: "edgevpn-\(token.meshID.hex)")
                     host.runner = datastore
+                    host.log = { logger.warning("\($0)") }
                     let executor = ClusterExecutor(settings: host, report: report)
                     executors.fill(executor)
                     return LocalExecutor(executor)

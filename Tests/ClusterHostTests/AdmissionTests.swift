@@ -75,8 +75,10 @@ import Testing
         let numbers = 1...count
         write(
             scratch.path + "/nodes",
-            numbers.map { "n\($0)-111111 0000000\($0)-0 10.0.0.\($0) true <none> True <none>\n" }
-                .joined())
+            numbers.map {
+                "n\($0)-111111 0000000\($0)-0 10.0.0.\($0) true <none> True <none> <none>\n"
+            }
+            .joined())
         let members = numbers.map { "\"n\($0)\":\"https://10.0.0.\($0):2380\"" }
         write(
             scratch.path + "/members", "{\"members\":{\(members.joined(separator: ","))}}\n")

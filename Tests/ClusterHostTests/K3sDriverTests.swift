@@ -50,7 +50,8 @@ import Testing
             run(["/bin/chmod", "755", scratch.path + "/k3s"])
             write(
                 scratch.path + "/nodes",
-                "n1-111111 5d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.1 true True True <none>\n")
+                "n1-111111 5d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.1 true True True <none> <none>\n"
+            )
             var settings = settings(scratch.path + "/cluster", key: 82)
             var k3s = K3sSettings(
                 program: scratch.path + "/k3s", dataDirectory: scratch.path + "/data",
@@ -352,7 +353,7 @@ import Testing
         write(
             list,
             own
-                + "n2-333333 6d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.9 true True Unknown <none>\n"
+                + "n2-333333 6d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.9 true True Unknown <none> <none>\n"
         )
         _ = machine.admitAgent(to: cluster)
         #expect(run(["/bin/cat", list]).output == own)

@@ -52,7 +52,7 @@ import Testing
                 exit 1
                 ;;
             *'get node n1-111111'*)
-                echo 'n1-111111 5d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.1 <none> <none> True <none>'
+                echo 'n1-111111 5d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.1 <none> <none> True <none> <none>'
                 ;;
             *) exit 1 ;;
             esac

@@ -191,7 +191,7 @@ import Testing
         try await executor.pause(DatastorePause(.held, reason: "n2 restores"))
         #expect(box.takeAll() == [.exited(reason: "n2 restores")])
         executor.execute(.restartExisting())
-        #expect(box.next() == .startFailed(.transient, reason: "n2 restores"))
+        #expect(box.next() == .startFailed(.inProgress, reason: "n2 restores"))
         try await executor.pause(DatastorePause(.outdated, reason: "n2 restored"))
         _ = box.takeAll()
         executor.execute(.restartExisting())

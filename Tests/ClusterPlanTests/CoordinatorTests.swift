@@ -151,7 +151,9 @@ import Testing
         #expect(mesh.run(for: .seconds(30)) { $0.hosts[0].setAside == [1] })
         #expect(mesh.store.running.isEmpty)
         let stop = mesh.history.firstIndex { if case .stop = $0.command { true } else { false } }
-        let aside = mesh.history.firstIndex { $0.command == .setAside(generation: 1) }
+        let aside = mesh.history.firstIndex {
+            if case .setAside(generation: 1, _) = $0.command { true } else { false }
+        }
         #expect(stop != nil && aside != nil && (stop ?? 0) < (aside ?? 0))
         #expect(mesh.violations == [])
     }

@@ -158,6 +158,25 @@ import Testing
         admission.preference = .agent
         #expect(step([9: EtcdPlan.silenceLimit]) == .grantAgent)
     }
+
+    @Test("A member whose node is alive in the mesh is not replaced while its etcd restarts")
+    func livingNamesakeStays() {
+        var admission = admission()
+        admission.joiner.name = "b-222222"
+        admission.livingNamesakes = ["b-999999"]
+        let members = [member(1, "a-111111", at: 1), member(9, "b-999999", at: 9)]
+        let step = EtcdPlan.admissionStep(admission, members: members, silence: [9: .seconds(600)])
+        #expect(step == .postpone(.anotherJoining))
+    }
+
+    @Test("A wiped machine replaces its member also when it gets the same address")
+    func wipedMachineAtItsOldAddress() {
+        var admission = admission()
+        admission.joiner.name = "b-222222"
+        let members = [member(1, "a-111111", at: 1), member(9, "b-999999", at: 2)]
+        let step = EtcdPlan.admissionStep(admission, members: members, silence: [9: .seconds(30)])
+        #expect(step == .remove(9))
+    }
 }
 
 @Suite struct CodingTests {

@@ -79,17 +79,19 @@ import Testing
     /// As `kubectl` 1.32 and 1.20 print the columns; the addresses of dual stack share one.
     @Test func nodesAreReadAsKubectlPrintsThem() {
         let text = """
-            n1-1a2b3c   5d9ab0aa-7e2f-4b4c-9c56-0123456789ab   10.1.0.1,fd00::1   true     True     True      <none>
-            n2-aaaaaa   15d9ab0a-7e2f-4b4c-9c56-0123456789ab   10.1.0.2           true     False    Unknown   <none>
-            n3-bbbbbb   25d9ab0a-7e2f-4b4c-9c56-0123456789ab   10.1.0.3           true     <none>   True      2026-12-18T17:00:00Z
-            n4-cccccc   35d9ab0a-7e2f-4b4c-9c56-0123456789ab   <none>             <none>   <none>   False     <none>
+            n1-1a2b3c   5d9ab0aa-7e2f-4b4c-9c56-0123456789ab   10.1.0.1,fd00::1   true     MemberNotLearner   True      <none>   10.42.0.0/24,fd42::/64
+            n2-aaaaaa   15d9ab0a-7e2f-4b4c-9c56-0123456789ab   10.1.0.2           true     MemberIsLearner    Unknown   <none>   <none>
+            n3-bbbbbb   25d9ab0a-7e2f-4b4c-9c56-0123456789ab   10.1.0.3           true     <none>   True      2026-12-18T17:00:00Z   <none>
+            n4-cccccc   35d9ab0a-7e2f-4b4c-9c56-0123456789ab   <none>             <none>   <none>   False     <none>   <none>
 
             """
+        var first = K3sNode(
+            id: 0x5D9A_B0AA_7E2F_4B4C, name: "n1-1a2b3c", ipv4: IPAddress("10.1.0.1"),
+            isServer: true, isVoter: true, isReady: true)
+        first.podNetworks = ["10.42.0.0/24", "fd42::/64"].compactMap { IPPrefix($0) }
         #expect(
             K3sPlan.nodes(inList: text) == [
-                K3sNode(
-                    id: 0x5D9A_B0AA_7E2F_4B4C, name: "n1-1a2b3c", ipv4: IPAddress("10.1.0.1"),
-                    isServer: true, isVoter: true, isReady: true),
+                first,
                 K3sNode(
                     id: 0x15D9_AB0A_7E2F_4B4C, name: "n2-aaaaaa", ipv4: IPAddress("10.1.0.2"),
                     isServer: true, isVoter: false, isReady: false),
@@ -102,7 +104,34 @@ import Testing
             ])
         #expect(K3sPlan.nodes(inList: "") == [])
         #expect(K3sPlan.nodes(inList: "Error from server") == nil)
-        #expect(K3sPlan.nodes(inList: "a zz 10.1.0.1 true True True <none>") == nil)
+        #expect(K3sPlan.nodes(inList: "a zz 10.1.0.1 true True True <none> <none>") == nil)
+    }
+
+    private func server(_ number: Int, reason: String) throws -> K3sNode {
+        let line =
+            "s\(number)-00000\(number) \(number)-0 10.1.1.\(number) true \(reason) Unknown <none> <none>"
+        return try #require(K3sPlan.nodes(inList: line)?.first)
+    }
+
+    @Test(
+        "A server is a learner only if K3s gives that reason",
+        arguments: [
+            ("MemberNotLearner", true, false), ("Unhealthy", true, false), ("<none>", true, false),
+            ("OfALaterRelease", true, false), ("MemberIsLearner", false, true),
+            ("NotAMember", false, false),
+        ])
+    func voterReasons(reason: String, isVoter: Bool, isLearner: Bool) throws {
+        let node = try server(1, reason: reason)
+        #expect(node.isVoter == isVoter && node.isLearner == isLearner)
+    }
+
+    @Test(
+        "A server that is off blocks no join and keeps its slot",
+        arguments: ["Unhealthy", "NotAMember"])
+    func absentServerBlocksNoJoin(reason: String) throws {
+        let off = try server(3, reason: reason)
+        #expect(step([node("a-000001", 1), node("b-000002", 2), off]) == .grantAgent)
+        #expect(step([node("a-000001", 1), off]) == .reserve)
     }
 
     @Test func oneFinalizerIsTakenOffAndTheOthersStay() {
@@ -132,7 +161,7 @@ import Testing
 
     private func step(
         _ nodes: [K3sNode], preference: RolePreference = .auto, replaces: UInt64 = 0,
-        reservation: String? = nil, living: Set<String> = []
+        reservation: String? = nil, living: Set<String> = [], isShared: Bool = false
     ) -> K3sPlan.AdmissionStep {
         var admission = Admission(
             nonce: Array(0..<16), joiner: identity,
@@ -140,6 +169,7 @@ import Testing
             request: [1], preference: preference, serverLimit: 3, replaces: replaces,
             cluster: ClusterIdentity(generation: 1, caHash: hash))
         admission.livingNamesakes = living
+        admission.isHostnameShared = isShared
         return K3sPlan.admissionStep(admission, nodes: nodes, reservation: reservation)
     }
 
@@ -191,14 +221,17 @@ import Testing
         #expect(step(others + [old]) == .remove("pi-ffffff"))
         #expect(step(others + [node("pi-ffffff", 6)]) == .postpone(.anotherJoining))
         // Another living machine may have the same host name.
-        #expect(step(others + [old], living: ["pi-ffffff"]) == .grantAgent)
-        #expect(step([others[0], old], living: ["pi-ffffff"]) == .reserve)
+        #expect(step(others + [old], living: ["pi-ffffff"]) == .postpone(.anotherJoining))
+        #expect(step(others + [old], isShared: true) == .grantAgent)
+        #expect(step([others[0], old], isShared: true) == .reserve)
+        // A hostname that several members use identifies none of them.
+        #expect(step([others[0], node("pi-eeeeee", 7), old]) == .grantAgent)
     }
 
-    @Test func aForeignNodeAtTheJoinersAddressIsNotOverwrittenWhileItLives() {
+    @Test func aNodeIsNotDeletedBecauseTheJoinerHasItsAddress() {
         let rival = node("rival-000009", 5)
         #expect(step([node("a-000001", 1), rival]) == .refuse(.addressInUse))
         let dead = node("rival-000009", 5, ready: false)
-        #expect(step([node("a-000001", 1), dead]) == .remove("rival-000009"))
+        #expect(step([node("a-000001", 1), dead]) == .refuse(.addressInUse))
     }
 }

@@ -37,6 +37,10 @@ struct SimulatedHost {
     /// The same, only for what an agent runs.
     var isBrokenAsAgent = false
     var hasVoidGrant = false
+    /// How every start with the present data fails.
+    var damage: StartFailure?
+    /// The process runs, but its API does not respond yet.
+    var isSlow = false
     /// Generations that were renamed.
     var setAside: [UInt32] = []
     /// Grants this host opened; a second use is a mistake.
@@ -103,11 +107,12 @@ extension SimulatedMesh {
         case .stop:
             stopProcess(on: index)
             return nil
-        case .setAside(let generation):
+        case .setAside(let generation, _):
             check(
                 store.running[hosts[index].memberID] == nil || hosts[index].memberID == 0,
                 "data was set aside while its process ran")
             hosts[index].setAside.append(generation)
+            hosts[index].damage = nil
             hosts[index].local = .none
             hosts[index].memberID = 0
             hosts[index].isPromoted = false
@@ -120,18 +125,20 @@ extension SimulatedMesh {
         case .restartExisting: return restart(on: index)
         case .probe:
             guard store.hasQuorum else { return .unobservable(reason: "no quorum") }
-            return .observed(
-                Observation(isHealthy: true, members: store.members, agents: store.agents))
+            if hosts[index].isSlow { return .unobservable(reason: "connection refused") }
+            let members = store.members + staleMembers.filter { !store.members.contains($0) }
+            return .observed(Observation(isHealthy: true, members: members, agents: store.agents))
         case .evict(let memberID):
             remove(memberID, why: "evicted")
             return .evicted(memberID: memberID)
-        case .expel(let leaver, let nonce):
+        case .expel(let leaver, let nonce, _):
             guard store.hasQuorum else { return .failed(reason: "no quorum") }
             // It leaves while it runs.
             for member in store.members where member.name == leaver.name {
                 store.running[member.id] = nil
             }
             store.members.removeAll { $0.name == leaver.name }
+            staleMembers.removeAll { $0.name == leaver.name }
             store.agents.removeAll { $0.node == leaver.node }
             return .expelled(leaver.node, nonce: nonce)
         case .retire:
@@ -246,6 +253,7 @@ extension SimulatedMesh {
             if !store.agents.contains(agent) { store.agents.append(agent) }
             return .running(cluster, .agent)
         case .server(let cluster):
+            if let damage = hosts[index].damage { return .startFailed(damage, reason: "bad data") }
             let id = hosts[index].memberID
             guard let position = store.members.firstIndex(where: { $0.id == id }) else {
                 return store.hasQuorum

@@ -18,6 +18,8 @@ struct SimulatedMesh {
         var life = 0
         var commands: [HostCommand] = []
         var isBusy = false
+        /// Nodes that were down when this one restarted and have stayed down: it knows no state.
+        var unheard: Set<Int> = []
     }
 
     enum Event {
@@ -56,6 +58,12 @@ struct SimulatedMesh {
     /// What every node was told to do, for scenarios that look at the order.
     var history: [(node: Int, command: HostCommand)] = []
     let serverLimit: Int
+    /// Hostnames other than the default, `n` and the index.
+    var hostnames: [Int: String] = [:]
+    /// Whether a restarted node has to hear from a peer to learn its state, as in the real mesh.
+    var forgetsStates = false
+    /// Members that probes list until they are removed, as an old K3s lists Nodes after a restore.
+    var staleMembers: [DatastoreMember] = []
 
     init(roles: [RolePreference], serverLimit: Int = 3, seed: UInt64 = 1) {
         random = SeededGenerator(seed: seed)
@@ -83,7 +91,7 @@ struct SimulatedMesh {
     }
 
     func name(_ index: Int) -> String {
-        EtcdPlan.memberName(hostname: "n\(index)", node: node(index))
+        EtcdPlan.memberName(hostname: hostnames[index] ?? "n\(index)", node: node(index))
     }
 
     func caHash(of index: Int) -> Bytes32 {
@@ -204,6 +212,18 @@ struct SimulatedMesh {
             owner: 0)
     }
 
+    /// Nodes 0 to 2 as ready servers. The other nodes have never run.
+    static func threeServers(of count: Int = 3, seed: UInt64 = 1) -> SimulatedMesh {
+        var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: count), seed: seed)
+        mesh.forgetsStates = true
+        for index in 3..<count { mesh.crash(index) }
+        mesh.foundByNode0()
+        let isFormed = mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) }
+        mesh.check(isFormed, "the cluster did not form")
+        mesh.run(for: .seconds(30)) { _ in false }
+        return mesh
+    }
+
     /// An operator's reset begins generation 2, and node `owner` claims it.
     mutating func foundAnew(by owner: Int) {
         foundings = []
@@ -231,6 +251,8 @@ struct SimulatedMesh {
     mutating func restart(_ index: Int) {
         guard !nodes[index].isUp else { return }
         nodes[index].isUp = true
+        for other in nodes.indices { nodes[other].unheard.remove(index) }
+        if forgetsStates { nodes[index].unheard = Set(nodes.indices.filter { !nodes[$0].isUp }) }
         nodes[index].coordinator = ClusterCoordinator(
             configuration: nodes[index].coordinator.configuration)
         let summary = nodes[index].summary
@@ -254,10 +276,12 @@ struct SimulatedMesh {
 
     mutating func tellMembership(_ index: Int) {
         let peers = nodes.indices.map { other in
-            ClusterPeer(
+            let isUnheard = nodes[index].unheard.contains(other)
+            return ClusterPeer(
                 id: node(other), staticKey: key(other), ipv4: .v4(0x0A01_0001 + UInt32(other)),
-                ipv6: .v6(0xFD00 << 48, UInt64(other)), hostname: "n\(other)",
-                isAlive: nodes[other].isUp, routesPods: !withoutPodRoutes.contains(other))
+                ipv6: .v6(0xFD00 << 48, UInt64(other)), hostname: hostnames[other] ?? "n\(other)",
+                isAlive: nodes[other].isUp || isUnheard, isObserved: !isUnheard,
+                routesPods: !withoutPodRoutes.contains(other))
         }
         apply(index) { [liars] in
             $0.membershipChanged(peers + liars, at: $1, random: &$2, into: &$3)
@@ -333,6 +357,20 @@ struct SimulatedMesh {
     // MARK: - Looking
 
     func view(_ index: Int) -> ClusterView { nodes[index].coordinator.view }
+
+    func findings(_ index: Int) -> [ClusterFinding] {
+        let unheard = nodes[index].unheard.map { (node($0), MachinePresence.unheard) }
+        var evidence = nodes[index].coordinator.evidence(
+            presence: Dictionary(uniqueKeysWithValues: unheard), at: now)
+        evidence.isRestorable = true
+        return evidence.findings
+    }
+
+    /// What `wait-for cluster` waits for.
+    func isReady(_ index: Int) -> Bool {
+        [.ready, .joined].contains(view(index).phase)
+            && !findings(index).contains { $0.level == .outage }
+    }
 
     func isComplete(servers: Int, agents: Int) -> Bool {
         nodes.indices.filter { nodes[$0].isUp && nodes[$0].coordinator.takesPart }

@@ -97,6 +97,7 @@ struct OperationTests {
                 ("POST /v1/cluster", #"{"order":"reset"}"#, 400),
                 ("POST /v1/cluster", #"{"order":"other"}"#, 400),
                 ("POST /v1/cluster/leave", "", 409),
+                ("POST /v1/cluster/rejoin", "", 409),
                 ("DELETE /v1/cluster/machines/b", "", 503),
                 ("POST /v1/cluster/restore", #"{"without":[]}"#, 409),
                 ("POST /v1/cluster/upgrade", #"{"file":"/k3s","anyVersion":false}"#, 409),

@@ -73,6 +73,11 @@ final class KubeadmDriver: DatastoreDriver {
         return "this machine's Node was deleted"
     }
 
+    /// ``KubeletService/stop()`` has done this already. Repeating it reports what is left.
+    func stopWorkloads(_ record: HostRecord?) -> [String] {
+        record == nil ? [] : Workloads.kubeadm(directory: directory, interface: interface).stop()
+    }
+
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
         // Without a record, the files on this machine are not the mesh's.
         guard record != nil else { return }
@@ -122,10 +127,33 @@ final class KubeadmDriver: DatastoreDriver {
     // MARK: - Running
 
     func checkReadiness(_ record: HostRecord) throws(HostFailure) {
-        if record.role == .server { try kubectl(.server).checkReadiness() }
         guard answers(Self.loopback, port: Self.kubeletHealthPort) else {
-            throw HostFailure("the kubelet does not accept connections")
+            throw HostFailure("the kubelet is not running; see its log")
         }
+        guard record.role == .server else { return }
+        do throws(HostFailure) {
+            try kubectl(.server).checkReadiness()
+        } catch {
+            guard !answers(Self.loopback, port: Self.etcdMetricsPort),
+                let cause = etcdOutput(record).flatMap(DatastoreLog.exitCause(in:))
+            else { throw error }
+            throw HostFailure("etcd is not running: \(cause)")
+        }
+    }
+
+    /// The kubelet keeps one numbered file for each start of a container.
+    func etcdOutput(_ record: HostRecord) -> String? {
+        let logs = directoryEntries(KubeadmFiles.podLogs)
+            .filter { $0.hasPrefix("kube-system_etcd-\(record.name)_") }
+            .map { "\(KubeadmFiles.podLogs)/\($0)/etcd" }
+            .flatMap { pod in directoryEntries(pod).map { "\(pod)/\($0)" } }
+            .filter { $0.hasSuffix(".log") }
+        guard let latest = logs.max(by: { modificationTime($0) < modificationTime($1) }) else {
+            return nil
+        }
+        // Each line starts with a timestamp, the stream and a flag.
+        return readLogLines(latest).split(separator: "\n")
+            .compactMap { $0.split(separator: " ", maxSplits: 3).last }.joined(separator: "\n")
     }
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {

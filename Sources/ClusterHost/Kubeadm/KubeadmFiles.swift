@@ -17,6 +17,7 @@ enum KubeadmFiles {
     static let kubeletFlags: String = kubelet + "/kubeadm-flags.env"
     /// Exists once the cluster has issued the kubelet's certificate.
     static let kubeletCertificate: String = kubelet + "/pki/kubelet-client-current.pem"
+    static let podLogs: String = "/var/log/pods"
     static let writeAheadLog: String = etcd + "/member/wal"
 
     /// What kubeadm creates, by directory, with the data last. The operator's static pods and other

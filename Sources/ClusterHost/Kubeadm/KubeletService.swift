@@ -63,12 +63,7 @@ final class KubeletService: InitSystem {
             removeFile(Self.permit)
             try? systemctl("stop", Self.unit)
         }
-        Workloads(
-            containerdSocket: "/run/containerd/containerd.sock",
-            mountRoots: [KubeadmFiles.kubelet + "/pods", KubeadmFiles.kubelet + "/plugins"],
-            devices: [PodNetwork.bridge], cniNetwork: PodNetwork.name, interface: interface,
-            podNetworks: [try? PodNetwork.subnet(in: directory)].compactMap(\.self)
-        ).stop()
+        Workloads.kubeadm(directory: directory, interface: interface).stop()
     }
 
     func adopt(unit: String) -> Bool { child?.adopt(unit: unit) ?? isRunning }
@@ -101,5 +96,16 @@ final class KubeletService: InitSystem {
     private func run(_ arguments: [String]) -> CommandOutput {
         runCommand(
             [locateProgram("systemctl") ?? "systemctl"] + arguments, limit: 90_000, interrupt: -1)
+    }
+}
+
+extension Workloads {
+    /// - Parameter directory: the executor's.
+    static func kubeadm(directory: String, interface: String) -> Workloads {
+        Workloads(
+            containerdSocket: "/run/containerd/containerd.sock",
+            mountRoots: [KubeadmFiles.kubelet + "/pods", KubeadmFiles.kubelet + "/plugins"],
+            devices: [PodNetwork.bridge], cniNetwork: PodNetwork.name, interface: interface,
+            podNetworks: [try? PodNetwork.subnet(in: directory)].compactMap(\.self))
     }
 }

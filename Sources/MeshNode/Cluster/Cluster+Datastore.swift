@@ -69,6 +69,13 @@ extension Cluster {
         }
     }
 
+    /// Starts to replace this machine's data with a copy from the other servers.
+    mutating func rejoin(_ context: inout StepContext) throws(ClusterRejoinProblem) {
+        if case .failure(.rejoining(let problem)) = stepCoordinator(.rejoin, &context) {
+            throw problem
+        }
+    }
+
     /// Orders the removal of a dead machine from the datastore.
     ///
     /// - Returns: its name there.
@@ -78,7 +85,7 @@ extension Cluster {
         switch stepCoordinator(.remove(machine: machine), &context) {
         case .success(let name): return name ?? machine
         case .failure(.removing(let problem)): throw problem
-        case .failure(.leaving): throw .notServing
+        case .failure(.leaving), .failure(.rejoining): throw .notServing
         }
     }
 }

@@ -41,6 +41,15 @@ extension Node {
         }
     }
 
+    /// Starts to replace this machine's data with a copy from the other servers.
+    package mutating func rejoinCluster(
+        at now: Now, into actions: inout [NodeAction]
+    ) throws(ClusterRejoinProblem) {
+        try step(at: now, into: &actions) { node throws(ClusterRejoinProblem) in
+            try node.cluster.rejoin(&node.context)
+        }
+    }
+
     /// Orders the removal of a dead machine from the datastore.
     ///
     /// - Returns: its name there.

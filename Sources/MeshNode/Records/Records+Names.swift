@@ -180,7 +180,7 @@ extension Records {
                     id: id, staticKey: member.certificate.staticKey, ipv4: member.address?.ipv4,
                     ipv6: member.certificate.ipv6, hostname: member.record?.hostname ?? id.short,
                     dnsLabel: names[id], isAlive: member.state != .dead && member.state != .left,
-                    mayServe: mayServe(member.certificate),
+                    isObserved: member.state != .unknown, mayServe: mayServe(member.certificate),
                     routesPods: member.routesPods || member.facts.podNetworks != nil)
             }
         }

@@ -158,8 +158,9 @@ extension NodeStatus {
     }
 
     private func explainTakeover(_ policy: GenesisPolicy, into text: inout FoundingExplanation) {
+        // The founder may just be booting, and both ways out discard its data.
         guard let owner = founding.owner, owner != id, let silence = founding.ownerSilence,
-            silence > .seconds(60)
+            silence > .seconds(180)
         else { return }
         text.next.append(
             "If \(name(owner)) still exists, start it: it goes on where it was "

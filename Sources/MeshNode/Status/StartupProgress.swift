@@ -112,7 +112,7 @@ package struct StartupProgress: Sendable {
             return status.founding.readyCertificate == nil
                 ? "\(founder) founds the cluster\(time)" : "\(founder) founded the cluster"
         case .datastore:
-            guard wantsCluster, status.cluster.hasPart else { return nil }
+            guard wantsCluster, status.cluster.isServing else { return nil }
             return switch status.cluster.role {
             case .agent: "\(status.hostname) is an agent of the datastore\(time)"
             case .server, nil: "\(status.hostname) is a server of the datastore\(time)"
@@ -200,8 +200,5 @@ extension MemberStatus {
 }
 
 extension ClusterView {
-    /// Whether this machine is in the datastore, as its founder or by joining.
-    fileprivate var hasPart: Bool { phase == .ready || phase == .joined }
-
-    fileprivate var works: Bool { hasPart && !findings.contains { $0.level == .outage } }
+    fileprivate var works: Bool { isServing && !findings.contains { $0.level == .outage } }
 }

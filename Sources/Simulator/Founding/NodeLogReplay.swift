@@ -269,6 +269,7 @@ extension NodeLogReplay {
         case .report(.observed), .founding, .fact, .message, .timeout: break
         case .report(let report): tell("the host: " + NodeLogText.words(report))
         case .leave: tell("an operator says `cluster leave`")
+        case .rejoin: tell("an operator runs `cluster rejoin`")
         case .remove(let machine): tell("an operator says `cluster remove \(machine)`")
         }
     }

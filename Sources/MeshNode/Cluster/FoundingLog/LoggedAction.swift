@@ -49,7 +49,7 @@ extension HostCommand {
         case .extendDeadline(let deadline): "extend-deadline \(deadline.nanoseconds)"
         case .release(let cluster): "release \(cluster.text)"
         case .stop(let reason): "stop \(quoted(reason))"
-        case .setAside(let generation): "set-aside \(generation)"
+        case .setAside(let generation, _): "set-aside \(generation)"
         case .makeRequest(let identity): "make-request \(identity.logText)"
         case .admit(let admission):
             "admit \(admission.joiner.logText) \(word(admission.nonce)) "
@@ -60,7 +60,7 @@ extension HostCommand {
         case .restartExisting(let servers): "restart \(words(servers) { "\($0)" })"
         case .probe: "probe"
         case .evict(let memberID): "evict \(memberID)"
-        case .expel(let identity, let nonce): "expel \(identity.logText) \(word(nonce))"
+        case .expel(let identity, let nonce, _): "expel \(identity.logText) \(word(nonce))"
         case .retire(let generation): "retire \(generation)"
         }
     }

@@ -94,6 +94,7 @@ extension ClusterInput {
         case .message(let bytes, let sender): "message \(sender) \(word(bytes))"
         case .report(let report): "report \(report.text)"
         case .leave: "leave"
+        case .rejoin: "rejoin"
         case .remove(let machine): "remove \(quoted(machine))"
         case .timeout: "timeout"
         }
@@ -115,6 +116,7 @@ extension ClusterInput {
             self = .message(try words.bytes(), from: sender)
         case "report": self = .report(try HostReport(&words))
         case "leave": self = .leave
+        case "rejoin": self = .rejoin
         case "remove": self = .remove(machine: try words.text())
         case "timeout": self = .timeout
         default: throw LogProblem()
@@ -125,7 +127,7 @@ extension ClusterInput {
 extension ClusterPeer {
     fileprivate var text: String {
         "\(id) \(word(staticKey.bytes)) \(word(ipv4)) \(ipv6) \(quoted(hostname)) "
-            + "\(quoted(dnsLabel)) \(word(isAlive)) \(word(mayServe))"
+            + "\(quoted(dnsLabel)) \(isObserved ? word(isAlive) : "-") \(word(mayServe))"
     }
 
     fileprivate init(_ words: inout LogWords) throws(LogProblem) {
@@ -133,6 +135,8 @@ extension ClusterPeer {
             id: try words.node(), staticKey: StaticPublicKey(try words.bytes32()),
             ipv4: try words.optional { words throws(LogProblem) in try words.address() },
             ipv6: try words.address(), hostname: try words.text(), dnsLabel: try words.text(),
-            isAlive: try words.flag(), mayServe: try words.flag())
+            isAlive: true)
+        let state = try words.optional { words throws(LogProblem) in try words.flag() }
+        (isAlive, isObserved, mayServe) = (state ?? true, state != nil, try words.flag())
     }
 }

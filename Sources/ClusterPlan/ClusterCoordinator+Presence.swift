@@ -1,0 +1,45 @@
+import MeshBase
+
+/// What this run of the node has seen of other machines. Stored facts and members that were never
+/// heard from describe an earlier time, so they never justify a removal.
+extension ClusterCoordinator {
+    /// The latest period during which a machine was alive in the mesh.
+    struct Sighting: Hashable, Sendable {
+        var since: BootInstant
+        /// `nil` while the machine is alive.
+        var until: BootInstant?
+    }
+
+    mutating func updateSightings(at now: BootInstant) {
+        sightings = sightings.filter { peers[$0.key] != nil }
+        for (id, peer) in peers {
+            let isOpen = sightings[id].map { $0.until == nil } ?? false
+            if peer.isPresent, !isOpen { sightings[id] = Sighting(since: now) }
+            if !peer.isPresent, isOpen { sightings[id]?.until = now }
+        }
+    }
+
+    func hasRun(for duration: Duration, at now: BootInstant) -> Bool {
+        startedAt.map { now >= $0 + duration } ?? false
+    }
+
+    /// Whether `peer` is alive. One that was never heard from counts until `patience` after the start.
+    func mayBeAlive(_ peer: ClusterPeer, patience: Duration, at now: BootInstant) -> Bool {
+        peer.isPresent || peer.isAlive && !hasRun(for: patience, at: now)
+    }
+
+    /// Whether a machine's absence may be no more than a boot or an orderly reboot.
+    func mayBeBooting(_ id: NodeID, _ presence: MachinePresence, at now: BootInstant) -> Bool {
+        guard let sighting = sightings[id] else {
+            return !hasRun(for: ClusterTiming.bootLimit, at: now)
+        }
+        return presence == .stopped && now - (sighting.until ?? now) < ClusterTiming.bootLimit
+    }
+
+    /// Whether two nodes were alive together for so long that they must be on different machines.
+    func ranTogether(_ first: NodeID, _ second: NodeID, at now: BootInstant) -> Bool {
+        guard let one = sightings[first], let other = sightings[second] else { return false }
+        let end = min(one.until ?? now, other.until ?? now)
+        return end >= max(one.since, other.since) + ClusterTiming.detectionLimit
+    }
+}

@@ -1,0 +1,59 @@
+import MeshBase
+
+/// Why `cluster rejoin` was rejected.
+package enum ClusterRejoinProblem: Error, Hashable, Sendable {
+    case notInside
+    /// The data on this machine may be the only usable copy.
+    case noQuorum
+
+    package var text: String {
+        switch self {
+        case .notInside: "this machine is not a server or an agent of the cluster"
+        case .noQuorum:
+            "the other servers have no quorum, so the cluster may need the data on this machine"
+        }
+    }
+}
+
+/// Replacing this machine's data with a fresh copy from the other servers.
+///
+/// 1. The datastore on this machine stops.
+/// 2. Another server removes this machine, as for `cluster leave`. The removal needs a quorum, so it
+///    proves that the cluster works without the data on this machine.
+/// 3. Only then is the data renamed, and the machine joins as a new member.
+extension ClusterCoordinator {
+    /// Starts to rejoin at an operator's request.
+    package mutating func rejoin(
+        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) throws(ClusterRejoinProblem) {
+        switch stage {
+        case .running(let cluster, let role), .restarting(let cluster, let role):
+            guard othersHaveQuorum else { throw .noQuorum }
+            let reason = "an operator ran `cluster rejoin`"
+            beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
+            step(at: now, random: &random, into: &actions)
+        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .settingAside,
+            .leaving, .retired, .alarmed:
+            throw .notInside
+        }
+    }
+
+    /// Whether a member whose data is lost may start to rejoin by itself.
+    ///
+    /// That member cannot vote, so any server that is ready has a quorum without it. Counting voters
+    /// would fail after a restore with a K3s that still lists the previous servers as voters.
+    func mayReplaceLostData(at now: BootInstant) -> Bool {
+        hasRun(for: ClusterTiming.rejoinDelay, at: now) && hasOtherReadyServer
+    }
+
+    mutating func beginRejoin(
+        _ cluster: ClusterIdentity, _ role: DatastoreRole, reason: String, at now: Now,
+        random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) {
+        actions.append(.host(.stop(reason: reason)))
+        let departure = Departure(
+            cluster: cluster, role: role, nonce: random.bytes(JoinMessage.nonceCount),
+            rejoinReason: reason)
+        enter(.leaving(departure), at: now)
+    }
+}

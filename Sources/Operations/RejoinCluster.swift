@@ -1,0 +1,25 @@
+import ClusterPlan
+import HTTPAPI
+
+/// Starts to replace this machine's datastore data with a copy from the other servers.
+package struct RejoinCluster: NodeOperation {
+    package static let route: Route = "POST /v1/cluster/rejoin"
+
+    package init(_ arguments: Arguments = Arguments()) {}
+
+    package func perform(on node: RunningNode) async throws(ControlFailure) -> ClusterStatusModel {
+        do throws(ClusterRejoinProblem) {
+            try await node.runtime.perform { state, now, actions throws(ClusterRejoinProblem) in
+                try state.rejoinCluster(at: now, into: &actions)
+            }
+        } catch {
+            let fix =
+                switch error {
+                case .notInside: "run `edgevpn-swift cluster status` to see what it is doing"
+                case .noQuorum: "start or repair the other servers first; nothing was changed"
+                }
+            throw ControlFailure(.refused, error.text, fix: fix)
+        }
+        return await ShowCluster().perform(on: node)
+    }
+}

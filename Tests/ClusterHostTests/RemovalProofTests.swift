@@ -1,0 +1,148 @@
+import ClusterHost
+import ClusterPlan
+import Cryptography
+import Glibc
+import MeshBase
+import NetAddress
+import Synchronization
+import Testing
+
+/// What a K3s server deletes or renames, and what it logs. A shell script stands in for K3s.
+@Suite struct RemovalProofTests {
+    private final class Log: Sendable {
+        let lines = Mutex<[String]>([])
+        var text: String { lines.withLock { $0.joined(separator: "\n") } }
+    }
+
+    private final class Server {
+        let scratch = ScratchDirectory()
+        let log = Log()
+        private let box = ReportBox()
+        private let executor: ClusterExecutor
+        private let cluster = ClusterIdentity(
+            generation: 1, caHash: sha256(Array("authority\n".utf8)))
+
+        /// - Parameter reason: of the third server's EtcdIsVoter condition, whose status is False.
+        init(reason: String = "Unhealthy") {
+            let path = scratch.path
+            run([
+                "/bin/mkdir", "-p", path + "/cluster", path + "/data/server/tls",
+                path + "/data/server/db/etcd/member/wal",
+            ])
+            write(path + "/data/server/tls/server-ca.crt", "authority\n")
+            write(path + "/cluster/agent-token", "secret\n")
+            write(
+                path + "/cluster/record",
+                """
+                version=1
+                phase=server
+                generation=1
+                authority=\(cluster.caHash)
+                node=\(String(repeating: "1", count: 64))
+                name=n1-111111
+                address=\(testAddress(201))
+                member=1
+                endpoints=\(testAddress(201))
+
+                """)
+            write(
+                path + "/k3s",
+                """
+                #!/bin/sh
+                cd '\(path)'
+                case "$*" in
+                *'EtcdIsVoter")].reason'*) well=MemberNotLearner third=\(reason) ;;
+                *) well=True third=False ;;
+                esac
+                case "$*" in
+                server*) cat last-words; exit 2 ;;
+                *'get nodes'*)
+                    echo "n1-111111 1-0 \(testAddress(201)) true $well True <none> <none>"
+                    echo "n2-222222 2-0 \(testAddress(202)) true $well True <none> <none>"
+                    [ -e deleted ] || echo "n3-333333 3-0 \(testAddress(203)) true $third Unknown <none> <none>"
+                    ;;
+                *'delete node'*) touch deleted ;;
+                *'get secrets'* | *'get configmap'* | *'delete secret'*) ;;
+                *) exit 1 ;;
+                esac
+
+                """)
+            run(["/bin/chmod", "755", path + "/k3s"])
+            var settings = settings(path + "/cluster", key: 84)
+            settings.runner = .k3s(
+                K3sSettings(
+                    program: path + "/k3s", dataDirectory: path + "/data",
+                    configDirectory: path + "/etc", interface: "edgevpn0"))
+            settings.log = { [log] line in log.lines.withLock { $0.append(line) } }
+            executor = ClusterExecutor(settings: settings) { [box] in box.put($0) }
+        }
+
+        deinit { executor.shutDown() }
+
+        var hasDeletedNode: Bool { access(scratch.path + "/deleted", F_OK) == 0 }
+
+        func ask(_ command: HostCommand) -> HostReport? {
+            executor.execute(command)
+            return box.next()
+        }
+
+        /// A machine with the third server's hostname asks to join.
+        func admitNamesake(living: Set<String>) -> HostReport? {
+            let joiner = HostIdentity(
+                name: "n3-444444", node: testNode(4), ipv4: testAddress(204), ipv6: .v6(0, 4),
+                dnsName: "n3.mesh.internal")
+            var admission = Admission(
+                nonce: [], joiner: joiner, joinerKey: testKey(4).publicKey,
+                request: Array("k3s/1".utf8), preference: .auto, serverLimit: 3, replaces: 0,
+                cluster: cluster)
+            admission.livingNamesakes = living
+            return ask(.admit(admission))
+        }
+
+        /// Starts K3s, which prints `words` and exits.
+        func start(printing words: String) -> StartFailure? {
+            write(scratch.path + "/last-words", words + "\n")
+            guard case .startFailed(let failure, _) = ask(.restartExisting()) else { return nil }
+            return failure
+        }
+    }
+
+    @Test(
+        "Only a learner is evicted, and the eviction is logged",
+        arguments: [("Unhealthy", false), ("NotAMember", false), ("MemberIsLearner", true)])
+    func eviction(reason: String, isDeleted: Bool) {
+        let server = Server(reason: reason)
+        #expect(server.ask(.evict(memberID: 0x30)) == .evicted(memberID: 0x30))
+        #expect(server.hasDeletedNode == isDeleted)
+        #expect(server.log.text.contains("removing the server n3-333333") == isDeleted)
+    }
+
+    @Test("A joiner replaces the server with its hostname only when that node is down in the mesh")
+    func namesake() {
+        let server = Server()
+        let answer = server.admitNamesake(living: ["n3-333333"])
+        #expect(answer == .postponed(joiner: testNode(4), nonce: [], .anotherJoining))
+        #expect(!server.hasDeletedNode)
+        _ = server.admitNamesake(living: [])
+        #expect(server.hasDeletedNode)
+        #expect(server.log.text.contains("n3-444444 replaces it"), "\(server.log.text)")
+    }
+
+    @Test("Moving data aside logs the new location and the reason")
+    func dataIsMovedWithALogLine() {
+        let server = Server()
+        #expect(server.ask(.setAside(generation: 1, reason: "the reason")) == .asideSet)
+        #expect(server.log.text.contains(server.scratch.path + "/cluster.fenced-g1"))
+        #expect(server.log.text.hasSuffix(": the reason"))
+    }
+
+    @Test("A raft panic proves a rollback only if the current failure printed it")
+    func rollback() {
+        let panic = "tocommit(11) is out of range [lastIndex(10)]. Was the raft log corrupted?"
+        let server = Server()
+        write(server.scratch.path + "/cluster/k3s.log", "yesterday \(panic)\n")
+        for _ in 0..<2 { #expect(server.start(printing: "address already in use") == .transient) }
+        #expect(server.start(printing: "today \(panic)\nshutting down") == .transient)
+        #expect(server.start(printing: "not reached") == .dataLost)
+    }
+}

@@ -1,0 +1,140 @@
+import ClusterPlan
+import MeshBase
+import Testing
+
+/// When a node reports that the cluster is ready, and when it advises a destructive step.
+@Suite struct ReadinessTests {
+    private func advice(_ mesh: SimulatedMesh, _ index: Int) -> String {
+        mesh.findings(index).map(\.remedy).joined(separator: "\n")
+    }
+
+    private func advisesDestruction(_ mesh: SimulatedMesh) -> Bool {
+        mesh.nodes.indices.filter { mesh.nodes[$0].isUp }.contains { index in
+            ["cluster restore", "cluster remove", "cluster rejoin"]
+                .contains { advice(mesh, index).contains($0) }
+        }
+    }
+
+    /// Server 0 was replaced by node 3. Its facts, which list it, stay in the ledger.
+    private func meshWithReplacedServer() throws -> SimulatedMesh {
+        var mesh = SimulatedMesh.threeServers(of: 5)
+        mesh.crash(0, withProcess: true)
+        try #require(LeavingTests().remove(&mesh, "n0", at: 1) == nil)
+        mesh.restart(3)
+        try #require(mesh.run(for: .seconds(100)) { $0.isReady(3) && $0.view(3).role == .server })
+        mesh.restart(4)
+        try #require(mesh.run(for: .seconds(100)) { $0.isComplete(servers: 3, agents: 1) })
+        mesh.run(for: .seconds(30)) { _ in false }
+        return mesh
+    }
+
+    @Test(
+        "After a power cut a server is not ready, and gets no API traffic, until its API responds")
+    func notReadyBeforeTheFirstResponse() {
+        var mesh = SimulatedMesh.threeServers()
+        mesh.crash(2, withProcess: true)
+        mesh.hosts[2].isSlow = true
+        mesh.restart(2)
+        #expect(!mesh.run(for: .seconds(1)) { $0.isReady(2) })
+        let wasReady = mesh.run(for: .seconds(100)) { mesh in
+            mesh.isReady(2) || mesh.view(2).isServing
+                || mesh.nodes[0].coordinator.readyServers.contains(mesh.node(2))
+        }
+        #expect(!wasReady, "\(mesh.story)")
+        #expect(mesh.findings(2).map(\.code) == ["starting"])
+        mesh.hosts[2].isSlow = false
+        #expect(mesh.run(for: .seconds(10)) { $0.isReady(2) }, "\(mesh.story)")
+    }
+
+    @Test("A removed server is not ready until it has joined again")
+    func removedServerIsNotReady() throws {
+        var mesh = SimulatedMesh.threeServers()
+        mesh.crash(2, withProcess: true)
+        try #require(LeavingTests().remove(&mesh, "n2", at: 0) == nil)
+        mesh.run(for: .seconds(20)) { _ in false }
+        mesh.restart(2)
+        #expect(mesh.run(for: .seconds(120)) { $0.isReady(2) })
+        #expect(mesh.store.member(named: mesh.name(2))?.isLearner == false, "\(mesh.story)")
+    }
+
+    @Test("A server whose API responds without listing it is not ready")
+    func unlistedServerIsNotReady() {
+        var mesh = SimulatedMesh.threeServers()
+        let name = mesh.name(2)
+        mesh.store.members.removeAll { $0.name == name }
+        mesh.run(for: .seconds(20)) { _ in false }
+        #expect(mesh.findings(2).first?.code == "not-a-member", "\(mesh.story)")
+        #expect(!mesh.isReady(2))
+    }
+
+    @Test("The API address avoids a server whose ready fact is only stored")
+    func storedFactsDoNotAttractTraffic() {
+        var mesh = SimulatedMesh.threeServers(of: 4)
+        mesh.crash(0, withProcess: true)
+        mesh.restart(3)
+        #expect(mesh.nodes[3].coordinator.readyServers == [mesh.node(1), mesh.node(2)])
+    }
+
+    @Test("A staggered boot advises nothing destructive and never names a replaced server")
+    func bootAdvisesNothing() throws {
+        var mesh = try meshWithReplacedServer()
+        for index in 1...4 { mesh.crash(index, withProcess: true) }
+        for index in [4, 3, 1, 2] {
+            mesh.restart(index)
+            let isWrong = mesh.run(for: .seconds(50)) { mesh in
+                advisesDestruction(mesh) || advice(mesh, index).contains("n0")
+            }
+            #expect(!isWrong, "\(advice(mesh, index))\n\(mesh.story)")
+        }
+        #expect((1...4).allSatisfy { mesh.isReady($0) }, "\(mesh.story)")
+    }
+
+    @Test("A server that restarts alone advises a restore later, without the current servers")
+    func lostServersAreAdvisedAfterTheBootLimit() throws {
+        var mesh = try meshWithReplacedServer()
+        for index in 1...4 { mesh.crash(index, withProcess: true) }
+        mesh.restart(3)
+        #expect(mesh.run(for: .seconds(200)) { advisesDestruction($0) })
+        #expect(advice(mesh, 3).contains("cluster restore --without n1 --without n2`"))
+    }
+
+    @Test("A server that was never heard from since a restart can be removed as advised")
+    func unheardServerCanBeRemoved() {
+        var mesh = SimulatedMesh.threeServers()
+        for index in [2, 0] { mesh.crash(index, withProcess: true) }
+        mesh.restart(0)
+        #expect(mesh.run(for: .seconds(200)) { advice($0, 0).contains("cluster remove n2-") })
+        #expect(LeavingTests().remove(&mesh, "n2", at: 0) == nil)
+    }
+
+    @Test("Servers that shut down in order get time to reboot before a restore is advised")
+    func rebootAdvisesNothing() {
+        var mesh = SimulatedMesh.threeServers()
+        for index in 1...2 { mesh.crash(index, withProcess: true) }
+        let steps = { (mesh: SimulatedMesh) in
+            mesh.nodes[0].coordinator.evidence(
+                presence: [mesh.node(1): .stopped, mesh.node(2): .stopped], at: mesh.now
+            ).findings.compactMap(\.lastResort)
+        }
+        #expect(!mesh.run(for: .seconds(170)) { !steps($0).isEmpty })
+        #expect(mesh.run(for: .seconds(30)) { steps($0) == [.manualRecovery] })
+    }
+
+    @Test("A second machine with a server's hostname is told apart once both have run together")
+    func namesakesThatRanTogether() throws {
+        var mesh = SimulatedMesh.threeServers(of: 4)
+        mesh.hostnames[3] = "n2"
+        mesh.hosts[3].isBrokenAsAgent = true
+        mesh.restart(3)
+        mesh.run(for: .seconds(90)) { _ in false }
+        mesh.crash(2, withProcess: true)
+        mesh.run(for: .seconds(60)) { _ in false }
+        let admissions = mesh.history.compactMap { entry -> Admission? in
+            guard case .admit(let admission) = entry.command else { return nil }
+            return admission.joiner.node == mesh.node(3) ? admission : nil
+        }
+        let (first, last) = (try #require(admissions.first), try #require(admissions.last))
+        #expect(first.livingNamesakes == [mesh.name(2)] && !first.isHostnameShared)
+        #expect(last.livingNamesakes.isEmpty && last.predecessor(among: [mesh.name(2)]) == nil)
+    }
+}
