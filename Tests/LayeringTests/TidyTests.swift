@@ -80,6 +80,12 @@ struct TidyTests {
         }
     }
 
+    @Test("pyflakes finds no problem in the Python of the tests and benchmarks")
+    func pythonIsLinted() throws {
+        let (code, output) = try SourceTree.output(of: ["pyflakes3", "Tests", "Benchmarks"])
+        #expect(code == 0, "\(output)")
+    }
+
     @Test func theFormatterHasNothingToSay() throws {
         let (code, said) = try SourceTree.output(of: [
             "swift", "format", "lint", "--strict", "--parallel", "--recursive",
