@@ -28,6 +28,7 @@ extension ClusterCoordinator {
     ) {
         switch report {
         case .inspected(let local):
+            if case .leaving = stage { return }
             if startedAt == nil { startedAt = now.boot }
             takeInspection(local, into: &actions)
         case .founded(let cluster, let facts):

@@ -134,6 +134,9 @@ final class SimulatedMachine {
         configuration.guessesPorts = guessesPorts
         configuration.hasClusterData = disk.datastore != .none
         configuration.identityOrigin = identityOrigin
+        if token.soleFounder == identity.node {
+            configuration.wantedServers = NetworkToken.usualServers
+        }
         configuration.keepsFoundingLog = keepsLog
         if keepsLog { foundingLogs.append("") }
         node = Node(

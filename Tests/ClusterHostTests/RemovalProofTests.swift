@@ -31,6 +31,7 @@ import Testing
             ])
             write(path + "/data/server/tls/server-ca.crt", "authority\n")
             write(path + "/cluster/agent-token", "secret\n")
+            write(path + "/cluster/settings", "")
             write(
                 path + "/cluster/record",
                 """

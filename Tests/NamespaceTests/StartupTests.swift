@@ -129,8 +129,8 @@ extension MeshTests {
                 let files = try whole(machine)
                 #expect(
                     files.keys.sorted() == [
-                        "defaults", "founding", "identity", "leases", "ledger", "membership",
-                        "peers", "port", "timestamp", "trap",
+                        "defaults", "founding", "hardware", "identity", "leases", "ledger",
+                        "membership", "peers", "port", "timestamp", "trap",
                     ])
                 for (name, file) in files.sorted(by: { $0.key < $1.key }) {
                     let content = try #require(file.content)
@@ -205,8 +205,9 @@ extension MeshMachine {
         let votes = [
             "founding": "never votes again", "leases": "decides about leases no more",
         ]
-        // A record of the last run that is torn says nothing, and stops nobody.
-        guard votes[name] != nil || name == "ledger" && count > 1 || name == "trap" else {
+        // A torn record of the last run or of its hardware is only lost evidence.
+        let isEvidence = ["trap", "hardware"].contains(name)
+        guard votes[name] != nil || name == "ledger" && count > 1 || isEvidence else {
             try await expectRefusal(["--interface", "none"], code: 1, mentions: [path, "damaged"])
             return
         }
@@ -214,7 +215,7 @@ extension MeshMachine {
         let process = try await up(["--interface", "none"])
         process.send(SIGTERM)
         #expect(try await process.end(within: waitLimit) == 0)
-        let word = votes[name] ?? (name == "trap" ? "" : "cut off")
+        let word = votes[name] ?? (isEvidence ? "" : "cut off")
         #expect(
             word.isEmpty || process.output.contains(word),
             "\(name) cut to \(count): \(process.output)")

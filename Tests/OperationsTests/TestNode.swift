@@ -16,7 +16,8 @@ struct TestNode {
     /// Those of the released API.
     static let operations: [any NodeOperation.Type] = [
         ShowStatus.self, ListPeers.self, PingMachine.self,
-        ShowCluster.self, CommandFounding.self, LeaveCluster.self, RemoveMachine.self,
+        ShowCluster.self, CommandFounding.self, LeaveCluster.self, RejoinCluster.self,
+        RemoveMachine.self,
         RestoreCluster.self, ShowRestore.self, UpgradeCluster.self, ShowUpgrade.self,
         ShowUpkeep.self, RequestLease.self,
         ListNames.self, ListRecords.self, PublishRecord.self, WithdrawRecord.self,
