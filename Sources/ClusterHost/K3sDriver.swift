@@ -61,6 +61,7 @@ final class K3sDriver: DatastoreDriver {
     var genesis: K3sGenesisSettings {
         K3sGenesisSettings(k3s: k3s, directory: directory)
     }
+    private var agentSettings: K3sAgentSettings { K3sAgentSettings(k3s: k3s) }
     private var roleSettings: K3sRoleSettings { K3sRoleSettings(directory: k3s.configDirectory) }
 
     func unit(_ role: DatastoreRole) -> String { role == .server ? "k3s" : "k3s-agent" }
@@ -142,6 +143,7 @@ final class K3sDriver: DatastoreDriver {
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure) {
         try K3sDataDirectory(path: k3s.dataDirectory)
             .moveClusterDataAside(suffix: ".fenced-g\(generation)")
+        agentSettings.removeLateDropIn()
         removeFile(k3s.dropIn)
     }
 
@@ -240,14 +242,14 @@ final class K3sDriver: DatastoreDriver {
         let cluster = clusterConfig
         dropIn.isDualStack = cluster.usesIPv6
         if isServer {
+            agentSettings.removeLateDropIn()
             dropIn.agentTokenFile = agentSecretFile
             dropIn.settings = try genesis.lines()
             if let isOn = cluster.supervisorMetrics {
                 dropIn.settings.append("supervisor-metrics: \(isOn)")
             }
         } else {
-            dropIn.cancelledKeys = K3sPlan.serverOnlyKeys(
-                inFiles: try k3s.operatorFiles().map(\.text))
+            dropIn.cancelledKeys = try agentSettings.cancelServerKeys()
         }
         let bytes = Array(dropIn.text.utf8)
         if let known = try? readFile(k3s.dropIn), known == bytes { return }
@@ -280,15 +282,7 @@ final class K3sDriver: DatastoreDriver {
     func settingsHash() throws(HostFailure) -> Bytes32? { try genesis.hash() }
 
     func checkSettings(_ record: HostRecord) throws(HostFailure) {
-        guard record.role == .agent else { return try genesis.check(record) }
-        for file in try k3s.operatorFiles() where file.overridesDropIn {
-            for key in K3sPlan.serverOnlyKeys(inFiles: [file.text])
-            where K3sPlan.items(of: key, inFiles: [file.text]) != nil {
-                throw HostFailure(
-                    "this machine is an agent, and only servers accept `\(key)`; move that key from "
-                        + "\(file.path) to \(k3s.configDirectory)/config.server.yaml")
-            }
-        }
+        if record.role == .agent { try agentSettings.check() } else { try genesis.check(record) }
     }
 
     // MARK: - Process

@@ -104,8 +104,9 @@ package struct K3sSettings: Sendable {
             let text = try readText(mainConfiguration)
             files.append(OperatorFile(path: mainConfiguration, text: text, overridesDropIn: false))
         }
+        let own = [K3sPlan.dropInName, K3sAgentSettings.lateDropInName]
         for name in directoryEntries(dropInDirectory)
-        where name != K3sPlan.dropInName && (name.hasSuffix(".yaml") || name.hasSuffix(".yml")) {
+        where !own.contains(name) && (name.hasSuffix(".yaml") || name.hasSuffix(".yml")) {
             let path = dropInDirectory + "/" + name
             files.append(
                 OperatorFile(

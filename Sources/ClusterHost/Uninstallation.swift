@@ -10,7 +10,8 @@ import Glibc
 /// - Returns: the files that were changed or removed.
 package func removeStartGates(root: String, k3sConfiguration: String) -> [String] {
     let configuration = root + k3sConfiguration
-    var files = [K3sPlan.dropInName, K3sRoleSettings.linkName].map {
+    var files = [K3sPlan.dropInName, K3sRoleSettings.linkName, K3sAgentSettings.lateDropInName].map
+    {
         "\(configuration)/config.yaml.d/\($0)"
     }
     for place in ["/etc/systemd/system", "/run/systemd/system"] {

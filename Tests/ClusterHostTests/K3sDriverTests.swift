@@ -303,14 +303,17 @@ import Testing
         #expect(machine.text("started").split(separator: "\n").count == 1)
     }
 
-    @Test func aServerOnlyKeyThatOverridesTheDropInIsReportedOnAnAgent() throws {
+    @Test func anAgentCancelsLateServerOnlyKeysOrReportsThem() throws {
         let machine = Machine()
         try #require(machine.stopped(inPhase: "agent"))
         machine.put("etc/config.yaml.d/95-pods.yaml", "flannel-backend: vxlan\n")
+        machine.put("etc/config.yaml.d/zzz.yaml", "disable: traefik\n")
         let report = "\(String(describing: machine.ask(.restartExisting())))"
-        for part in ["`flannel-backend`", "95-pods.yaml", "config.server.yaml"] {
-            #expect(report.contains(part), "\(report)")
-        }
+        #expect(report.contains("`disable`") && report.contains("zzz.yaml"), "\(report)")
+        let late = "etc/config.yaml.d/zz-edgevpn-agent.yaml"
+        #expect(machine.text(late).contains("\nflannel-backend: []\n"))
+        #expect(machine.ask(.setAside(generation: 1)) == .asideSet)
+        #expect(!machine.has(late), "the machine may become a server")
     }
 
     @Test func aClusterWhoseFirstNetworkIsIPv6IsRejected() {

@@ -123,7 +123,8 @@ private func node(_ name: String, _ address: String, pods: String = "") throws -
         #expect(KubeadmGrant(decoding: server.encoded, role: .agent) == nil)
         #expect(KubeadmGrant(decoding: worker.encoded, role: .server) == nil)
         for count in worker.encoded.indices {
-            #expect(KubeadmGrant(decoding: Array(worker.encoded.prefix(count)), role: .agent) == nil)
+            #expect(
+                KubeadmGrant(decoding: Array(worker.encoded.prefix(count)), role: .agent) == nil)
         }
     }
 

@@ -117,7 +117,7 @@ import Testing
             ).findings.compactMap(\.lastResort)
         }
         #expect(!mesh.run(for: .seconds(170)) { !steps($0).isEmpty })
-        #expect(mesh.run(for: .seconds(30)) { steps($0) == [.manualRecovery] })
+        #expect(mesh.run(for: .seconds(30)) { steps($0) == [.restoreWithoutAbsentees] })
     }
 
     @Test("A second machine with a server's hostname is told apart once both have run together")
