@@ -84,6 +84,8 @@ package struct K3sRestore: DatastoreRestore {
     // MARK: - The reset
 
     package func reset(to snapshot: String?, number: UInt32) throws(HostFailure) {
+        // The snapshot does not know the pods that run now.
+        if snapshot != nil { stopK3sWorkloads(k3s) }
         try makeDirectory(resetDirectory)
         let known = resetDirectory + "/known"
         // Of the first try: what comes later may be half a restore.
