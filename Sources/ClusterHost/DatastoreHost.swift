@@ -126,8 +126,8 @@ extension DatastoreHost {
             })
         else { return }
         log(
-            "moved this machine's \(serviceName) data aside (\(parent)/\(name), and any other "
-                + "data directory with the suffix .fenced-g\(generation)): \(reason)")
+            "moved this machine's \(serviceName) data aside (\(parent)/\(name), and anything "
+                + "else named *fenced-g\(generation)): \(reason)")
     }
 
     // MARK: - Parts

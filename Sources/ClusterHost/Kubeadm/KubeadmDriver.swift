@@ -6,7 +6,7 @@ import NetAddress
 ///
 /// The process that ``DrivenHost`` starts is the kubelet. kubeadm runs once, right after that.
 final class KubeadmDriver: DatastoreDriver {
-    let name: String = "kubelet"
+    let name: String = "Kubernetes"
     let kind: String = "kubeadm/1"
     let logName: String = "kubelet.log"
     let datesAuthority: Bool = true

@@ -9,6 +9,7 @@ enum KubeadmFiles {
     private static let etcd: String = "/var/lib/etcd"
 
     static let authority: String = kubernetes + "/pki/ca.crt"
+    static let manifests: String = kubernetes + "/manifests"
     static let etcdCertificates: String = kubernetes + "/pki/etcd"
     static let adminKubeconfig: String = kubernetes + "/admin.conf"
     static let kubeletKubeconfig: String = kubernetes + "/kubelet.conf"

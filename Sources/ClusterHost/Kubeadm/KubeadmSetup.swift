@@ -128,19 +128,23 @@ struct KubeadmSetup {
     // MARK: - Joining
 
     func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure) {
-        guard let grant = KubeadmGrant(decoding: secret, role: record.role),
-            let server = record.endpoints.first
-        else { throw HostFailure("the grant is malformed") }
+        guard let grant = KubeadmGrant(decoding: secret, role: record.role) else {
+            throw HostFailure("the grant is malformed")
+        }
         guard sha256(grant.authority) == record.cluster.caHash else {
             throw HostFailure("the CA in the grant is not the one that the mesh certified")
         }
         if fileExists(joinFile) { try discardJoin() }
         try PodNetwork.store(subnet: "\(grant.podSubnet)", in: directory)
+        // A worker's kubelet keeps using the address at which kubeadm discovered the cluster.
+        let server = try apiAddress(record)
         try writeFile(
             discoveryFile, Array(KubeadmConfiguration.discoveryText(grant, server: server).utf8))
         let text = try configuration().joinText(
             record.identity, grant, discoveryFile: discoveryFile)
         try writeFile(joinFile, Array(text.utf8))
+        // Otherwise a worker's kubelet logs an error every second.
+        try makeDirectories(KubeadmFiles.manifests)
     }
 
     /// Whether an interrupted join got so far that it must be continued. A server's etcd member may
@@ -211,14 +215,19 @@ struct KubeadmSetup {
     private func writeInitFile(
         _ record: HostRecord, to file: String, isLocal: Bool = false, certificateKey: String? = nil
     ) throws(HostFailure) {
-        guard let address = setup.apiAddress(record.address) else {
-            throw HostFailure("the mesh's IPv4 range has no room for the shared API address")
-        }
-        let endpoint = KubeadmConfiguration.Endpoint(address: address, zone: setup.zone)
+        let endpoint = KubeadmConfiguration.Endpoint(
+            address: try apiAddress(record), zone: setup.zone)
         let text = try configuration().initText(
             record.identity, version: try kubeadm.version().text,
             endpoint: isLocal ? nil : endpoint, certificateKey: certificateKey)
         try writeFile(file, Array(text.utf8))
+    }
+
+    private func apiAddress(_ record: HostRecord) throws(HostFailure) -> IPAddress {
+        guard let address = setup.apiAddress(record.address) else {
+            throw HostFailure("the mesh's IPv4 range has no room for the shared API address")
+        }
+        return address
     }
 
     private func configuration() throws(HostFailure) -> KubeadmConfiguration {
