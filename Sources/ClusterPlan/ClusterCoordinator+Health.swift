@@ -42,6 +42,21 @@ extension ClusterCoordinator {
             serverLimit: wantedServers, revoked: revoked, detail: trouble,
             isRestorable: configuration.kind.isRestorable)
         evidence.isFoundingInVain = cluster == nil && takesPart && !trouble.isEmpty
+        // A K3s without the EtcdIsVoter condition still lists the previous servers after a restore.
+        // They cannot be voters if the datastore has responded without them.
+        if isReadyServer, observed.failures == 0, evidence.isLostByAbsence,
+            let answeredAt = observed.answeredAt
+        {
+            let gone = evidence.absentees.filter { id in
+                sightings[id].map { $0.until.map { $0 < answeredAt } ?? false } ?? true
+            }
+            if gone == evidence.absentees {
+                for (index, member) in evidence.members.enumerated()
+                where gone.contains(where: { $0 == member.node }) {
+                    evidence.members[index].isVoter = false
+                }
+            }
+        }
         evidence.condition = condition
         evidence.isCrashLooping = outage?.isCrashLoop ?? false
         evidence.isOutageLong = outage?.isLong(at: now) ?? false

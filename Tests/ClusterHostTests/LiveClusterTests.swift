@@ -104,9 +104,10 @@ import Testing
         run(["/bin/rm", "-rf", mesh.path(0, "etcd")])
         mesh.crash(0)
         #expect(
-            mesh.run { $0.view(0).reason.contains("no ready server is reachable") },
+            mesh.run { $0.view(0).reason.contains("data on this machine is lost") },
             "\(mesh.story)")
-        #expect(mesh.view(0).phase == .joining)
+        #expect(!mesh.view(0).isServing)
+        #expect(record(of: 0, in: mesh).contains("phase=server"), "its disk may be mounted late")
         #expect(etcdProcess(in: mesh.members[0].directory) == nil)
     }
 

@@ -107,6 +107,17 @@ import Testing
         #expect(LeavingTests().remove(&mesh, "n2", at: 0) == nil)
     }
 
+    @Test("A restored server that works advises removing the lost servers, not another restore")
+    func noSecondRestore() {
+        var mesh = SimulatedMesh.threeServers()
+        mesh.staleMembers = mesh.store.members
+        let name = mesh.name(0)
+        mesh.store.members.removeAll { $0.name != name }
+        for index in 1...2 { mesh.crash(index, withProcess: true) }
+        mesh.run(for: .seconds(30)) { _ in false }
+        #expect(mesh.isReady(0) && mesh.findings(0).map(\.lastResort) == [.remove, .remove])
+    }
+
     @Test("Servers that shut down in order get time to reboot before a restore is advised")
     func rebootAdvisesNothing() {
         var mesh = SimulatedMesh.threeServers()

@@ -104,6 +104,11 @@ import Testing
             #expect(try await nodes[0].mayStart().status == 0)
 
             for node in nodes { try node.start() }
+            for node in nodes {
+                try await eventually("\(node.name) is ready", within: .seconds(240)) {
+                    try await node.ask(["wait-for", "cluster", "--timeout", "5"]).status == 0
+                }
+            }
             let after = try await cluster.settle(
                 nodes, servers: 3, agents: 0, within: .seconds(240))
             #expect(after.map(\.cluster.founder) == before.map(\.cluster.founder))
