@@ -134,6 +134,30 @@ extension MeshTests {
             }
         }
 
+        @Test("A node takes its pod network from its Node's podCIDR, and keeps mDNS off the bridge")
+        func podCIDRWithoutFlannel() async throws {
+            try await withMesh { mesh in
+                let machine = try await mesh.lan(["anna"])[0]
+                let host = machine.host
+                _ = try await addPod(to: machine, 1)
+                try await host.run([
+                    "sh", "-c",
+                    "mkdir -m 700 -p $0 $0/cluster; echo 10.42.1.0/24 >$0/cluster/pod-networks",
+                    machine.state,
+                ])
+                _ = try await machine.up()
+                try await eventually("the node listens for mDNS on the LAN") {
+                    try await host.ip("maddress show dev lan0").contains("224.0.0.251")
+                }
+                let status = try await machine.ask(["status"]).output
+                #expect(status.contains("10.42.1.0/24 on this machine"), "\(status)")
+                for device in ["cni0", "veth0"] {
+                    let groups = try await host.ip("maddress show dev \(device)")
+                    #expect(!groups.contains("224.0.0.251") && !groups.contains("ff02::fb"))
+                }
+            }
+        }
+
         private func eventualAddresses(_ machines: [MeshMachine]) async throws -> [String] {
             try await machines[0].sees(machines[1], "alive")
             try await machines[1].sees(machines[0], "alive")
