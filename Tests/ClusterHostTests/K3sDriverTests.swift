@@ -335,7 +335,7 @@ import Testing
         write(
             machine.scratch.path + "/nodes",
             own + "n2-222222 6d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.2 true True Unknown "
-                + "2026-12-18T17:00:00Z\n")
+                + "2026-12-18T17:00:00Z <none>\n")
         guard case .observed(let seen) = machine.ask(.probe) else {
             Issue.record("it does not answer")
             return
