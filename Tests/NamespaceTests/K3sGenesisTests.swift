@@ -52,9 +52,11 @@ import Testing
             try joiner.configure("config.yaml.d/95-late.yaml", "")
             try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(240))
             for node in cluster.nodes {
+                // A joiner learns this setting from a server.
+                let learned = node === founder ? "" : "supervisor-metrics: false\n"
                 try await eventually("\(node.name) has the founder's", within: .seconds(30)) {
                     node.text(of: node.dropIn).hasSuffix(
-                        Self.founders + "flannel-backend: host-gw\n")
+                        Self.founders + "flannel-backend: host-gw\n" + learned)
                 }
             }
 
