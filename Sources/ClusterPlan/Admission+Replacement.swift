@@ -20,8 +20,8 @@ extension Admission {
         if joiner.isMember(named: name, at: ipv4) {
             return "the same node is joining again without its previous data"
         }
-        return name.isEmpty
-            ? "it never started, and \(joiner.name) is joining from its address"
+        return predecessor(among: [name]) == nil
+            ? "it never became a voting member, and \(joiner.name) is joining from its address"
             : "it is down in the mesh and in the datastore, and \(joiner.name) replaces it under "
                 + "the same hostname"
     }

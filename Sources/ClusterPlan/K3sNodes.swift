@@ -136,7 +136,10 @@ extension K3sPlan {
             let mayFreeSlot = admission.preference != .agent && (former.isServer || !isAlive)
             if mayFreeSlot || former.ipv4 == joiner.ipv4 { return .postpone(.anotherJoining) }
         }
-        if nodes.contains(where: { $0.ipv4 == joiner.ipv4 }) { return .refuse(.addressInUse) }
+        if let other = nodes.first(where: { $0.ipv4 == joiner.ipv4 }) {
+            // An earlier attempt can leave a learner that never started and so has no name yet.
+            return other.isLearner && !other.isReady ? .remove(other.name) : .refuse(.addressInUse)
+        }
         if admission.preference == .agent { return .grantAgent }
         let isAnotherJoining = nodes.contains(where: \.isLearner)
         if nodes.count(where: \.isServer) >= admission.serverLimit {

@@ -234,4 +234,10 @@ import Testing
         let dead = node("rival-000009", 5, ready: false)
         #expect(step([node("a-000001", 1), dead]) == .refuse(.addressInUse))
     }
+
+    @Test("A learner that an earlier attempt left at the joiner's address is removed")
+    func leftoverLearner() {
+        let learner = node("9b3a086a", 5, voter: false, ready: false)
+        #expect(step([node("a-000001", 1), learner]) == .remove("9b3a086a"))
+    }
 }
