@@ -117,7 +117,7 @@ extension ClusterCoordinator {
         let namesakes = peers.values.filter { $0.id != peer.id && $0.hostname == peer.hostname }
         admission.livingNamesakes = Set(
             namesakes.filter {
-                mayBeAlive($0, patience: ClusterTiming.detectionLimit, at: now.boot)
+                mayBeAlive($0, gracePeriod: ClusterTiming.detectionLimit, at: now.boot)
             }
             .map { datastoreName(of: $0) })
         admission.renamedMachines = Set(renamedMachines.keys)

@@ -23,9 +23,9 @@ extension ClusterCoordinator {
         startedAt.map { now >= $0 + duration } ?? false
     }
 
-    /// Whether `peer` is alive. One that was never heard from counts until `patience` after the start.
-    func mayBeAlive(_ peer: ClusterPeer, patience: Duration, at now: BootInstant) -> Bool {
-        peer.isPresent || peer.isAlive && !hasRun(for: patience, at: now)
+    /// Whether `peer` is alive. One that was never heard from counts until `gracePeriod` after the start.
+    func mayBeAlive(_ peer: ClusterPeer, gracePeriod: Duration, at now: BootInstant) -> Bool {
+        peer.isPresent || peer.isAlive && !hasRun(for: gracePeriod, at: now)
     }
 
     /// Whether a machine's absence may be no more than a boot or an orderly reboot.

@@ -47,7 +47,7 @@ extension ClusterCoordinator {
             throw .itself
         }
         let isAlive = bearers.contains {
-            mayBeAlive($0, patience: ClusterTiming.hearing, at: now.boot)
+            mayBeAlive($0, gracePeriod: ClusterTiming.hearing, at: now.boot)
         }
         guard !isAlive else { throw .alive(name) }
         let peer = bearers.min { $0.id < $1.id }
