@@ -73,7 +73,7 @@ package final class SystemdService: InitSystem {
         "\(places.persistent)/\(unit).service.d/90-edgevpn.conf"
     }
 
-    /// - Parameter otherRolesCommand: the `ExecStart=` line, if the unit stands in for the other one.
+    /// - Parameter otherRolesCommand: the `ExecStart=` line, if the unit runs the other role.
     private func installGate(_ unit: String, otherRolesCommand: String?) throws(HostFailure) {
         let role = otherRolesCommand == nil ? unit : otherUnit(unit)
         let condition = gate + (role.hasSuffix("-agent") ? ["--agent"] : [])

@@ -117,7 +117,7 @@ extension K3sPlan {
     /// A Node of the joiner's own name goes only when the joiner names its id (its data and its
     /// node password are lost, since it asks without any). The joiner's predecessor goes when
     /// Kubernetes finds it not ready and its node is not alive in the mesh. An address alone proves
-    /// nothing. A Node that is being deleted already stands in the way of its own name only:
+    /// nothing. A Node that is being deleted blocks only a joiner of the same name:
     /// a kubelet that finds it there would be without a Node soon.
     package static func admissionStep(
         _ admission: Admission, nodes listed: [K3sNode], reservation: String?

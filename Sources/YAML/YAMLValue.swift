@@ -1,6 +1,6 @@
 import Configuration
 
-/// Where something stands in a file.
+/// A location in a file.
 package struct YAMLPlace: Hashable, Sendable {
     package var file: String
     /// Counted from 1; `nil` where the text is none that a person wrote.
