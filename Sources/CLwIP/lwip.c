@@ -10,52 +10,12 @@
 
 #if __has_include(<lwip/tcp.h>)
 
-#include <dlfcn.h>
-#include <lwip/init.h>
-#include <lwip/ip.h>
-#include <lwip/netif.h>
-#include <lwip/priv/tcp_priv.h>
-#include <lwip/tcp.h>
-#include <lwip/timeouts.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/uio.h>
 
-#define FUNCTIONS(each)                                                                            \
-    each(lwip_init) each(ip_input) each(netif_add) each(netif_set_default) each(netif_set_up)      \
-    each(netif_set_link_up) each(netif_set_addr) each(netif_ip6_addr_set)                          \
-    each(netif_ip6_addr_set_state) each(pbuf_alloc) each(pbuf_free) each(pbuf_take)                \
-    each(pbuf_copy_partial) each(sys_check_timeouts) each(sys_timeouts_sleeptime)                  \
-    each(tcp_abort) each(tcp_accept) each(tcp_arg) each(tcp_bind) each(tcp_close)                  \
-    each(tcp_connect) each(tcp_err) each(tcp_listen_with_backlog) each(tcp_new_ip_type)            \
-    each(tcp_output) each(tcp_recv) each(tcp_recved) each(tcp_sent) each(tcp_shutdown)             \
-    each(tcp_txnow) each(tcp_write)
-
-#ifdef LWIP_LINKED
-#define call(name) name
-#define active_connections tcp_active_pcbs
-static int open_library(void) { return 0; }
-#else
-#define FIELD(name) __typeof__(&name) name;
-static struct { FUNCTIONS(FIELD) } library;
-static struct tcp_pcb **library_connections;
-#define call(name) library.name
-#define active_connections (*library_connections)
-
-/* Debian's names; 13 has the second. */
-#define LIBRARY (LWIP_VERSION_MINOR < 2 ? "liblwip.so.0" : "liblwip.so.2")
-
-static int open_library(void) {
-    void *handle = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);
-    if (handle == NULL) return -ENOENT;
-#define FIND(name)                                                                                 \
-    library.name = (__typeof__(&name))dlsym(handle, #name);                                        \
-    if (library.name == NULL) return -ELIBBAD;
-    FUNCTIONS(FIND)
-    library_connections = (struct tcp_pcb **)dlsym(handle, "tcp_active_pcbs");
-    return library_connections == NULL ? -ELIBBAD : 0;
-}
-#endif
+#include "eviction.h"
+#include "library.h"
 
 enum { HEADER_LIMIT = 16, PIECES = 8, LARGEST_PACKET = 65535, IDLE_PAUSE = 3600000 };
 
@@ -64,6 +24,10 @@ static struct netif interfaces[2];
 static struct netif *const interface = &interfaces[0];
 static int device = -1;
 static size_t header_size;
+static clwip_limits limits;
+static clwip_evictions evictions;
+/* A stream was left to lwIP since the closing connections were last counted. */
+static bool has_released;
 /* The device took no more; the connections try again. */
 static bool is_held_up;
 static clwip_stream *first_changed, *last_changed;
@@ -156,13 +120,14 @@ static int prepare_library(unsigned seed) {
     return 0;
 }
 
-int clwip_start(int descriptor, unsigned header, unsigned mtu, unsigned seed) {
+int clwip_start(int descriptor, unsigned header, unsigned mtu, unsigned seed, clwip_limits bounds) {
     /* lwIP cannot be initialized twice. */
     static int preparation = 1;
     if (device >= 0) return -EBUSY;
     if (preparation == 1) preparation = prepare_library(seed);
     if (preparation != 0) return preparation;
     device = descriptor;
+    limits = bounds;
     header_size = header < HEADER_LIMIT ? header : HEADER_LIMIT;
     interface->mtu = (u16_t)mtu;
     interface->mtu6 = (u16_t)mtu;
@@ -212,6 +177,35 @@ void clwip_set_addresses(const uint8_t *ipv4, const uint8_t *ipv6) {
     }
 }
 
+/* A SYN puts its connection first in the list. */
+static void limit_half_open(void) {
+    if (active_connections == NULL || active_connections->state != SYN_RCVD) return;
+    struct tcp_pcb *excess = excess_half_open(active_connections, limits);
+    if (excess == NULL) return;
+    call(tcp_abandon)(excess, 0);
+    evictions.half_open++;
+}
+
+static void limit_closing(void) {
+    if (!has_released) return;
+    has_released = false;
+    struct tcp_pcb *excess;
+    while ((excess = excess_closing(active_connections, limits.closing)) != NULL) {
+        call(tcp_abort)(excess);
+        evictions.closing++;
+    }
+    /* These have delivered everything, so their eviction is not reported. */
+    while ((excess = excess_closing(time_wait_connections, limits.closing)) != NULL) {
+        call(tcp_abort)(excess);
+    }
+}
+
+clwip_evictions clwip_take_evictions(void) {
+    clwip_evictions taken = evictions;
+    evictions = (clwip_evictions){0, 0};
+    return taken;
+}
+
 int clwip_receive(int limit) {
     static uint8_t packet[LARGEST_PACKET];
     uint8_t header[HEADER_LIMIT];
@@ -227,26 +221,28 @@ int clwip_receive(int limit) {
         if (copy == NULL) continue;
         call(pbuf_take)(copy, packet, length);
         if (call(ip_input)(copy, interface) != ERR_OK) call(pbuf_free)(copy);
+        limit_half_open();
     }
     return count;
 }
 
 int clwip_work(void) {
     call(sys_check_timeouts)();
+    limit_closing();
     if (is_held_up) {
         is_held_up = false;
         call(tcp_txnow)();
         if (is_held_up) return 1;
     }
     /* What lwIP does by itself at other times concerns neighbours and routers. Its clock has 32 bits. */
-    if (active_connections == NULL) return IDLE_PAUSE;
+    if (active_connections == NULL && time_wait_connections == NULL) return IDLE_PAUSE;
     u32_t pause = call(sys_timeouts_sleeptime)();
     return pause > IDLE_PAUSE ? IDLE_PAUSE : (int)pause;
 }
 
 /* Connections */
 
-/* Leaves the connection to lwIP, which brings it to its end or frees it. */
+/* Leaves the connection to lwIP: to finish it if both ends have sent a FIN, and otherwise to reset it. */
 static void release(clwip_stream *stream) {
     struct tcp_pcb *control = stream->control;
     stream->control = NULL;
@@ -255,7 +251,9 @@ static void release(clwip_stream *stream) {
     call(tcp_recv)(control, NULL);
     call(tcp_sent)(control, NULL);
     call(tcp_err)(control, NULL);
-    if (!stream->is_connected || call(tcp_close)(control) != ERR_OK) call(tcp_abort)(control);
+    bool is_complete = stream->is_shut && stream->has_ended;
+    if (!is_complete || call(tcp_close)(control) != ERR_OK) call(tcp_abort)(control);
+    else has_released = true;
 }
 
 static err_t receive(void *argument, struct tcp_pcb *control, struct pbuf *packet, err_t error) {
@@ -395,6 +393,11 @@ size_t clwip_room(const clwip_stream *stream) {
     if (control->snd_queuelen >= TCP_SND_QUEUELEN / 2) return 0;
     /* lwIP counts what it is given with 16 bits. */
     return LWIP_MIN(tcp_sndbuf(control), 0xFFFF);
+}
+
+bool clwip_is_acknowledged(const clwip_stream *stream) {
+    const struct tcp_pcb *control = stream->control;
+    return control != NULL && control->snd_buf >= TCP_SND_BUF;
 }
 
 bool clwip_write(clwip_stream *stream, const uint8_t *bytes, size_t count) {

@@ -4,7 +4,7 @@ import NetAddress
 extension NodeOption {
     package static let proxy = NodeOption(
         "proxy", "address:port",
-        "Without a device: where programs reach members by SOCKS5 and HTTP CONNECT, such as "
+        "Without a device: where programs reach members by SOCKS5 and HTTP, such as "
             + "127.0.0.1:1080.", takes: "ADDRESS:PORT, a port of 127.0.0.1, or off", proxyAddress
     ) { $0.proxy.address = $1 }.saying(off: "off")
 

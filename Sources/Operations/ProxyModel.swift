@@ -3,7 +3,7 @@ import Runtime
 
 /// What replaces the mesh's interface on a machine without one.
 package struct ProxyModel: Codable, Hashable, Sendable {
-    /// Where programs reach members by SOCKS5 and HTTP CONNECT, as `address:port`.
+    /// Where programs reach members by SOCKS5 and HTTP, as `address:port`.
     package var address: String?
     /// Whether they have to give a user and a password there.
     package var hasLogin: Bool
@@ -30,7 +30,7 @@ package struct ProxyModel: Codable, Hashable, Sendable {
         let ports = servedPorts.map(String.init).joined(separator: ", ")
         return (address.map { ["SOCKS5 and HTTP CONNECT at \($0)\(login)"] } ?? [])
             + forwards.map { "\($0.listen) leads to \($0.target)" }
-            + (ports.isEmpty ? [] : ["members reach port \(ports) of 127.0.0.1"])
+            + (ports.isEmpty ? [] : ["members reach port \(ports) of 127.0.0.1 or ::1"])
     }
 }
 

@@ -1,14 +1,17 @@
 import NetAddress
 
 extension ProxyOutcome {
-    /// RFC 9110 section 15, and what a person reads.
-    fileprivate var httpStatus: (line: String, text: String) {
+    /// `nil` for a connection that was established.
+    fileprivate var rejection: HTTPRejection? {
         switch self {
-        case .connected: ("200 Connection established", "")
-        case .refused: ("502 Bad Gateway", "the member refused the connection")
-        case .silent: ("504 Gateway Timeout", "the member does not answer")
-        case .unknownName: ("502 Bad Gateway", "no member has this name")
-        case .outside: ("403 Forbidden", "this proxy leads to members of the mesh alone")
+        case .connected: nil
+        case .refused: .badGateway("the member refused the connection")
+        case .silent:
+            HTTPRejection(status: "504 Gateway Timeout", text: "the member does not respond")
+        case .unknownName: .badGateway("no member has this name")
+        case .outside:
+            HTTPRejection(
+                status: "403 Forbidden", text: "this proxy connects only to members of the mesh")
         }
     }
 }
@@ -16,60 +19,56 @@ extension ProxyOutcome {
 extension ProxyHandshake {
     /// The head of an HTTP request (RFC 9112): a request line, fields, and an empty line.
     mutating func readHead() -> Step {
-        let ending: [UInt8] = [13, 10, 13, 10]
-        guard let end = input.firstRange(of: ending) else {
-            return room > 0
-                ? .wait
-                : .refuse(page("431 Request Header Fields Too Large", "the head is too long"))
+        guard let length = HTTPHead.length(in: input, searched: searched) else {
+            searched = input.count
+            guard room == 0 else { return .wait }
+            let rejection = HTTPRejection(
+                status: "431 Request Header Fields Too Large",
+                text: "the request header exceeds \(ProxyHandshake.inputLimit) bytes")
+            return .refuse(rejection.bytes)
         }
-        let head = String(decoding: input[..<end.lowerBound], as: UTF8.self)
-        input.removeFirst(end.upperBound)
+        let head = HTTPHead(input[..<length])
+        input.removeFirst(length)
         stage = .answering(isHTTP: true)
-        let lines = head.split(separator: "\r\n")
-        let words = lines.first?.split(separator: " ") ?? []
-        guard words.count == 3, words[2].hasPrefix("HTTP/1.") else {
-            return .refuse(page("400 Bad Request", "this is not a request of HTTP/1.1"))
+        do throws(HTTPRejection) {
+            return .connect(try accept(head))
+        } catch {
+            return .refuse(error.bytes)
         }
-        guard words[0] == "CONNECT" else {
-            return .refuse(
-                page(
-                    "405 Method Not Allowed",
-                    "this proxy takes CONNECT and SOCKS5; for http:// addresses name it as "
-                        + "socks5h://ADDRESS:PORT", fields: ["Allow: CONNECT"]))
-        }
-        if let login, !lines.dropFirst().contains(where: { isAdmitted($0, by: login) }) {
-            return .refuse(
-                page(
-                    "407 Proxy Authentication Required", "this proxy wants a user and a password",
-                    fields: ["Proxy-Authenticate: Basic realm=\"edgevpn-swift\""]))
-        }
-        guard let (host, port) = splitHostPort(String(words[1])) else {
-            return .refuse(page("400 Bad Request", "CONNECT takes HOST:PORT"))
-        }
-        return .connect(ProxyTarget(host: host, port: port))
     }
 
-    private func isAdmitted(_ field: Substring, by login: ProxyLogin) -> Bool {
-        let parts = field.split(separator: ":", maxSplits: 1)
-        guard parts.count == 2, parts[0].lowercased() == "proxy-authorization" else { return false }
-        let words = parts[1].split(separator: " ")
+    private mutating func accept(_ head: HTTPHead?) throws(HTTPRejection) -> ProxyTarget {
+        guard let head, case let words = head.startLine.split(separator: " "), words.count == 3,
+            words[2].hasPrefix("HTTP/1.")
+        else { throw .badRequest("this is not a valid HTTP/1.x request") }
+        if let login,
+            !head.values(of: "proxy-authorization").contains(where: { isAdmitted($0, by: login) })
+        {
+            throw HTTPRejection(
+                status: "407 Proxy Authentication Required",
+                text: "this proxy requires a user name and a password",
+                fields: ["Proxy-Authenticate: Basic realm=\"edgevpn-swift\""])
+        }
+        guard words[0] == "CONNECT" else {
+            let request = try HTTPExchange(head, method: words[0], url: words[1], version: words[2])
+            exchange = request
+            return request.target
+        }
+        guard let (host, port) = splitHostPort(String(words[1])) else {
+            throw .badRequest("CONNECT requires HOST:PORT")
+        }
+        return ProxyTarget(host: host, port: port)
+    }
+
+    private func isAdmitted(_ credentials: String, by login: ProxyLogin) -> Bool {
+        let words = credentials.split(separator: " ")
         return words.count == 2 && words[0].lowercased() == "basic"
             && login.admits(basic: words[1])
     }
 
     func httpAnswer(_ outcome: ProxyOutcome) -> [UInt8] {
-        let (line, text) = outcome.httpStatus
-        // An answer to CONNECT that succeeded has no fields about content (RFC 9110 section 9.3.6).
-        return outcome == .connected ? Array("HTTP/1.1 \(line)\r\n\r\n".utf8) : page(line, text)
-    }
-
-    private func page(_ status: String, _ text: String, fields: [String] = []) -> [UInt8] {
-        let fields =
-            fields + [
-                "Content-Type: text/plain", "Content-Length: \(text.utf8.count + 1)",
-                "Connection: close",
-            ]
-        let head = (["HTTP/1.1 \(status)"] + fields).joined(separator: "\r\n")
-        return Array("\(head)\r\n\r\n\(text)\n".utf8)
+        if let rejection = outcome.rejection { return rejection.bytes }
+        // A successful response to CONNECT has no fields about content (RFC 9110 section 9.3.6).
+        return exchange == nil ? Array("HTTP/1.1 200 Connection established\r\n\r\n".utf8) : []
     }
 }

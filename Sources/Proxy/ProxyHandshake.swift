@@ -1,8 +1,8 @@
 import MeshBase
 import NetAddress
 
-/// What a client of a proxy says before its connection leads somewhere: SOCKS5 (RFC 1928) or HTTP's
-/// CONNECT (RFC 9110 section 9.3.6). Its first byte tells which.
+/// Parses what a proxy client sends before it is connected: SOCKS5 (RFC 1928), HTTP's CONNECT (RFC 9110
+/// section 9.3.6), or the head of an `http://` request. The first byte selects the protocol.
 ///
 /// ``append(_:)`` takes what arrived, and ``next()`` says what to do about it until it says `wait`. After
 /// `connect`, ``answer(_:)`` has the words for what came of it.
@@ -25,9 +25,13 @@ package struct ProxyHandshake: Sendable {
     let login: ProxyLogin?
     var stage = Stage.greeting
     var input: [UInt8] = []
+    /// How many bytes of `input` were searched for the end of an HTTP head.
+    var searched = 0
+    /// The request to forward after `connect`; `nil` if the client requested a tunnel.
+    package internal(set) var exchange: HTTPExchange?
 
-    /// Bytes of what a client says; browsers send some hundred in the head of a CONNECT.
-    package static let inputLimit = 8192
+    /// Bytes in a handshake or an HTTP head. Cookies and tokens can take tens of kilobytes.
+    package static let inputLimit = 65_536
 
     /// - Parameter login: what clients have to know; `nil` lets everybody in.
     package init(login: ProxyLogin? = nil) {

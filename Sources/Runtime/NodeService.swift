@@ -172,7 +172,7 @@ package final class NodeService: Service {
         self.device = interface?.device
         exposure = try wrapSystem { () throws(SystemCallError) in
             try interface.map { interface throws(SystemCallError) in
-                try PortExposure(device: interface.name, in: store.directory) {
+                try PortExposure(device: interface.name, in: store.directory, logger: logger) {
                     logger.warning("no port is exposed: \($0); \($0.fix)")
                 }
             }
@@ -233,7 +233,9 @@ package final class NodeService: Service {
                 group.cancelAll()
                 return failure
             }
-        } onGracefulShutdown: {
+        } onGracefulShutdown: { [proxy] in
+            // The proxy's resets can reach members only while the tunnels are up.
+            proxy?.stop()
             Task { await runtime.leave() }
         }
         integration?.undo()

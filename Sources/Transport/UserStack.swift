@@ -20,13 +20,23 @@ package final class UserStack {
 
     /// Packets that are taken before streams are served again: as many as fill four windows.
     private static let packetsPerRound: Int32 = 256
+    /// Incoming connections in their handshake. lwIP searches them linearly for every packet.
+    package static let halfOpenLimit = 512
+    /// Of these, from one address: as many as the served ports accept.
+    package static let halfOpenLimitPerAddress = 128
+    /// Closed connections that still deliver up to a window of data, and as many in TIME-WAIT.
+    package static let closingLimit = 256
 
     /// - Parameters:
     ///   - device: passes whole packets and does not block; it outlives the stack.
     ///   - headerCount: bytes in front of each packet, which are of no use here.
     ///   - seed: random.
     package init(device: Int32, headerCount: Int, mtu: Int, seed: UInt32) throws(Problem) {
-        switch clwip_start(device, UInt32(headerCount), UInt32(mtu), seed) {
+        let limits = clwip_limits(
+            half_open: UInt32(Self.halfOpenLimit),
+            half_open_per_address: UInt32(Self.halfOpenLimitPerAddress),
+            closing: UInt32(Self.closingLimit))
+        switch clwip_start(device, UInt32(headerCount), UInt32(mtu), seed, limits) {
         case 0: break
         case -ENOSYS: throw .notBuilt
         case -ENOENT: throw .noLibrary
@@ -50,6 +60,12 @@ package final class UserStack {
         let count = clwip_receive(UserStack.packetsPerRound)
         let pause = clwip_work()
         return count == UserStack.packetsPerRound ? 0 : pause
+    }
+
+    /// Returns how many connections were evicted at each limit since the last call.
+    package func takeEvictions() -> (halfOpen: Int, closing: Int) {
+        let evictions = clwip_take_evictions()
+        return (Int(evictions.half_open), Int(evictions.closing))
     }
 
     /// Starts to connect; `nil` for this machine's own address.
@@ -100,6 +116,9 @@ package struct UserStream {
     /// How many bytes ``write(_:)`` takes now.
     package var room: Int { clwip_room(stream) }
 
+    /// Whether the connection is open and the member has acknowledged every byte that was written.
+    package var isAcknowledged: Bool { clwip_is_acknowledged(stream) }
+
     /// Sends bytes; whether they were taken.
     package func write(_ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
         guard !bytes.isEmpty else { return true }
@@ -110,6 +129,6 @@ package struct UserStream {
     /// Tells the member that no more will come.
     package func endSending() { clwip_shut(stream) }
 
-    /// Ends the stream; with a reset where the member sent what nobody took.
+    /// Frees the stream. Resets the connection unless both ends have finished sending.
     package func end() { clwip_end(stream) }
 }

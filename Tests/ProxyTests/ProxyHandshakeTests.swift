@@ -120,7 +120,7 @@ struct ProxyHandshakeTests {
     }
 
     @Test func otherRequestsAreToldWhatToDo() {
-        #expect(Self.refusal("GET http://anna/ HTTP/1.1\n\n")?.contains("socks5h://") == true)
+        #expect(Self.refusal("GET https://anna/ HTTP/1.1\n\n")?.contains("CONNECT") == true)
         #expect(Self.refusal("CONNECT anna HTTP/1.1\n\n")?.hasPrefix("HTTP/1.1 400 ") == true)
         #expect(Self.refusal("CONNECT anna:80\n\n")?.hasPrefix("HTTP/1.1 400 ") == true)
         #expect(Self.refusal("HELO anna\n\n")?.hasPrefix("HTTP/1.1 400 ") == true)
@@ -130,7 +130,7 @@ struct ProxyHandshakeTests {
         let long = Array("CONNECT ".utf8) + [UInt8](repeating: 97, count: ProxyHandshake.inputLimit)
         #expect(Self.steps(Array(long.dropLast(9))).isEmpty)
         guard case .refuse? = Self.steps(long).last else {
-            Issue.record("8 KiB without an end are waited for")
+            Issue.record("the proxy waits for a head beyond its limit")
             return
         }
     }

@@ -6,6 +6,7 @@ import ClusterPlan
 import Configuration
 import Foundation
 import LinuxIO
+import Logging
 import NetAddress
 import Runtime
 import Storage
@@ -29,7 +30,10 @@ struct PortExposureTests {
     }
 
     private static func exposure(in directory: StateDirectory) throws -> PortExposure {
-        let exposure = try PortExposure(device: "lo", in: directory) { Issue.record("\($0)") }
+        let exposure = try PortExposure(device: "lo", in: directory, logger: Logger(label: "test"))
+        {
+            Issue.record("\($0)")
+        }
         exposure.listen(ipv4: mesh, ipv6: .v6(0, 1))
         return exposure
     }
@@ -126,6 +130,74 @@ struct PortExposureTests {
             var bytes: [UInt8] = []
             try await eventually("the end") { () -> Bool? in
                 if case .failed = client.receive(into: &bytes, limit: 1) { true } else { nil }
+            }
+        }
+    }
+
+    @Test("A reset reaches the member, also while the program's data is backed up")
+    func resetIsForwarded() async throws {
+        try await withExposure { exposure, _ in
+            let program = try StreamListener(boundTo: SocketAddress(ip: .v6(0, 1), port: 0))
+            let port = try freePort()
+            try await exposure.expose(ExposedPort(.tcp(port), target: program.localAddress.port))
+            let client = try StreamSocket(connectingTo: SocketAddress(ip: Self.mesh, port: port))
+            var server: StreamSocket? = try await eventually("a connection") {
+                try program.accept()?.connection
+            }
+            let block = [UInt8](repeating: 0, count: 1 << 20)
+            var blocked = 0
+            try await eventually("full buffers") { () -> Bool? in
+                blocked = server?.send(block[...]) == .wouldBlock ? blocked + 1 : 0
+                return blocked > 20 ? true : nil
+            }
+            server?.breakWhenClosed()
+            server = nil
+            try await eventually("a reset") { client.pendingError == ECONNRESET ? true : nil }
+        }
+    }
+
+    @Test("Stopping the node resets open connections")
+    func stoppingResets() async throws {
+        try await withExposure { exposure, _ in
+            let program = try StreamListener(boundTo: SocketAddress(ip: Self.loopback, port: 0))
+            let port = try freePort()
+            try await exposure.expose(ExposedPort(.tcp(port), target: program.localAddress.port))
+            let client = try StreamSocket(connectingTo: SocketAddress(ip: Self.mesh, port: port))
+            let server = try await eventually("a connection") { try program.accept()?.connection }
+            exposure.stop()
+            for socket in [client, server] {
+                try await eventually("a reset") { socket.pendingError == ECONNRESET ? true : nil }
+            }
+        }
+    }
+
+    private static func received(_ socket: DatagramSocket) -> ReceivedDatagram? {
+        guard case .datagram(let datagram) = socket.receive() else { return nil }
+        return datagram
+    }
+
+    /// Returns once a program at `address` has received a client's first datagram and responded.
+    private func exchangeDatagrams(
+        _ client: DatagramSocket, through port: UInt16, with address: SocketAddress
+    ) async throws {
+        let program = try DatagramSocket(boundTo: address)
+        client.send([1], to: SocketAddress(ip: Self.mesh, port: port))
+        let request = try await eventually("a request at \(address)") { Self.received(program) }
+        program.send([2], to: request.source)
+        let response = try await eventually("a response") { Self.received(client) }
+        #expect(response.bytes == [2])
+    }
+
+    @Test("Datagrams reach a program on ::1, and follow it to 127.0.0.1")
+    func datagramsReachEitherLoopback() async throws {
+        try await withExposure { exposure, _ in
+            let port = try freePort()
+            let target = try freePort()
+            try await exposure.expose(ExposedPort(.udp(port), target: target))
+            let client = try DatagramSocket(boundTo: SocketAddress(ip: Self.loopback, port: 0))
+            for address in [.v6(0, 1), Self.loopback] {
+                try await exchangeDatagrams(
+                    client, through: port, with: SocketAddress(ip: address, port: target))
             }
         }
     }

@@ -18,7 +18,7 @@ extension ExposedPortLoop {
             switch listener.receive(limit: Self.datagramLimit) {
             case .datagram(let datagram):
                 let key = ExposedFlow.Key(place: place, member: datagram.source)
-                flow(key, listener)?.pass(datagram.bytes, at: SystemClock.boot())
+                if let flow = flow(key, listener) { pass(datagram.bytes, through: flow) }
             case .failed: continue
             case .nothing: return
             }
@@ -28,29 +28,63 @@ extension ExposedPortLoop {
     private func flow(_ key: ExposedFlow.Key, _ listener: DatagramSocket) -> ExposedFlow? {
         if let token = flows[key], case .flow(let flow) = endpoints[token] { return flow }
         guard let port = target(of: key.place) else { return nil }
-        if flows.count >= Self.flowLimit { endLongestSilent() }
-        let loopback = IPAddress.v4(0x7F00_0001)
-        guard let socket = try? DatagramSocket(boundTo: SocketAddress(ip: loopback, port: 0)),
-            (try? socket.connect(to: SocketAddress(ip: loopback, port: port.target))) != nil
-        else { return nil }
+        if flows.count >= Self.flowLimit {
+            limitLog.report(
+                "exposed ports reached their limit of \(Self.flowLimit) UDP flows; the flow that "
+                    + "was idle longest was dropped")
+            endLongestSilent()
+        }
+        guard let socket = loopbackSocket(isIPv4: true, port: port.target) else { return nil }
         let flow = ExposedFlow(key, listener, socket, target: port.target)
         flows[key] = watch(socket.descriptor, .input, .flow(flow))
         flowsDue = flowsDue ?? SystemClock.boot() + Self.flowCheckInterval
         return flow
     }
 
-    /// Hands the program's answers to the member.
-    func answer(_ flow: ExposedFlow) {
+    private func loopbackSocket(isIPv4: Bool, port: UInt16) -> DatagramSocket? {
+        let loopback: IPAddress = isIPv4 ? .v4(0x7F00_0001) : .v6(0, 1)
+        guard let socket = try? DatagramSocket(boundTo: SocketAddress(ip: loopback, port: 0)),
+            (try? socket.connect(to: SocketAddress(ip: loopback, port: port))) != nil
+        else { return nil }
+        return socket
+    }
+
+    /// Sends a member's datagram to the program, at the other loopback address if it is refused.
+    private func pass(_ bytes: [UInt8], through flow: ExposedFlow) {
+        flow.lastUse = SystemClock.boot()
+        flow.program.send(bytes, to: nil)
+        // The loopback refuses a datagram at once, so it can still be sent again.
+        if !forwardResponses(of: flow), switchFamily(of: flow) { flow.program.send(bytes, to: nil) }
+    }
+
+    func handle(_ flow: ExposedFlow) {
+        if !forwardResponses(of: flow) { switchFamily(of: flow) }
+    }
+
+    /// Sends the program's responses to the member. Returns `false` if a datagram was refused.
+    private func forwardResponses(of flow: ExposedFlow) -> Bool {
         for _ in 0..<Self.datagramBurst {
             switch flow.program.receive(limit: Self.datagramLimit) {
             case .datagram(let datagram):
                 flow.listener.send(datagram.bytes, to: flow.key.member)
                 flow.lastUse = SystemClock.boot()
-            // No program listens now; the next datagram may find one.
-            case .failed: continue
-            case .nothing: return
+            case .failed: return false
+            case .nothing: return true
             }
         }
+        return true
+    }
+
+    /// Moves a flow from 127.0.0.1 to ::1 or back. Returns `false` if that address is unavailable.
+    @discardableResult
+    private func switchFamily(of flow: ExposedFlow) -> Bool {
+        let isIPv4 = !flow.program.localAddress.ip.isIPv4
+        guard let token = flows[flow.key],
+            let socket = loopbackSocket(isIPv4: isIPv4, port: flow.target),
+            (try? poller.add(socket.descriptor, .input, token: token)) != nil
+        else { return false }
+        flow.program = socket
+        return true
     }
 
     func endSilentFlows(at now: BootInstant) {
@@ -84,7 +118,7 @@ final class ExposedFlow {
     let key: Key
     let listener: DatagramSocket
     /// Connected to the program.
-    let program: DatagramSocket
+    var program: DatagramSocket
     /// The program's port.
     let target: UInt16
     var lastUse = SystemClock.boot()
@@ -96,10 +130,5 @@ final class ExposedFlow {
         self.listener = listener
         self.program = program
         self.target = target
-    }
-
-    func pass(_ bytes: [UInt8], at now: BootInstant) {
-        lastUse = now
-        program.send(bytes, to: nil)
     }
 }

@@ -1,6 +1,7 @@
 import ClusterPlan
 import Configuration
 import LinuxIO
+import Logging
 import MeshBase
 import NetAddress
 import Synchronization
@@ -12,6 +13,7 @@ final class ExposedPortLoop: @unchecked Sendable {
     /// neighbour who routes the mesh's addresses here.
     private let devices: [String]
     let poller: ReadinessPoller
+    let limitLog: LimitLog
     var endpoints: [UInt64: Endpoint] = [:]
     private var nextToken: UInt64 = 1
     private var ports: [ServicePort: ExposedPort] = [:]
@@ -22,7 +24,7 @@ final class ExposedPortLoop: @unchecked Sendable {
     private var retryAt: BootInstant?
     var streamCount = 0
     /// What is on its way, so that not every part needs memory of its own.
-    var chunk: [UInt8] = []
+    let chunk = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 65_536)
     var flows: [ExposedFlow.Key: UInt64] = [:]
     /// When to look for silent ones.
     var flowsDue: BootInstant?
@@ -39,12 +41,15 @@ final class ExposedPortLoop: @unchecked Sendable {
     /// Whoever ends the program that had the port waits no longer.
     private static let retryInterval = Duration.seconds(2)
 
-    init(_ mailbox: ExposedPortMailbox, device: String) throws(SystemCallError) {
+    init(_ mailbox: ExposedPortMailbox, device: String, _ logger: Logger) throws(SystemCallError) {
         self.mailbox = mailbox
+        limitLog = LimitLog(logger)
         devices = [device, "lo"]
         poller = try ReadinessPoller()
         try poller.add(mailbox.doorbell.descriptor, .input, token: Self.doorbellToken)
     }
+
+    deinit { chunk.deallocate() }
 
     func run() {
         while true {
@@ -74,10 +79,9 @@ final class ExposedPortLoop: @unchecked Sendable {
         switch endpoints[event.token] {
         case .streams(let listener, let place): accept(listener, place, token: event.token)
         case .datagrams(let listener, let place): receive(listener, place)
-        case .member(let stream): carry(stream)
-        case .program(let stream):
-            if stream.isConnected { carry(stream) } else { finishConnecting(stream) }
-        case .flow(let flow): answer(flow)
+        case .member(let stream): handleMember(of: stream, event)
+        case .program(let stream): handleProgram(of: stream, event)
+        case .flow(let flow): handle(flow)
         case nil: break
         }
     }
@@ -141,7 +145,7 @@ final class ExposedPortLoop: @unchecked Sendable {
         for endpoint in endpoints.values {
             switch endpoint {
             case .member(let stream) where !places.contains(stream.place):
-                end(stream, isBroken: true)
+                end(stream)
             case .flow(let flow)
             where !places.contains(flow.key.place)
                 || ports[flow.key.place.port]?.target != flow.target:

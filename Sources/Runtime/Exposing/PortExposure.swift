@@ -1,6 +1,7 @@
 import ClusterPlan
 import Configuration
 import LinuxIO
+import Logging
 import MeshBase
 import NetAddress
 import Storage
@@ -21,10 +22,11 @@ package final class PortExposure: Sendable {
 
     /// - Parameters:
     ///   - device: the mesh's.
+    ///   - logger: receives a warning when a limit is reached.
     ///   - warn: called when the saved ports cannot be read; the node does without them.
-    package init(device: String, in directory: StateDirectory, warn: (StorageError) -> Void)
-        throws(SystemCallError)
-    {
+    package init(
+        device: String, in directory: StateDirectory, logger: Logger, warn: (StorageError) -> Void
+    ) throws(SystemCallError) {
         file = AtomicFile(
             name: "exposed", kind: FileKind(tag: "EVxp", version: 1), limit: 1_024, in: directory)
         var saved: [ExposedPort] = []
@@ -36,7 +38,7 @@ package final class PortExposure: Sendable {
         exposed = Mutex(saved)
         mailbox = try ExposedPortMailbox()
         mailbox.post { [saved] in $0.ports = saved }
-        let loop = try ExposedPortLoop(mailbox, device: device)
+        let loop = try ExposedPortLoop(mailbox, device: device, logger)
         try WorkerThread(name: "evpn-ports") { loop.run() }.detach()
     }
 

@@ -10,7 +10,7 @@ import Transport
 /// Leads programs of this machine to members, and members to ports of this machine, where the kernel has no
 /// interface for the mesh:
 ///
-///     programs --- SOCKS5, CONNECT, ports --- proxy --- TCP/IP stack --- device --- packet threads
+///     programs --- SOCKS5, HTTP, ports --- proxy --- TCP/IP stack --- device --- packet threads
 ///
 /// The proxy and the stack have one thread, and the device is two ends of a socket. The node hands over
 /// names and addresses through a mailbox; nobody waits for anybody.
@@ -132,7 +132,8 @@ package final class MeshProxy: Sendable {
         var lines: [String] = []
         if let address = proxy.address {
             lines.append(
-                "programs reach members through the proxy \(address): SOCKS5, HTTP CONNECT")
+                "programs reach members through the proxy \(address): SOCKS5, HTTP CONNECT, "
+                    + "plain HTTP")
         }
         lines += proxy.forwards.map { "\($0.listen) leads to \($0.target) in the mesh" }
         if !proxy.servedPorts.isEmpty {

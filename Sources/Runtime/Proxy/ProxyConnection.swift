@@ -4,178 +4,303 @@ import NetAddress
 import Proxy
 import Transport
 
-/// A program of this machine at one end and a member at the other. Used by the proxy's thread alone.
+/// Relays between a local application's socket and a stream to a member. Used by the proxy's thread.
 ///
-/// It holds no data: what one end does not take yet waits in the buffers of the other.
+/// A FIN from either side is forwarded as a FIN. Every other ending resets both sides.
 final class ProxyConnection {
+    enum Phase {
+        /// The client has not sent its target yet.
+        case handshake
+        case connectingToMember
+        /// A member has connected to a served port.
+        case connectingToServer
+        case relaying
+        /// Sends an error and discards input, because closing with unread input would reset the
+        /// connection before the client has read the error.
+        case rejecting
+        case closed
+    }
+
     let token: UInt64
-    let socket: StreamSocket
-    var stream: UserStream?
-    /// What the program says before it is led somewhere; `nil` at a forwarded or served port.
-    private var handshake: ProxyHandshake?
-    /// Addresses of the member that were not tried yet.
+    /// Whether a member opened the connection.
+    let isIncoming: Bool
+    private(set) var phase: Phase
+    private(set) var socket: RelaySocket
+    private(set) var stream: UserStream?
+    /// Addresses of the member or the local server that were not tried yet.
     var candidates: ArraySlice<SocketAddress> = []
-    /// What the program is told before the member speaks.
-    private var reply: [UInt8] = []
-    /// Whether the program's socket is connected; not yet at a served port.
-    private(set) var isSocketConnected: Bool
-    private(set) var isRelaying = false
-    private var programHasEnded = false
-    private var programKnowsEnd = false
-    private var endsAfterReply = false
-    private(set) var isOver = false
-    /// When whoever is waited for should have come; `nil` while data flows.
+    private let limitLog: LimitLog
+    private let openedAt: BootInstant
+    /// When the current phase or address times out; `nil` while relaying.
     private(set) var deadline: BootInstant?
-    /// `nil` while nobody watches the socket.
-    var watched: ReadinessPoller.Interest?
+    /// When to stop connecting for a client that has probably left.
+    private(set) var abandonAt: BootInstant?
+    /// `nil` at a forwarded or served port, and once the member is connected.
+    private var handshake: ProxyHandshake?
+    private var exchange: HTTPExchange?
+    /// Handshakes, HTTP heads and early data. Other bytes wait in the socket or in the stream.
+    private var toSocket: ArraySlice<UInt8> = []
+    private var toStream: ArraySlice<UInt8> = []
+    private var socketHasEnded = false
+    private var hasSentEnd = false
+    private var isProbing = false
 
-    /// Programs speak at once, and members answer within a round trip or a few.
+    /// Clients send their handshake at once, and members respond within a few round trips.
     private static let setupTimeout = Duration.seconds(10)
+    /// A FIN may be a half-close, so a reachable member still gets the time to respond.
+    private static let gracePeriod = Duration.seconds(2)
+    /// An attempt that has taken this long is unlikely to succeed.
+    private static let evictionAge = Duration.seconds(1)
+    /// Bytes that are read while connecting, in order to see a FIN that follows them.
+    private static let earlyDataLimit = 65_536
+    /// Reads from one socket before other connections have their turn.
+    private static let burst = 8
+    private static let probeSeconds: Int32 = 15
 
+    /// - Parameters:
+    ///   - handshake: for a client of the SOCKS5 and HTTP proxy.
+    ///   - stream: for a connection that a member opened.
     init(
-        _ token: UInt64, _ socket: StreamSocket, handshake: ProxyHandshake?, stream: UserStream?,
-        at now: BootInstant
+        _ token: UInt64, _ socket: RelaySocket, handshake: ProxyHandshake?, stream: UserStream?,
+        _ limitLog: LimitLog
     ) {
         self.token = token
         self.socket = socket
         self.handshake = handshake
         self.stream = stream
-        isSocketConnected = stream == nil
-        deadline = now + ProxyConnection.setupTimeout
+        self.limitLog = limitLog
+        isIncoming = stream != nil
+        phase = stream == nil ? .handshake : .connectingToServer
+        openedAt = SystemClock.boot()
+        deadline = openedAt + Self.setupTimeout
     }
 
     var interest: ReadinessPoller.Interest {
-        guard isSocketConnected else { return .output }
-        var interest: ReadinessPoller.Interest = []
-        if !reply.isEmpty { interest.insert(.output) }
-        guard isRelaying, let stream else {
-            if handshake != nil, stream == nil, !endsAfterReply { interest.insert(.input) }
-            return interest
-        }
-        if !stream.unread.isEmpty { interest.insert(.output) }
-        if !programHasEnded, stream.room > 0 { interest.insert(.input) }
+        var interest: ReadinessPoller.Interest = inputRoom > 0 ? .input : []
+        let hasOutput = !toSocket.isEmpty || phase == .relaying && stream?.unread.isEmpty == false
+        if hasOutput || phase == .connectingToServer { interest.insert(.output) }
         return interest
     }
 
-    // MARK: - Until it leads somewhere
+    /// How many bytes may be read from the socket now.
+    private var inputRoom: Int {
+        guard !socketHasEnded else { return 0 }
+        switch phase {
+        case .handshake: return handshake?.room ?? 0
+        case .connectingToMember: return max(Self.earlyDataLimit - toStream.count, 0)
+        case .relaying:
+            guard let stream, !stream.hasFailed else { return 1 }
+            return toStream.isEmpty ? stream.room : 0
+        case .rejecting: return .max
+        case .connectingToServer, .closed: return 0
+        }
+    }
 
-    /// Reads what the program says; where it wants to go once that is clear.
-    func readHandshake() -> ProxyTarget? {
-        guard var handshake, candidates.isEmpty, stream == nil, !endsAfterReply else { return nil }
-        defer { self.handshake = handshake }
-        var bytes: [UInt8] = []
-        switch socket.receive(into: &bytes, limit: max(handshake.room, 1)) {
-        case .moved: handshake.append(bytes)
-        case .wouldBlock: return nil
-        case .ended, .failed:
-            isOver = true
+    /// Whether the connection is not established and its client has probably left.
+    var isAbandoned: Bool {
+        phase == .rejecting || phase != .relaying && (socketHasEnded || abandonAt != nil)
+    }
+
+    func isStalled(at now: BootInstant) -> Bool {
+        phase != .relaying && now - openedAt >= Self.evictionAge
+    }
+
+    /// Frees the stream. Both sides are reset unless the transfer was complete.
+    func close() {
+        phase = .closed
+        dropStream()
+    }
+
+    func dropStream() {
+        stream?.end()
+        stream = nil
+    }
+
+    private func finish() {
+        socket.finish()
+        close()
+    }
+
+    // MARK: - Connecting
+
+    /// Reads the client's handshake. Returns its target once it is complete.
+    func readHandshake(through buffer: UnsafeMutableBufferPointer<UInt8>) -> ProxyTarget? {
+        switch socket.receive(into: buffer, limit: inputRoom) {
+        case .bytes(let bytes): handshake?.append(bytes)
+        case .nothing: return nil
+        case .ended:
+            finish()
             return nil
         }
-        while true {
-            switch handshake.next() {
+        while let step = handshake?.next() {
+            switch step {
             case .wait: return nil
-            case .reply(let bytes): reply += bytes
-            case .connect(let target): return target
+            case .reply(let bytes): toSocket += bytes
+            case .connect(let target):
+                exchange = handshake?.exchange
+                toStream = (exchange?.requestHead ?? [])[...]
+                (handshake?.rest ?? []).withUnsafeBufferPointer { forward($0) }
+                return phase == .handshake ? target : nil
             case .refuse(let bytes):
-                reply += bytes
-                endsAfterReply = true
-                return nil
+                if handshake?.room == 0 { reportLongHead("request") }
+                reject(with: bytes)
             }
         }
+        return nil
     }
 
-    func wait(for stream: UserStream, at now: BootInstant) {
+    func wait(for stream: UserStream) {
         self.stream = stream
-        deadline = now + ProxyConnection.setupTimeout
+        phase = .connectingToMember
+        deadline = SystemClock.boot() + Self.setupTimeout
     }
 
-    /// Tells the program that it is led nowhere.
+    /// Reports that the member cannot be reached: in the client's protocol, or with a reset.
     func refuse(_ outcome: ProxyOutcome) {
-        if let handshake { reply += handshake.answer(outcome) }
-        endsAfterReply = true
+        guard let handshake else { return close() }
+        reject(with: handshake.answer(outcome))
     }
 
-    /// The member is there.
-    func streamConnected() {
-        guard !isRelaying, let stream else { return }
-        if let handshake {
-            reply += handshake.answer(.connected)
-            // There is room: nothing was sent yet, and a handshake is shorter than a window.
-            let isTaken = handshake.rest.withUnsafeBufferPointer { stream.write($0) }
-            if !isTaken { isOver = true }
+    private func reject(with response: [UInt8]) {
+        dropStream()
+        toSocket += response
+        (handshake, exchange, toStream, abandonAt) = (nil, nil, [], nil)
+        phase = .rejecting
+        deadline = SystemClock.boot() + Self.gracePeriod
+        socket.finish()
+    }
+
+    private func reportLongHead(_ kind: String) {
+        limitLog.report(
+            "the proxy rejected an HTTP \(kind): its header exceeds the limit of "
+                + "\(ProxyHandshake.inputLimit) bytes")
+    }
+
+    /// Call it when the side that was connecting is established.
+    func startRelaying() {
+        toSocket += handshake?.answer(.connected) ?? []
+        (handshake, deadline, abandonAt, candidates) = (nil, nil, nil, [])
+        phase = .relaying
+    }
+
+    /// Handles the result of connecting to the local server, and tries its next address on failure.
+    func finishConnectingToServer() {
+        if socket.finishConnecting() { return startRelaying() }
+        guard let next = RelaySocket.connect(toNextOf: &candidates) else { return close() }
+        socket = next
+    }
+
+    // MARK: - Relaying
+
+    /// Moves the bytes that both sides accept now, and updates ``phase``.
+    func relay(through buffer: UnsafeMutableBufferPointer<UInt8>) {
+        socket.send(from: &toSocket)
+        switch phase {
+        case .handshake, .closed: break
+        case .connectingToMember:
+            readSocket(through: buffer)
+            // Bytes that a client wrote into a tunnel before closing are still to be delivered.
+            if socketHasEnded, toStream.isEmpty || exchange != nil { startGracePeriod() }
+        case .connectingToServer:
+            if stream?.hasFailed == true { startGracePeriod() }
+        case .relaying:
+            sendToMember(through: buffer)
+            sendToApplication()
+            // A response that the application sent just before its reset is still forwarded.
+            if socket.hasFailed { readSocket(through: buffer) } else { forwardEnding() }
+        case .rejecting: readSocket(through: buffer)
         }
-        handshake = nil
-        candidates = []
-        isRelaying = true
-        deadline = nil
-    }
-
-    /// The program at a served port has answered, or nobody is there.
-    func socketReady() {
-        guard !isSocketConnected else { return }
-        guard socket.pendingError == 0 else {
-            isOver = true
-            return
+        if phase == .rejecting, toSocket.isEmpty {
+            endSending()
+            if socketHasEnded { close() }
         }
-        isSocketConnected = true
-        isRelaying = true
-        deadline = nil
+        if socket.hasFailed { close() }
     }
 
-    // MARK: - Data
-
-    /// Moves what both ends take now.
-    func relay(through room: UnsafeMutableBufferPointer<UInt8>) {
-        sendReply()
-        guard isRelaying, !isOver, let stream else { return }
-        takeFromProgram(to: stream, through: room)
-        giveToProgram(from: stream)
-        if stream.hasFailed, stream.unread.isEmpty { isOver = true }
-        if programHasEnded, programKnowsEnd { isOver = true }
+    private func startGracePeriod() {
+        abandonAt = abandonAt ?? SystemClock.boot() + Self.gracePeriod
     }
 
-    private func sendReply() {
-        if !reply.isEmpty {
-            switch socket.send(reply[...]) {
-            case .moved(let count): reply.removeFirst(count)
-            case .wouldBlock: return
-            case .ended, .failed: isOver = true
+    private func readSocket(through buffer: UnsafeMutableBufferPointer<UInt8>) {
+        for _ in 0..<Self.burst {
+            switch socket.receive(into: buffer, limit: inputRoom) {
+            case .bytes(let bytes): forward(bytes)
+            case .nothing: return
+            case .ended: socketHasEnded = true
             }
         }
-        if reply.isEmpty, endsAfterReply { isOver = true }
     }
 
-    private func takeFromProgram(
-        to stream: UserStream, through room: UnsafeMutableBufferPointer<UInt8>
-    ) {
-        while !programHasEnded, !isOver {
-            let part = UnsafeMutableBufferPointer(rebasing: room.prefix(stream.room))
-            switch socket.receive(into: part) {
-            case .moved(let count):
-                let bytes = UnsafeBufferPointer(rebasing: part.prefix(count))
-                if !stream.write(bytes) { isOver = true }
-            case .wouldBlock: return
-            case .ended:
-                programHasEnded = true
-                stream.endSending()
-            case .failed: isOver = true
+    /// Sends bytes from the application to the member, or queues them while connecting.
+    private func forward(_ bytes: UnsafeBufferPointer<UInt8>) {
+        guard phase != .rejecting else { return }
+        do throws(HTTPRejection) {
+            let count = try exchange?.bodyCount(in: bytes) ?? bytes.count
+            let payload = UnsafeBufferPointer(rebasing: bytes.prefix(count))
+            if phase != .relaying {
+                toStream += payload
+            } else if stream?.write(payload) != true {
+                fail(with: .noResponse)
             }
+        } catch {
+            fail(with: error)
         }
     }
 
-    private func giveToProgram(from stream: UserStream) {
-        while reply.isEmpty, !isOver {
+    private func sendToMember(through buffer: UnsafeMutableBufferPointer<UInt8>) {
+        while let stream, !toStream.isEmpty, stream.room > 0 {
+            let part = toStream.prefix(stream.room)
+            guard part.withUnsafeBufferPointer({ stream.write($0) }) else { return close() }
+            toStream = part.count == toStream.count ? [] : toStream.dropFirst(part.count)
+        }
+        // What the member sent before a reset is delivered before a write can fail.
+        if stream?.hasFailed == true { sendToApplication() }
+        readSocket(through: buffer)
+        guard let stream, socketHasEnded, toStream.isEmpty else { return }
+        stream.endSending()
+        // lwIP sends no keepalives after its FIN. Probing the socket instead frees the slot once the
+        // application has closed it, even if the member never closes.
+        if !isProbing, stream.isAcknowledged {
+            isProbing = true
+            socket.keepAlive(every: Self.probeSeconds)
+        }
+    }
+
+    private func sendToApplication() {
+        while let stream, toSocket.isEmpty, !stream.unread.isEmpty {
             let unread = stream.unread
-            guard !unread.isEmpty else { break }
-            switch socket.send(unread) {
-            case .moved(let count): stream.consume(count)
-            case .wouldBlock: return
-            case .ended, .failed: isOver = true
+            guard exchange?.isAwaitingResponse == true else {
+                return stream.consume(socket.send(unread))
             }
+            do throws(HTTPRejection) {
+                toSocket += try exchange?.forwardResponse(unread) ?? []
+                stream.consume(unread.count)
+            } catch {
+                if error == .responseHeadTooLong { reportLongHead("response") }
+                fail(with: error)
+            }
+            socket.send(from: &toSocket)
         }
-        if stream.hasEnded, stream.unread.isEmpty, reply.isEmpty, !programKnowsEnd {
-            programKnowsEnd = true
-            socket.endSending()
-        }
+    }
+
+    /// Forwards the member's FIN or reset.
+    private func forwardEnding() {
+        guard let stream, stream.hasEnded || stream.hasFailed else { return }
+        // After a FIN the member's data is complete, and is delivered even if a reset follows.
+        guard stream.hasEnded else { return fail(with: .noResponse) }
+        guard stream.unread.isEmpty, toSocket.isEmpty else { return }
+        guard exchange?.isAwaitingResponse != true else { return fail(with: .noResponse) }
+        endSending()
+        if stream.hasFailed || socketHasEnded && toStream.isEmpty { finish() }
+    }
+
+    private func endSending() {
+        if !hasSentEnd { socket.endSending() }
+        hasSentEnd = true
+    }
+
+    /// Sends `rejection` to an HTTP client whose response has not begun, and resets any other client.
+    private func fail(with rejection: HTTPRejection) {
+        if exchange?.isAwaitingResponse == true { reject(with: rejection.bytes) } else { close() }
     }
 }

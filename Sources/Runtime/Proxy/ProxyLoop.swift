@@ -22,7 +22,7 @@ final class ProxyLoop: @unchecked Sendable {
     private let device: OwnedDescriptor
     private let poller: ReadinessPoller
     private let login: ProxyLogin?
-    private let logger: Logger
+    private let limitLog: LimitLog
     private var endpoints: [UInt64: Endpoint] = [:]
     private var connections: [UInt64: ProxyConnection] = [:]
     private var nextToken: UInt64 = 2
@@ -47,7 +47,7 @@ final class ProxyLoop: @unchecked Sendable {
         self.stack = stack
         self.device = device
         self.login = login
-        self.logger = logger
+        limitLog = LimitLog(logger)
         poller = try ReadinessPoller()
         try poller.add(bell.descriptor, .input, token: ProxyLoop.bellToken)
         try poller.add(device.number, .input, token: ProxyLoop.deviceToken)
@@ -67,6 +67,7 @@ final class ProxyLoop: @unchecked Sendable {
         while true {
             let pause = stack.work()
             while let stream = stack.nextChanged() { handle(stream) }
+            reportEvictions()
             proxy.report(connections: connections.count)
             let isWaiting = pausedListeners.deadline != nil || !connections.isEmpty
             for event in poller.wait(milliseconds: isWaiting ? min(pause, 500) : pause) {
@@ -74,7 +75,7 @@ final class ProxyLoop: @unchecked Sendable {
                 case ProxyLoop.deviceToken: break
                 case ProxyLoop.bellToken:
                     let news = proxy.takeNews()
-                    if news.isStopping { return }
+                    if news.isStopping { return closeAll() }
                     if let names = news.names { self.names = names }
                     if let (ipv4, ipv6) = news.addresses {
                         stack.setAddresses(ipv4: ipv4, ipv6: ipv6)
@@ -91,45 +92,45 @@ final class ProxyLoop: @unchecked Sendable {
         return nextToken
     }
 
-    // MARK: - Programs
+    // MARK: - Local applications
 
     private func handle(_ event: ReadinessPoller.Event) {
         switch endpoints[event.token] {
         case .listener(let listener, let forward):
-            let now = SystemClock.boot()
             do throws(SystemCallError) {
                 while let (socket, _) = try listener.accept() {
-                    accept(socket, forward, at: now)
+                    accept(RelaySocket(socket), forward)
                 }
             } catch {
-                pausedListeners.add(listener, token: event.token, of: poller, at: now)
+                limitLog.report("the proxy is not accepting connections: \(error)")
+                pausedListeners.add(
+                    listener, token: event.token, of: poller, at: SystemClock.boot())
             }
         case .connection(let connection):
-            if !connection.isSocketConnected {
-                connection.socketReady()
-            } else if let target = connection.readHandshake() {
+            if connection.phase == .connectingToServer {
+                connection.finishConnectingToServer()
+            } else {
+                connection.socket.handle(event)
+            }
+            if connection.phase == .handshake, let target = connection.readHandshake(through: room)
+            {
                 lead(connection, to: target)
             }
-            settle(connection, hasHungUp: event.hasFailed)
+            settle(connection)
         case nil: break
         }
     }
 
-    private func accept(_ socket: StreamSocket, _ forward: PortForward?, at now: BootInstant) {
-        guard connections.count < ProxyLoop.connectionLimit else { return }
+    private func accept(_ socket: RelaySocket, _ forward: PortForward?) {
+        guard makeRoom(isIncoming: false) else { return }
         let connection = ProxyConnection(
             takeToken(), socket, handshake: forward == nil ? ProxyHandshake(login: login) : nil,
-            stream: nil, at: now)
+            stream: nil, limitLog)
         add(connection)
         if let target = forward?.target {
             lead(connection, to: ProxyTarget(host: target.host, port: target.port))
         }
         settle(connection)
-    }
-
-    private func add(_ connection: ProxyConnection) {
-        connections[connection.token] = connection
-        endpoints[connection.token] = .connection(connection)
     }
 
     private func lead(_ connection: ProxyConnection, to target: ProxyTarget) {
@@ -144,11 +145,10 @@ final class ProxyLoop: @unchecked Sendable {
 
     /// A server may listen in one family alone, so every address of a member is tried.
     private func tryNext(_ connection: ProxyConnection, otherwise outcome: ProxyOutcome) {
-        connection.stream?.end()
-        connection.stream = nil
+        connection.dropStream()
         while let address = connection.candidates.popFirst() {
             guard let stream = stack.connect(to: address, token: connection.token) else { continue }
-            return connection.wait(for: stream, at: SystemClock.boot())
+            return connection.wait(for: stream)
         }
         connection.refuse(outcome)
     }
@@ -158,9 +158,9 @@ final class ProxyLoop: @unchecked Sendable {
     private func handle(_ stream: UserStream) {
         if stream.token == 0 { return serve(stream) }
         guard let connection = connections[stream.token] else { return stream.end() }
-        if !connection.isRelaying, connection.isSocketConnected {
+        if connection.phase == .connectingToMember {
             if stream.isConnected {
-                connection.streamConnected()
+                connection.startRelaying()
             } else if stream.hasFailed {
                 tryNext(connection, otherwise: stream.wasRefused ? .refused : .silent)
             }
@@ -168,47 +168,76 @@ final class ProxyLoop: @unchecked Sendable {
         settle(connection)
     }
 
-    /// Leads a member to a program of this machine.
+    /// Connects a member to a server on this machine's loopback.
     private func serve(_ stream: UserStream) {
-        let loopback = SocketAddress(ip: .v4(0x7F00_0001), port: stream.servedPort)
-        guard connections.count < ProxyLoop.connectionLimit, servedCount < ProxyLoop.servedLimit,
-            let socket = try? StreamSocket(connectingTo: loopback)
+        var candidates = RelaySocket.loopbackAddresses(port: stream.servedPort)
+        guard makeRoom(isIncoming: true), let socket = RelaySocket.connect(toNextOf: &candidates)
         else { return stream.end() }
         stream.token = takeToken()
-        servedCount += 1
         let connection = ProxyConnection(
-            stream.token, socket, handshake: nil, stream: stream, at: SystemClock.boot())
+            stream.token, socket, handshake: nil, stream: stream, limitLog)
+        connection.candidates = candidates
         add(connection)
         settle(connection)
     }
 
-    // MARK: - Both
+    // MARK: - Limits
 
-    /// Moves data, then decides whether the connection goes on and what for.
-    private func settle(_ connection: ProxyConnection, hasHungUp: Bool = false) {
-        connection.relay(through: room)
-        guard !connection.isOver, !hasHungUp || connection.socket.pendingError == 0 else {
-            return close(connection)
+    /// Returns whether a new connection fits. At a limit, it replaces the oldest abandoned attempt or
+    /// else the oldest stalled one, so that an unresponsive member cannot occupy every slot.
+    private func makeRoom(isIncoming: Bool) -> Bool {
+        let isServedLimit = isIncoming && servedCount >= Self.servedLimit
+        guard isServedLimit || connections.count >= Self.connectionLimit else { return true }
+        let now = SystemClock.boot()
+        let rivals = connections.values.filter { $0.isIncoming || !isServedLimit }
+        let abandoned = rivals.filter(\.isAbandoned)
+        let evictable = abandoned.isEmpty ? rivals.filter { $0.isStalled(at: now) } : abandoned
+        let limit =
+            isServedLimit
+            ? "\(Self.servedLimit) connections to --serve ports"
+            : "\(Self.connectionLimit) connections"
+        guard let oldest = evictable.min(by: { $0.token < $1.token }) else {
+            limitLog.report("the proxy reached its limit of \(limit) and reset a new connection")
+            return false
         }
-        let interest = connection.interest
-        let descriptor = connection.socket.descriptor
-        // The kernel reports a hang-up to everybody who watches, whatever for.
-        if hasHungUp, interest.isEmpty {
-            if connection.watched != nil { poller.remove(descriptor) }
-            connection.watched = nil
-        } else if connection.watched == nil {
-            if !interest.isEmpty { watch(connection, interest) }
-        } else if connection.watched != interest {
-            try? poller.change(descriptor, to: interest, token: connection.token)
-            connection.watched = interest
+        limitLog.report(
+            "the proxy reached its limit of \(limit) and dropped a pending connection attempt")
+        close(oldest)
+        return true
+    }
+
+    private func reportEvictions() {
+        let (halfOpen, closing) = stack.takeEvictions()
+        if halfOpen > 0 {
+            limitLog.report(
+                "the proxy reached its limit of half-open connections "
+                    + "(\(UserStack.halfOpenLimitPerAddress) per address, "
+                    + "\(UserStack.halfOpenLimit) in total) and dropped the oldest",
+                times: halfOpen)
+        }
+        if closing > 0 {
+            limitLog.report(
+                "the proxy reached its limit of \(UserStack.closingLimit) closing connections and "
+                    + "reset the oldest", times: closing)
         }
     }
 
-    private func watch(_ connection: ProxyConnection, _ interest: ReadinessPoller.Interest) {
+    // MARK: - All connections
+
+    private func add(_ connection: ProxyConnection) {
+        connections[connection.token] = connection
+        endpoints[connection.token] = .connection(connection)
+        if connection.isIncoming { servedCount += 1 }
+    }
+
+    /// Moves data, then closes the connection or updates what the poller watches for.
+    private func settle(_ connection: ProxyConnection) {
+        connection.relay(through: room)
+        guard connection.phase != .closed else { return close(connection) }
         do throws(SystemCallError) {
-            try poller.add(connection.socket.descriptor, interest, token: connection.token)
-            connection.watched = interest
+            try connection.socket.watch(connection.interest, with: poller, token: connection.token)
         } catch {
+            limitLog.report("the proxy reset a connection: \(error)")
             close(connection)
         }
     }
@@ -216,18 +245,22 @@ final class ProxyLoop: @unchecked Sendable {
     private func close(_ connection: ProxyConnection) {
         guard connections.removeValue(forKey: connection.token) != nil else { return }
         endpoints[connection.token] = nil
-        if let stream = connection.stream {
-            if stream.servedPort != 0 { servedCount -= 1 }
-            stream.end()
-        }
+        if connection.isIncoming { servedCount -= 1 }
+        connection.close()
+    }
+
+    private func closeAll() {
+        for connection in connections.values { close(connection) }
     }
 
     private func endOverdue() {
         let now = SystemClock.boot()
         pausedListeners.resume(with: poller, at: now)
         for connection in connections.values {
-            guard let deadline = connection.deadline, deadline <= now else { continue }
-            if connection.stream != nil, connection.isSocketConnected {
+            let isGivenUp = connection.abandonAt.map { $0 <= now } ?? false
+            guard let deadline = connection.deadline, deadline <= now || isGivenUp else { continue }
+            if connection.phase == .connectingToMember {
+                if isGivenUp { connection.candidates = [] }
                 tryNext(connection, otherwise: .silent)
                 settle(connection)
             } else {
