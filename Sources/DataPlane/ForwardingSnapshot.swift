@@ -68,6 +68,8 @@ package enum PacketDropReason: Int, Hashable, Sendable, CaseIterable {
     case relayBudgetSpent
     /// The inner source address is not one of the sender's.
     case wrongSource
+    /// A guest sent to a destination that it may not reach.
+    case forbiddenDestination
     /// There is no device, or it refused the packet.
     case deviceRefused
 }

@@ -24,6 +24,7 @@ final class ForwardingTable: @unchecked Sendable {
         var routes: [(IPPrefix, Int32)] = []
         var exits: [(IPPrefix, Int32)] = []
         var standbys: [(IPPrefix, Int32)] = []
+        var guests: [([IPPrefix], Int32)] = []
         var entries: [SessionEntry] = []
         var retained: [TransportSession] = []
         let isRelay = !snapshot.channels.carried.isEmpty
@@ -36,12 +37,13 @@ final class ForwardingTable: @unchecked Sendable {
             routes += peer.prefixes.map { ($0, slot.index) }
             exits += peer.exitBlocks.map { ($0, slot.index) }
             standbys += peer.standbyPrefixes.map { ($0, slot.index) }
+            if peer.isGuest { guests.append((peer.guestDestinations, slot.index)) }
             let all = peer.receiving + (peer.sending.map { [$0] } ?? [])
             retained += all
             entries += all.map { SessionEntry($0, of: peer, slot: slot.index) }
         }
         sessions = retained
-        let hasGuests = snapshot.peers.contains(where: \.isGuest)
+        let hasGuests = !guests.isEmpty
         // The first of equal blocks yields: a network behind a member is more than a part of the Internet.
         let all = exits + routes
         view = ForwardingView(
@@ -50,13 +52,15 @@ final class ForwardingTable: @unchecked Sendable {
             standbys: StandbyTable(standbys, routed: routes.map(\.0), slotCount: slotCount),
             peers: peers, peerCount: slotCount, sessions: SessionTable(entries),
             channels: ChannelTable(snapshot.channels, peersAt: slotsByAddress),
-            hasGuests: hasGuests)
+            hasGuests: hasGuests,
+            guestDestinations: GuestDestinationTable(guests, slotCount: slotCount))
     }
 
     deinit {
         view.routes.deallocate()
         view.routesWithoutExit?.deallocate()
         view.standbys?.deallocate()
+        view.guestDestinations?.deallocate()
         view.peers.deallocate()
         view.sessions.deallocate()
         view.channels.deallocate()
@@ -82,6 +86,7 @@ struct ForwardingView: BitwiseCopyable {
     let channels: ChannelTable
     /// Whether packets may pass this machine from one peer to another.
     let hasGuests: Bool
+    let guestDestinations: GuestDestinationTable?
 }
 
 struct PeerEntry: BitwiseCopyable {

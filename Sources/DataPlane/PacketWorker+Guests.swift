@@ -3,17 +3,22 @@ import WireGuard
 // From one peer to another without the kernel: what guests and members send each other.
 extension PacketWorker {
     /// Sends a packet on that came from a guest or is for one; `false` if it is for this machine, or for
-    /// what lies behind it. Its source was checked.
+    /// what lies behind it. Its source was checked. Drops a packet that a guest may not send.
     ///
     /// Nothing can go round in circles: one of the two peers is a guest, and a guest sends nothing on.
     @inline(never)
     mutating func passOn(_ packet: UnsafeMutablePointer<UInt8>, count: Int) -> Bool {
+        let isFromGuest = view.peers[Int(current.slot)].isGuest
+        if isFromGuest, view.guestDestinations?.allows(packet, from: current.slot) != true {
+            drop(.forbiddenDestination)
+            return true
+        }
         guard let slot = destination(packet, count: count), slot >= 0,
-            view.peers[Int(slot)].isGuest || view.peers[Int(current.slot)].isGuest
+            isFromGuest || view.peers[Int(slot)].isGuest
         else { return false }
         if let routes = view.routesWithoutExit {
             let (source, target) = slots(of: packet, in: routes)
-            // The kernel knows this machine's own networks, and its packet filter keeps guests from the exit.
+            // The exit blocks cover networks that this machine advertises, so the kernel routes these packets.
             guard target == slot else { return false }
             guard source == current.slot || isFromStandby(packet) else {
                 drop(.wrongSource)

@@ -231,6 +231,7 @@ extension Node {
                 },
                 { $0.records.updatePlan($0.mesh, &$0.context) },
                 { $0.routes.reconsider(at: $0.context.now.boot) },
+                { if facts.release == .knowsGuests { $0.recordGuestRemovals() } },
             ]
         case .addressAssigned(let member, let address):
             [{ $0.membership.addressAssigned(address, to: member, &$0.context) }]

@@ -11,10 +11,13 @@ package struct AddGuest: NodeOperation, Codable {
     let name: String
     /// In standard base64. The private one stays with whoever made it.
     let publicKey: String
+    /// Whether the guest may use an exit node. Absent means no.
+    let allowExit: Bool?
 
-    package init(name: String, publicKey: StaticPublicKey) {
+    package init(name: String, publicKey: StaticPublicKey, allowExit: Bool = false) {
         self.name = name
         self.publicKey = "\(publicKey)"
+        self.allowExit = allowExit ? true : nil
     }
 
     package func perform(on node: RunningNode) async throws(ControlFailure) -> GuestAccessModel {
@@ -22,9 +25,10 @@ package struct AddGuest: NodeOperation, Codable {
             throw ControlFailure(
                 .invalid, "a public key has 32 bytes in standard base64", fix: "see `wg pubkey`")
         }
-        let name = name
+        let (name, allowsExit) = (name, allowExit ?? false)
         let guest = try await node.write { state, now, actions throws(GuestProblem) in
-            try state.addGuest(name, key: StaticPublicKey(key), at: now, into: &actions)
+            try state.addGuest(
+                name, key: StaticPublicKey(key), allowsExit: allowsExit, at: now, into: &actions)
         } refusing: {
             ControlFailure($0)
         }

@@ -14,6 +14,8 @@ package struct GuestModel: Codable, Hashable, Sendable {
     package var member: String?
     /// The machine that let it in.
     package var addedBy: String
+    /// Whether it may use an exit node. Nodes of earlier releases omit this field.
+    package var allowExit: Bool?
     /// The rest is told by the machine where the guest is.
     package var lastHandshakeSeconds: Double?
     /// `address:port`.
@@ -30,6 +32,7 @@ package struct GuestModel: Codable, Hashable, Sendable {
         publicKey = "\(status.guest.key)"
         member = status.server.map(name)
         addedBy = name(status.guest.host)
+        allowExit = status.guest.allowsExit
         lastHandshakeSeconds = status.sinceHandshake?.inSeconds
         endpoint = status.endpoint.map { "\($0)" }
         rxBytes = status.receivedBytes
@@ -63,6 +66,10 @@ package struct GuestAccessModel: Codable, Hashable, Sendable {
     package var zone: String
     /// Machines of earlier releases: a guest does not reach them.
     package var unreached: [String]
+    /// Whether the guest reaches the Internet through the machine; `networks` then has the default routes.
+    package var usesExit: Bool?
+    /// Exit nodes of earlier releases, which forward to the Internet for every guest that they serve.
+    package var openExits: [String]?
 }
 
 extension RunningNode {
@@ -78,14 +85,17 @@ extension RunningNode {
             }
             let names = node.hostnames
             let first = access.endpoints.first?.ip
+            let usesExit = guest.guest.allowsExit && access.offersExit
             return GuestAccessModel(
                 guest: GuestModel(guest, names: names),
                 member: names[access.member] ?? access.member.short,
                 publicKey: "\(access.publicKey)", endpoints: access.endpoints.map { "\($0)" },
                 isLocal: first.map { $0.isPrivate || $0.isShared } ?? true,
-                networks: access.networks.map { "\($0)" },
+                // Both families, so that none bypasses an exit node that has only one.
+                networks: usesExit ? ["0.0.0.0/0", "::/0"] : access.networks.map { "\($0)" },
                 nameServers: hasNames ? access.nameServers.map { "\($0)" } : [], zone: zone,
-                unreached: access.unreached.map { names[$0] ?? $0.short })
+                unreached: access.unreached.map { names[$0] ?? $0.short }, usesExit: usesExit,
+                openExits: access.openExits.map { names[$0] ?? $0.short })
         }
         guard let model else {
             throw ControlFailure(
@@ -120,6 +130,12 @@ extension ControlFailure {
                 ControlFailure(
                     .unavailable, "this machine let in as many guests as one may",
                     fix: "add it on another machine")
+            case .noExit:
+                ControlFailure(
+                    .invalid, "this machine is not an exit node, so a guest cannot use it as one",
+                    fix:
+                        "start this node with `--offer-exit`, or add the guest on an exit node "
+                        + "(`edgevpn-swift peers` lists them)")
             case .missing(let name):
                 ControlFailure(
                     .notFound, "there is no guest \(name.prefix(80))",

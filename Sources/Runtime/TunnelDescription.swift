@@ -24,13 +24,14 @@ package struct TunnelDescription: Sendable {
         }
     }
 
-    package var privateKey: StaticPrivateKey
+    /// `nil` while the tunnel has no key.
+    package var privateKey: StaticPrivateKey?
     package var listenPort: UInt16
     package var firewallMark: UInt32
     package var peers: [Peer]
 
     package init(
-        privateKey: StaticPrivateKey, listenPort: UInt16, firewallMark: UInt32, peers: [Peer]
+        privateKey: StaticPrivateKey?, listenPort: UInt16, firewallMark: UInt32, peers: [Peer]
     ) {
         self.privateKey = privateKey
         self.listenPort = listenPort
@@ -44,7 +45,7 @@ package struct TunnelDescription: Sendable {
         // An array that grows leaves copies of the keys behind.
         text.reserveCapacity(
             peers.reduce(256) { $0 + 640 + $1.settings.allowedIPs.count * 64 })
-        text.add("private_key", privateKey.secret)
+        if let privateKey { text.add("private_key", privateKey.secret) }
         text.add("listen_port", "\(listenPort)")
         if firewallMark != 0 { text.add("fwmark", "\(firewallMark)") }
         for peer in peers { peer.encode(into: &text) }

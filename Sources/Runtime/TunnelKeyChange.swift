@@ -3,9 +3,10 @@ import MeshBase
 
 /// Keys that `wg set` gives to a running tunnel; everything else is what the tunnel's file says.
 package struct TunnelKeyChange: Sendable {
+    /// `nil` keeps the key. 32 zero bytes remove it, as in ``TunnelConfiguration/privateKey``.
     package private(set) var privateKey: StaticPrivateKey?
-    /// Of peers; 32 zero bytes for none.
-    package private(set) var presharedKeys: [StaticPublicKey: SecretBytes] = [:]
+    /// By peer. A value of `nil` removes the key.
+    package private(set) var presharedKeys: [StaticPublicKey: SecretBytes?] = [:]
 
     /// Reads a request `set=1` of WireGuard's cross-platform interface.
     ///
@@ -21,7 +22,8 @@ package struct TunnelKeyChange: Sendable {
             case ("public_key", _):
                 peer = StaticPublicKey(key)
                 guard peers.contains(StaticPublicKey(key)) else { return nil }
-            case ("preshared_key", let peer?): presharedKeys[peer] = SecretBytes(key)
+            case ("preshared_key", let peer?):
+                presharedKeys.updateValue(key == .zero ? nil : SecretBytes(key), forKey: peer)
             default: return nil
             }
         }

@@ -79,6 +79,7 @@ struct TunnelControl {
             report(.unseenByTools(error))
         }
         refreshPathLimits()
+        if !configuration.hasPrivateKey { resetDevice() }
         publish()
     }
 
@@ -132,34 +133,44 @@ struct TunnelControl {
         }
     }
 
-    /// Every session ends, and the next packet for a peer begins one with the new keys.
     private mutating func take(_ change: TunnelKeyChange) {
         configuration.privateKey = change.privateKey ?? configuration.privateKey
-        device = TunnelDevice(privateKey: configuration.privateKey, lastTimestamp: nil)
         for place in peers.indices {
-            let key = peers[place].key
-            let settings = configuration.peers[place]
-            let presharedKey = change.presharedKeys[key] ?? settings.presharedKey
+            guard let presharedKey = change.presharedKeys[peers[place].key] else { continue }
             configuration.peers[place].presharedKey = presharedKey
-            device.setPeer(
-                TunnelPeerConfiguration(
-                    publicKey: key, presharedKey: presharedKey, endpoint: peers[place].endpoint,
-                    persistentKeepalive: settings.persistentKeepalive))
+        }
+        resetDevice()
+        publish()
+    }
+
+    /// Ends every session; the next packet for a peer begins one with the current keys.
+    ///
+    /// Without a private key the device gets no peers, so it neither starts nor accepts a handshake.
+    /// Anyone could impersonate a tunnel that used the all-zero placeholder as its key.
+    private mutating func resetDevice() {
+        device = TunnelDevice(privateKey: configuration.privateKey, lastTimestamp: nil)
+        for (place, settings) in configuration.peers.enumerated() {
             peers[place].receiving = []
             peers[place].sending = nil
+            guard configuration.hasPrivateKey else { continue }
+            device.setPeer(
+                TunnelPeerConfiguration(
+                    publicKey: settings.publicKey, presharedKey: settings.presharedKey,
+                    endpoint: peers[place].endpoint,
+                    persistentKeepalive: settings.persistentKeepalive))
         }
-        publish()
     }
 
     private func description() -> TunnelDescription {
         let now = SystemClock.now()
         return TunnelDescription(
-            privateKey: configuration.privateKey, listenPort: plane.port,
+            privateKey: configuration.hasPrivateKey ? configuration.privateKey : nil,
+            listenPort: plane.port,
             firewallMark: routes.mark,
-            peers: configuration.peers.map { settings in
+            peers: zip(configuration.peers, peers).map { settings, peer in
                 let status = device.status(of: settings.publicKey)
                 return TunnelDescription.Peer(
-                    settings: settings, endpoint: status?.endpoint,
+                    settings: settings, endpoint: status?.endpoint ?? peer.endpoint,
                     lastHandshake: status?.lastHandshake.map { now.wallTime(of: $0) },
                     traffic: plane.traffic(with: settings.publicKey))
             })

@@ -37,6 +37,8 @@ package struct ForwardingPeer: Sendable {
     package var usesSegmentation: Bool
     /// Whether it is no member: what it and members send each other passes this machine.
     package var isGuest: Bool
+    /// The destinations that a guest may send to. Ignored for other peers.
+    package var guestDestinations: [IPPrefix]
     /// Whether the peer gives packets the congestion marks of the datagrams that they came in.
     package var propagatesMarks: Bool
 
@@ -46,7 +48,7 @@ package struct ForwardingPeer: Sendable {
         sending: TransportSession? = nil,
         receiving: [TransportSession] = [], channel: UInt32 = 0, address: SocketAddress? = nil,
         pathLimit: Int? = nil, joinsPieces: Bool = false, usesSegmentation: Bool = true,
-        isGuest: Bool = false, propagatesMarks: Bool = false
+        isGuest: Bool = false, guestDestinations: [IPPrefix] = [], propagatesMarks: Bool = false
     ) {
         self.key = key
         self.endpoint = endpoint
@@ -62,6 +64,7 @@ package struct ForwardingPeer: Sendable {
         self.joinsPieces = joinsPieces
         self.usesSegmentation = usesSegmentation
         self.isGuest = isGuest
+        self.guestDestinations = guestDestinations
         self.propagatesMarks = propagatesMarks
     }
 }

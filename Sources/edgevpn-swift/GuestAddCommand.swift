@@ -23,6 +23,10 @@ struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
             "Write the configuration into this new file (0600) and print nothing of it.",
             valueName: "file"))
     var file: String?
+    @Flag(
+        name: .long,
+        help: "Let the guest reach the Internet through this machine, which must be an exit node.")
+    var allowExit = false
     @OptionGroup var endpoint: GuestEndpointOption
     @OptionGroup var node: NodeOptions
 
@@ -36,7 +40,14 @@ struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
             if let file, !isWritten { unlink(file) }
         }
         let key = StaticPrivateKey(SecretBytes(SystemRandom.bytes32()))
-        let access = try await node.ask(AddGuest(name: name, publicKey: key.publicKey))
+        let access = try await node.ask(
+            AddGuest(name: name, publicKey: key.publicKey, allowExit: allowExit))
+        if allowExit, access.guest.allowExit != true {
+            _ = try await node.ask(RemoveGuest(access.guest.name))
+            throw CommandFailure.operating(
+                "the running node is of an earlier release that does not support --allow-exit",
+                fix: "restart the node with this release, then add the guest again")
+        }
         let configuration = GuestConfiguration(access, endpoint: try endpoint.value(for: access))
         var secret = key.secret.exposedCopy()
         defer { zeroize(&secret) }
@@ -92,6 +103,11 @@ struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
             notes.append(
                 "\(access.guest.name) does not reach \(access.unreached.joined(separator: ", ")) "
                     + "before these machines are updated")
+        }
+        if !allowExit, let exits = access.openExits, !exits.isEmpty {
+            notes.append(
+                "exit nodes of an earlier release do not block Internet access for guests that connect "
+                    + "to them; update \(exits.joined(separator: ", "))")
         }
         return notes
     }

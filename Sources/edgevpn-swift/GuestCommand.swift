@@ -48,7 +48,7 @@ struct GuestCommand: AsyncParsableCommand {
         func run() async throws {
             let access = try await node.ask(ShowGuest(name, via: via))
             let peer = GuestConfiguration(access, endpoint: try endpoint.value(for: access))
-            try output.show(access) { peer.peerSection }
+            try output.show(access) { peer.exitComment + peer.peerSection }
         }
     }
 
@@ -73,13 +73,13 @@ struct GuestCommand: AsyncParsableCommand {
 
 func guestTable(_ guests: [GuestModel]) -> String {
     table(
-        ["GUEST", "IPV4", "IPV6", "SERVED BY", "HANDSHAKE", "RX", "TX", "ENDPOINT"],
+        ["GUEST", "IPV4", "IPV6", "SERVED BY", "HANDSHAKE", "RX", "TX", "ENDPOINT", "EXIT"],
         guests.map { guest in
             [
                 guest.name, guest.ipv4 ?? "-", guest.ipv6, guest.member ?? "-",
                 guest.lastHandshakeSeconds.map { "\(rounded($0, 0)) s ago" } ?? "-",
                 guest.rxBytes.map(byteCount) ?? "-", guest.txBytes.map(byteCount) ?? "-",
-                guest.endpoint ?? "-",
+                guest.endpoint ?? "-", guest.allowExit == true ? "allowed" : "-",
             ]
         })
 }

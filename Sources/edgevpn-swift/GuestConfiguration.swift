@@ -55,7 +55,8 @@ struct GuestConfiguration {
 
     /// The file, with comments that say what it is.
     func text(privateKey: String) -> String {
-        "# \(access.guest.name) in the mesh \(access.zone), by way of \(access.member)\n[Interface]\n"
+        "# \(access.guest.name) in the mesh \(access.zone), by way of \(access.member)\n"
+            + exitComment + "[Interface]\n"
             + lines(interface(privateKey), separator: " = ") + "\n" + peerSection + "\n"
     }
 
@@ -63,6 +64,14 @@ struct GuestConfiguration {
     func shortText(privateKey: String) -> String {
         "[Interface]\n" + lines(interface(privateKey), separator: "=") + "[Peer]\n"
             + lines(peer, separator: "=")
+    }
+
+    /// A comment line for a guest that may use an exit node; empty for other guests.
+    var exitComment: String {
+        guard access.guest.allowExit == true else { return "" }
+        return access.usesExit == true
+            ? "# exit allowed: Internet traffic goes through \(access.member)\n"
+            : "# exit allowed, but \(access.member) is not an exit node: Internet traffic bypasses the tunnel\n"
     }
 
     var peerSection: String { "[Peer]\n" + lines(peer, separator: " = ").dropLast() }

@@ -16,7 +16,11 @@ struct GuestPacketTests {
         /// - Parameters:
         ///   - isGuest: whether the host knows the first one as a guest.
         ///   - isExit: whether the other one has another address, and is the host's exit node.
-        init(isGuest: Bool, isExit: Bool = false) throws {
+        ///   - destinations: where the guest may send.
+        init(
+            isGuest: Bool, isExit: Bool = false,
+            destinations: [IPPrefix] = prefixes("10.0.0.0/8", "fd00::/16")
+        ) throws {
             (guest, host, member) = (try Endpoint(), try Endpoint(), try Endpoint())
             let now = SystemClock.boot()
             let (guestSide, hostSide) = sessionPair(at: now)
@@ -35,7 +39,7 @@ struct GuestPacketTests {
                     ForwardingPeer(
                         key: Tunnel.keyA, endpoint: guest.address,
                         prefixes: prefixes("10.0.0.1/32", "fd00::1/128"), sending: hostSide,
-                        receiving: [hostSide], isGuest: isGuest),
+                        receiving: [hostSide], isGuest: isGuest, guestDestinations: destinations),
                     ForwardingPeer(
                         key: Tunnel.keyB, endpoint: member.address,
                         prefixes: isExit
@@ -95,7 +99,7 @@ struct GuestPacketTests {
 
     @Test("and members stay apart, whose packets the kernel gets")
     func membersStayApart() throws {
-        let passage = try Passage(isGuest: false)
+        let passage = try Passage(isGuest: false, destinations: [])
         var first = passage.guest.plane.makeWorker()
         var host = passage.host.plane.makeWorker()
         let packet = PacketTemplate(isIPv6: false, isTCP: false).packet(pattern(9))
@@ -106,6 +110,28 @@ struct GuestPacketTests {
             return received != nil
         }
         #expect(received == packet)
+        #expect(passage.host.plane.traffic(with: Tunnel.keyB).sentPackets == 0)
+    }
+
+    /// Host 2 is the other member, and host 9 is behind the kernel of the member that serves the guest.
+    @Test(
+        "unless the guest may not reach their destination", arguments: [false, true], [UInt8(2), 9])
+    func forbiddenDestination(isIPv6: Bool, destination: UInt8) throws {
+        let passage = try Passage(
+            isGuest: true, destinations: prefixes("10.0.0.8/32", "fd00::8/128"))
+        var guest = passage.guest.plane.makeWorker()
+        var host = passage.host.plane.makeWorker()
+        let packets = [destination, 8].map {
+            PacketTemplate(isIPv6: isIPv6, isTCP: false, destination: $0).packet(pattern(9))
+        }
+        for packet in packets { passage.guest.submit(packet) }
+        var received: [UInt8]?
+        run(&guest, &host) {
+            received = passage.host.take()?.packet
+            return received != nil
+        }
+        #expect(received == packets[1])
+        #expect(passage.host.plane.drops(.forbiddenDestination) == 1)
         #expect(passage.host.plane.traffic(with: Tunnel.keyB).sentPackets == 0)
     }
 

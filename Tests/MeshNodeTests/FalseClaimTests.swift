@@ -237,20 +237,63 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect(!relieved.warnings.contains { $0.contains("not served") })
     }
 
+    /// Makes machine 1 give up its IPv4 address and choose one again.
+    private func renewAddress(in world: Simulation) throws {
+        let plan = try #require(world.node(of: 1)).ipv4Plan
+        world.setOutsideNetworks([OutsideNetwork(plan, interface: "eth1")], of: 1)
+        world.run(until: world.now + .seconds(5))
+        try #require(world.node(of: 1)?.ipv4 == nil)
+        world.setOutsideNetworks([], of: 1)
+        world.run(until: world.now + .seconds(5))
+    }
+
     @Test func aMachineThatFoundAllAddressesTakenSaysSoAndGetsOneWhenThereIsRoom() throws {
         let (world, token) = try connectedPair(seed: 15, planLength: 28)
-        var liar = try Liar(1, token: token)
-        try tell(liar.entries(claiming: nil), to: 0, in: world)
-        for host: UInt32 in 0..<16 {
-            let key = StaticPublicKey(Bytes32(word0: UInt64(host), word1: 1, word2: 1, word3: 1))
-            try tell([liar.guest(key, ipv4: .v4(0x0A01_0000 + host))], to: 0, in: world)
+        var claimants: [IPAddress: NodeID] = [:]
+        for host: UInt32 in 1...13 {
+            var liar = try Liar(UInt64(host), token: token)
+            claimants[.v4(0x0A01_0000 + host)] = liar.node
+            try tell(liar.entries(claiming: .v4(0x0A01_0000 + host)), to: 0, in: world)
         }
         world.run(until: world.now + .seconds(10))
+        let former = try #require(world.node(of: 1)?.ipv4)
+        try renewAddress(in: world)
         let node = try #require(world.node(of: 1))
         #expect(node.ipv4 == nil)
         #expect(node.warnings.contains { $0.contains("is taken") }, "\(node.warnings)")
-        try withdraw(liar.node, in: world)
+        try withdraw(try #require(claimants[former]), in: world)
         #expect(Set([0, 1].compactMap { world.node(of: $0)?.ipv4 }).count == 2)
+    }
+
+    @Test("Guest entries for every address of the mesh displace no machine and not the API address")
+    func guestsClaimEveryAddress() throws {
+        let (world, token) = try connectedPair(seed: 15, planLength: 28)
+        let addresses = [0, 1].compactMap { world.node(of: $0)?.ipv4 }
+        var liar = try Liar(1, token: token)
+        try tell(liar.entries(claiming: nil), to: 0, in: world)
+        // Two guests for each address.
+        for number: UInt32 in 0..<32 {
+            let key = StaticPublicKey(Bytes32(word0: UInt64(number), word1: 1, word2: 1, word3: 1))
+            try tell([liar.guest(key, ipv4: .v4(0x0A01_0000 + number / 2))], to: 0, in: world)
+        }
+        func check(_ moment: Comment) throws {
+            for index in [0, 1] {
+                let node = try #require(world.node(of: index))
+                let peer = try #require(world.status(of: 1 - index)).id
+                #expect(node.ipv4 == addresses[index], moment)
+                #expect(node.members[peer]?.ipv4 == addresses[1 - index], moment)
+                let reserved = addresses + [try #require(node.serviceAddress)]
+                let given = node.guestStatus(at: world.now).flatMap(\.addresses).filter(\.isIPv4)
+                #expect(given.count == 13 && Set(given).isDisjoint(with: reserved), moment)
+            }
+        }
+        world.run(until: world.now + .seconds(10))
+        try check("the machines came first")
+        world.crash(1, downTime: .seconds(1))
+        world.run(until: world.now + .seconds(30))
+        try check("after a restart")
+        try renewAddress(in: world)
+        try check("the guests came first")
     }
 
     /// Where a datastore was founded, and where none is.

@@ -140,6 +140,46 @@ struct TunnelFileTests {
         }
     }
 
+    @Test("`wg set` with /dev/null removes a key, and a tunnel without a private key sends nothing")
+    func removedKeys() async throws {
+        try await withLab { lab in
+            let pair = try await Pair(lab)
+            let (left, name) = (pair.left, pair.names.left)
+            let key = try lab.file("key", pair.key + "\n")
+            try await pair.connect(
+                "",
+                "PresharedKey = \(pair.key)\nAllowedIPs = 10.9.0.0/24\nEndpoint = 10.77.0.1:51820")
+            let peer = String(try await left.run(["wg", "show", name, "peers"]).dropLast())
+            try await left.run(["wg", "set", name, "peer", peer, "preshared-key", "/dev/null"])
+            #expect(try await left.run(["wg", "show", name, "preshared-keys"]).contains("(none)"))
+            try await eventually("the tunnel carries") { try await left.pings("10.9.0.1") }
+
+            try await left.run(["wg", "set", name, "private-key", "/dev/null"])
+            for field in ["private-key", "public-key"] {
+                #expect(try await left.run(["wg", "show", name, field]) == "(none)\n")
+            }
+            #expect(try await left.run(["wg", "show", name, "endpoints"]).contains("10.77.0.1:"))
+            let rules = try lab.file(
+                "count",
+                """
+                table inet count {
+                    chain output {
+                        type filter hook output priority 0;
+                        udp dport 51820 counter
+                    }
+                }
+                """)
+            try await left.run(["nft", "-f", rules])
+            #expect(try await !left.pings("10.9.0.1"))
+            #expect(
+                try await left.run(["nft", "list", "table", "inet", "count"]).contains("packets 0 ")
+            )
+
+            try await left.run(["wg", "set", name, "private-key", key])
+            try await eventually("the tunnel carries again") { try await left.pings("10.9.0.1") }
+        }
+    }
+
     @Test("Without an MTU in the file the tunnel fits the link")
     func narrowLink() async throws {
         try await withLab { lab in

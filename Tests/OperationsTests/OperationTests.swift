@@ -50,6 +50,9 @@ struct OperationTests {
             #expect(await node.ask("GET", "/v1/guests/phone/nobody").status == 404)
             #expect(await node.ask("DELETE", "/v1/guests/phone").status == 200)
             #expect(await node.ask("DELETE", "/v1/guests/phone").status == 404)
+            let exit = await node.ask(
+                "POST", "/v1/guests", #"{"name":"phone","publicKey":"\#(key)","allowExit":true}"#)
+            #expect(exit.status == 400 && exit.text.contains("--offer-exit"), "\(exit.text)")
             #expect(await node.ask("GET", "/v1/guests").text == "[]")
         }
     }

@@ -19,7 +19,10 @@ struct TunnelKeyChangeTests {
         #expect(own.privateKey?.secret.exposedCopy().hex == key)
         let shared = try #require(change("public_key=\(peer.bytes)", "preshared_key=\(key)"))
         #expect(shared.privateKey == nil)
-        #expect(shared.presharedKeys[peer]?.exposedCopy().hex == key)
+        #expect(shared.presharedKeys[peer]??.exposedCopy().hex == key)
+        let zeros = String(repeating: "00", count: 32)
+        let removal = try #require(change("public_key=\(peer.bytes)", "preshared_key=\(zeros)"))
+        #expect(removal.presharedKeys.mapValues { $0 == nil } == [peer: true])
     }
 
     @Test(

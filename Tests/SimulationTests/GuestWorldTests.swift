@@ -1,4 +1,6 @@
 import Cryptography
+import Ledger
+import Membership
 import MeshBase
 import MeshNode
 import NetAddress
@@ -179,6 +181,117 @@ private struct Phone {
         #expect(server(world, 1, guest).isEmpty)
     }
 
+    private func revoke(_ member: NodeID, on index: Int, of world: Simulation) throws {
+        var list = RevocationList()
+        list.revoke(member, throughSerial: .max)
+        let entry = LedgerEntry.policy(
+            key: "withdrawn-\(member.short)", value: list.encode(),
+            meshID: try #require(world.node(of: index)).configuration.token.meshID,
+            rootKey: world.rootKey)
+        #expect(world.perform(on: index) { $0.adopt(entry, at: $1, into: &$2) == nil } == true)
+    }
+
+    /// Machine 0 adds `count` guests and is switched off; machine 1 removes all but one.
+    private func worldWithRemovedGuests(_ count: UInt64, machines: Int) throws -> Simulation {
+        let world = world(machines: machines)
+        for number in 1...count {
+            let secret = SecretBytes(Bytes32(word0: number, word1: 9, word2: 0, word3: 1))
+            _ = try world.perform(on: 0) {
+                try $0.addGuest(
+                    "phone\(number)", key: StaticPrivateKey(secret).publicKey, at: $1, into: &$2)
+            }
+        }
+        func waitForGuests(_ count: Int) -> Bool {
+            world.run(until: world.now + .seconds(30)) { world in
+                (1..<machines).allSatisfy { guests(world, $0).count == count }
+            }
+        }
+        try #require(waitForGuests(Int(count)))
+        world.crash(0)
+        for number in 2...count {
+            _ = try world.perform(on: 1) { try $0.removeGuest("phone\(number)", at: $1, into: &$2) }
+        }
+        try #require(waitForGuests(1))
+        return world
+    }
+
+    @Test(
+        "Guests stay removed when the remover and then a witness are revoked, and across restarts")
+    func removalOutlivesRevocation() throws {
+        let world = try worldWithRemovedGuests(20, machines: 4)
+        let ids = try (1...2).map { try #require(world.status(of: $0)).id }
+        // Machine 3 learns of the revocation later, from a machine that has restarted since.
+        world.split([3])
+        try revoke(ids[0], on: 2, of: world)
+        #expect(guests(world, 2).map(\.name) == ["phone1"])
+        world.crash(2, downTime: .seconds(1))
+        world.rejoin()
+        let hasReturned = world.run(until: world.now + .seconds(40)) { world in
+            [2, 3].contains { guests(world, $0).count > 1 }
+        }
+        #expect(!hasReturned)
+        try revoke(ids[1], on: 3, of: world)
+        #expect(guests(world, 3).map(\.name) == ["phone1"])
+
+        world.crash(3)
+        world.heal()
+        world.run(until: world.now + .seconds(60))
+        for index in [0, 3] { #expect(guests(world, index).map(\.name) == ["phone1"]) }
+        let host = try #require(world.status(of: 0)).id
+        #expect(world.node(of: 3)?.ledgerEntries(bucket: "guest").count { $0.owner == host } == 1)
+    }
+
+    @Test("A guest stays removed when the remover deletes its removal")
+    func removalCannotBeDeleted() throws {
+        let world = try worldWithRemovedGuests(2, machines: 3)
+        let remover = try #require(world.status(of: 1)).id
+        let removal = try #require(
+            world.node(of: 1)?.ledgerEntries(bucket: "guest").first { $0.owner == remover })
+        try world.perform(on: 1) {
+            try $0.delete(bucket: "guest", key: removal.key, at: $1, into: &$2)
+        }
+        #expect(!world.run(until: world.now + .seconds(10)) { guests($0, 2).count > 1 })
+    }
+
+    @Test(
+        "A guest may send to the mesh and to routes in use, and to an exit node only if allowed",
+        arguments: [false, true])
+    func destinations(allowsExit: Bool) throws {
+        let subnet = try #require(IPPrefix("172.20.0.0/24"))
+        var options = SimulationOptions(seed: 1, machines: 3)
+        options.exits = [0]
+        options.offeredNetworks = [0: [subnet]]
+        options.acceptedNetworks = [1: [try #require(IPPrefix("0.0.0.0/0"))]]
+        options.exitNodes = [2: "n0"]
+        let world = Simulation(options: options)
+        world.run(until: world.now + .seconds(30))
+        var phone = Phone()
+        func add(on index: Int, allowsExit: Bool) throws {
+            _ = try world.perform(on: index) {
+                try $0.addGuest(
+                    "phone", key: phone.key.publicKey, allowsExit: allowsExit, at: $1, into: &$2)
+            }
+        }
+        #expect(throws: GuestProblem.noExit) { try add(on: 2, allowsExit: true) }
+        try add(on: 0, allowsExit: allowsExit)
+        world.run(until: world.now + .seconds(5))
+        for index in 0..<3 {
+            let isServed = phone.come(to: index, of: world)
+            #expect(isServed)
+            let node = try #require(world.node(of: index))
+            let peer = try #require(node.forwarding.first { $0.isGuest })
+            func reaches(_ address: IPAddress?) -> Bool {
+                peer.guestDestinations.contains { address.map($0.contains) == true }
+            }
+            #expect(reaches(node.ipv4) && reaches(node.ipv6))
+            #expect(reaches(IPAddress("172.20.0.9")) == (index < 2), "machine \(index)")
+            #expect(
+                reaches(IPAddress("198.51.100.7")) == (allowsExit && index == 0), "machine \(index)"
+            )
+            world.run(until: world.now + .seconds(5))
+        }
+    }
+
     @Test("No machine takes the addresses or the name of a guest")
     func addresses() throws {
         let world = world(machines: 4)
@@ -198,7 +311,6 @@ private struct Phone {
                 try node.addGuest("my phone", key: phone.key.publicKey, at: now, into: &actions)
             }
         }
-        // A machine that insists on the address of a guest does not get it.
         #expect(world.run(until: world.now + .seconds(5)) { !guests($0, 3).isEmpty })
         for index in 0..<4 { #expect(guests(world, index).first?.addresses.contains(ipv4) == true) }
     }

@@ -10,18 +10,26 @@ import NetAddress
 ///     1        1: the guest is let in, and the rest follows; 2: it is removed, whoever let it in
 ///     1 + n    name
 ///     1, 4     4 and the IPv4 address that its configuration has, or 0
+///     1        flags, omitted when 0. 1: the guest may use an exit node
+///
+/// Under `removed`, the removals that the writer took over after their own entries disappeared:
+///
+///     1        layout version, 1
+///     2 + n    the first 8 bytes of each public key, oldest first
 ///
 /// Under `served`, the guests that the writer serves:
 ///
 ///     1        layout version, 1
 ///     each     size of the rest (1, 16); first 8 bytes of the public key; number of the move (8)
 enum GuestEntry: Hashable, Sendable {
-    case letIn(name: String, ipv4: IPAddress?)
+    case letIn(name: String, ipv4: IPAddress?, allowsExit: Bool)
     case removed
 
     static let bucket = "guest"
     static let servedKey = "served"
+    static let removedKey = "removed"
     private static let layoutVersion: UInt8 = 1
+    private static let exitFlag: UInt8 = 1
 
     static func key(of guest: StaticPublicKey) -> String { guest.bytes.description }
 
@@ -35,11 +43,12 @@ enum GuestEntry: Hashable, Sendable {
         writer.write(Self.layoutVersion)
         switch self {
         case .removed: writer.write(UInt8(2))
-        case .letIn(let name, let ipv4):
+        case .letIn(let name, let ipv4, let allowsExit):
             writer.write(UInt8(1))
             writer.write(shortText: name)
             writer.write(UInt8(ipv4 == nil ? 0 : 4))
             writer.write(raw: ipv4?.bytes ?? [])
+            if allowsExit { writer.write(Self.exitFlag) }
         }
         return writer.bytes
     }
@@ -52,8 +61,9 @@ enum GuestEntry: Hashable, Sendable {
             let name = try reader.readShortText()
             guard MachineRecord.isValidHostname(name) else { throw .field("name") }
             let hasIPv4 = try reader.readByte() == 4
-            self = .letIn(
-                name: name, ipv4: hasIPv4 ? IPAddress(bytes: try reader.readBytes(4)) : nil)
+            let ipv4 = hasIPv4 ? IPAddress(bytes: try reader.readBytes(4)) : nil
+            let flags = (try? reader.readByte()) ?? 0
+            self = .letIn(name: name, ipv4: ipv4, allowsExit: flags & Self.exitFlag != 0)
         case 2: self = .removed
         default: throw .field("kind")
         }
@@ -88,5 +98,28 @@ enum GuestEntry: Hashable, Sendable {
             moves[handle] = move
         }
         return moves
+    }
+
+    // MARK: - Inherited removals
+
+    static func encode(removed handles: [UInt64]) -> [UInt8] {
+        var list = ByteWriter()
+        for handle in handles { list.write(handle) }
+        var writer = ByteWriter()
+        writer.write(Self.layoutVersion)
+        writer.write(long: list.bytes)
+        return writer.bytes
+    }
+
+    /// Returns the handles of the removed guests, oldest first.
+    static func removed(decoding bytes: [UInt8]) -> [UInt64] {
+        var reader = ByteReader(bytes)
+        guard let version = try? reader.readByte(), version >= layoutVersion,
+            let items = try? reader.readLongBytes()
+        else { return [] }
+        var list = ByteReader(items)
+        var handles: [UInt64] = []
+        while let handle = try? list.readUInt64() { handles.append(handle) }
+        return handles
     }
 }

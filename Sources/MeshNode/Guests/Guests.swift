@@ -44,14 +44,6 @@ struct Guests: Sendable {
         (served[member] ?? []).flatMap { addresses[$0] ?? [] }
     }
 
-    /// Whether a machine has to leave an IPv4 address to a guest, whose configuration nobody can change
-    /// from here. A datastore's address cannot change either, and earlier releases know no guests.
-    func owns(_ ipv4: IPAddress, against priority: ClaimPriority, of release: ProtocolRelease)
-        -> Bool
-    {
-        book.ipv4s.contains(ipv4) && priority == .requested && release >= .knowsGuests
-    }
-
     // MARK: - The ledger
 
     /// Takes what the ledger says now.
@@ -78,13 +70,16 @@ struct Guests: Sendable {
         }
     }
 
-    /// Leaves out what a guest's configuration has and others use.
+    /// Gives each guest those addresses of its configuration that are in the mesh and free.
     ///
-    /// - Parameter taken: the IPv4 addresses of machines.
-    mutating func updateAddresses(besides taken: Set<IPAddress>, in plan: IPPrefix) {
-        addresses = book.guests.mapValues { guest in
-            let ipv4 = guest.ipv4.flatMap { plan.contains($0) && !taken.contains($0) ? $0 : nil }
-            return [guest.ipv6, ipv4].compactMap { $0 }
+    /// - Parameter reserved: the addresses that no guest may have.
+    mutating func updateAddresses(besides reserved: Set<IPAddress>, in blocks: [IPPrefix]) {
+        var taken = reserved
+        addresses = [:]
+        for (key, guest) in book.guests.sorted(by: { $0.key < $1.key }) {
+            addresses[key] = [guest.ipv6, guest.ipv4].compactMap { $0 }.filter { address in
+                blocks.contains { $0.contains(address) } && taken.insert(address).inserted
+            }
         }
     }
 
@@ -143,6 +138,7 @@ struct Guests: Sendable {
                 fingerprint.mix(UInt64(session.localIndex))
             }
         }
+        for handle in book.removed.sorted() { fingerprint.mix(handle) }
         fingerprint.mix(deadline)
     }
 }

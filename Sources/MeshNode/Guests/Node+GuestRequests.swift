@@ -15,6 +15,8 @@ package enum GuestProblem: Error, Hashable, Sendable {
     case full
     /// This member let in as many as one may.
     case hostFull
+    /// The guest is to use an exit node, and this member is not one.
+    case noExit
     /// Nobody is called so.
     case missing(String)
     case ledger(LedgerProblem)
@@ -48,6 +50,10 @@ package struct GuestAccess: Hashable, Sendable {
     package var nameServers: [IPAddress]
     /// Members of earlier releases that are there: they take nothing from guests.
     package var unreached: [NodeID]
+    /// Whether the member is an exit node.
+    package var offersExit: Bool
+    /// Exit nodes of earlier releases, which forward to the Internet for every guest that they serve.
+    package var openExits: [NodeID]
 }
 
 /// What people ask about guests.
@@ -57,11 +63,13 @@ extension Node {
     /// - Parameters:
     ///   - name: one DNS label.
     ///   - key: made by the device or for it; nobody here learns the private one.
+    ///   - allowsExit: whether the guest may use an exit node. This member must be one.
     package mutating func addGuest(
-        _ name: String, key: StaticPublicKey, at now: Now, into actions: inout [NodeAction]
+        _ name: String, key: StaticPublicKey, allowsExit: Bool = false, at now: Now,
+        into actions: inout [NodeAction]
     ) throws(GuestProblem) -> GuestStatus {
         try step(at: now, into: &actions) { node throws(GuestProblem) in
-            try node.addGuest(name.lowercased(), key)
+            try node.addGuest(name.lowercased(), key, allowsExit: allowsExit)
         }
         guard let status = guestStatus(at: now.boot).first(where: { $0.guest.key == key }) else {
             throw .full
@@ -70,23 +78,25 @@ extension Node {
     }
 
     private mutating func addGuest(
-        _ name: String, _ key: StaticPublicKey
+        _ name: String, _ key: StaticPublicKey, allowsExit: Bool
     ) throws(GuestProblem) {
         guard MachineRecord.isValidHostname(name) else { throw .name(name) }
         let names = Set(hostnames.values.map { $0.lowercased() } + [Node.controlPlaneName])
         guard !names.contains(name), !guests.book.guests.values.contains(where: { $0.name == name })
         else { throw .taken(name) }
         guard !isMemberKey(key),
-            guests.book.guests[key] == nil, !guests.book.removed.contains(key)
+            guests.book.guests[key] == nil, !guests.book.isRemoved(key)
         else { throw .key }
+        guard !allowsExit || records.facts.offeredExit != nil else { throw .noExit }
         guard guests.book.guests.count < GuestBook.limit else { throw .full }
         let own = guests.book.guests.values.count { $0.host == id }
         guard own < GuestBook.hostLimit else { throw .hostFull }
-        let ipv4 = records.freeAddress(for: NodeID(key.bytes), mesh, at: context.now.boot)
+        let ipv4 = records.freeAddress(forGuest: NodeID(key.bytes), mesh, at: context.now.boot)
         do throws(LedgerProblem) {
             try records.put(
                 bucket: GuestEntry.bucket, key: GuestEntry.key(of: key),
-                value: GuestEntry.letIn(name: name, ipv4: ipv4).encoded, &context)
+                value: GuestEntry.letIn(name: name, ipv4: ipv4, allowsExit: allowsExit).encoded,
+                &context)
         } catch {
             throw .ledger(error)
         }
@@ -97,39 +107,15 @@ extension Node {
         _ name: String, at now: Now, into actions: inout [NodeAction]
     ) throws(GuestProblem) -> GuestStatus {
         guard let status = guest(named: name, at: now.boot) else { throw .missing(name) }
-        let key = GuestEntry.key(of: status.guest.key)
         try step(at: now, into: &actions) { node throws(GuestProblem) in
             do throws(LedgerProblem) {
-                if status.guest.host == node.id {
-                    try node.records.delete(bucket: GuestEntry.bucket, key: key, &node.context)
-                } else {
-                    node.forgetOldRemovals()
-                    try node.records.put(
-                        bucket: GuestEntry.bucket, key: key, value: GuestEntry.removed.encoded,
-                        &node.context)
-                }
+                try node.recordRemoval(of: status.guest.key)
             } catch {
                 throw .ledger(error)
             }
         }
         return status
     }
-
-    /// Makes room for another removal. One has done its work once the member that let the guest in has
-    /// withdrawn its own word.
-    private mutating func forgetOldRemovals() {
-        let entries = records.ledger.entries(bucket: GuestEntry.bucket)
-        let letIn = Set(
-            entries.filter { (try? GuestEntry(decoding: $0.value)) != .removed }.map(\.key))
-        let done = entries.filter { $0.owner == id && !letIn.contains($0.key) }
-            .sorted { $0.version < $1.version }
-        for entry in done.dropLast(Node.keptRemovals) {
-            try? records.delete(bucket: entry.bucket, key: entry.key, &context)
-        }
-    }
-
-    /// Of one member: a machine that was away for long may still bring the word that they end.
-    private static let keptRemovals = 16
 
     /// By its name in the zone, by the one that it was given, or by its public key.
     private func guest(named text: String, at now: BootInstant) -> GuestStatus? {
@@ -175,6 +161,10 @@ extension Node {
             networks: guestNetworks(via: member), nameServers: guestNameServers(via: member),
             unreached: members.keys.sorted().filter { other in
                 members[other]?.isPresent == true && facts(of: other).release < .knowsGuests
+            },
+            offersExit: facts(of: member).offeredExit != nil,
+            openExits: members.keys.sorted().filter { other in
+                facts(of: other).offeredExit != nil && facts(of: other).release == .knowsGuests
             })
     }
 

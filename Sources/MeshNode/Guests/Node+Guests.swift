@@ -11,8 +11,15 @@ extension Node {
         guard records.guestsAreStale else { return }
         records.guestsAreStale = false
         let entries = records.ledger.entries(bucket: GuestEntry.bucket)
-        let book = GuestBook(entries, meshID: configuration.token.meshID, isMemberKey: isMemberKey)
-        guard book != guests.book else { return }
+        let book = GuestBook(
+            entries, knownRemovals: guests.book.removed.union(records.removalsBeforeRevocation),
+            meshID: configuration.token.meshID, isMemberKey: isMemberKey)
+        records.removalsBeforeRevocation = []
+        if book != guests.book { replaceGuestBook(with: book) }
+        recordGuestRemovals()
+    }
+
+    private mutating func replaceGuestBook(with book: GuestBook) {
         let changes = guests.update(book)
         for key in changes.ended { membership.endGuest(key, &context) }
         // Those who went to another member may come back.
@@ -20,13 +27,6 @@ extension Node {
             membership.takeGuest(key)
         }
         updateGuestAddresses()
-        for entry in entries where entry.owner == id {
-            guard let key = GuestEntry.guest(ofKey: entry.key), book.removed.contains(key),
-                (try? GuestEntry(decoding: entry.value)) != .removed
-            else { continue }
-            // Another member removed whom this one let in: the word that counts is the writer's.
-            try? records.delete(bucket: GuestEntry.bucket, key: entry.key, &context)
-        }
         records.zoneContent.membersChanged = true
         context.act(.forwardingChanged)
     }
@@ -46,15 +46,15 @@ extension Node {
         membership.nodesByKey[key] != nil || key == membership.tunnels.publicKey
     }
 
-    /// Machines have other addresses, and some may be those of guests.
+    /// Takes from guests every address that a machine or the Kubernetes API has. Any member can write any
+    /// address into a guest's entry, so a guest never wins a conflict.
     mutating func updateGuestAddresses() {
         guard !guests.book.guests.isEmpty || !guests.addresses.isEmpty else { return }
         let former = guests.addresses
-        var taken = Set(members.values.compactMap(\.ipv4))
-        if let ipv4, !guests.owns(ipv4, against: records.address.priority, of: .current) {
-            taken.insert(ipv4)
-        }
-        guests.updateAddresses(besides: taken, in: ipv4Plan)
+        let machines: [IPAddress?] =
+            [ipv4, ipv6] + members.values.flatMap { [$0.ipv4, $0.certificate.ipv6] }
+        let reserved = machines + [Node.serviceAddress(in: ipv4Plan)]
+        guests.updateAddresses(besides: Set(reserved.compactMap { $0 }), in: meshBlocks)
         if guests.addresses != former { context.act(.forwardingChanged) }
     }
 
@@ -77,7 +77,11 @@ extension Node {
 
     /// What the packet threads need of the guests that are here.
     var guestForwarding: [ForwardingPeer] {
-        guests.tunnels.sorted { $0.key < $1.key }.map { key, tunnel in
+        guard !guests.tunnels.isEmpty else { return [] }
+        // Routes in use, not accepted blocks: those may cover this machine's LAN or the Internet.
+        let networks = meshBlocks + records.facts.offeredNetworks + carriedNetworks
+        let withExit = networks + (records.facts.offeredExit?.blocks ?? [])
+        return guests.tunnels.sorted { $0.key < $1.key }.map { key, tunnel in
             // What comes before the others know that the guest moved has no right to its addresses.
             let isHere = guests.server(of: key) == id
             return ForwardingPeer(
@@ -86,7 +90,9 @@ extension Node {
                 sending: tunnel.endpoint == nil ? nil : tunnel.sending,
                 receiving: tunnel.sessions,
                 // Nobody can ask a stock app whether joined datagrams arrive.
-                usesSegmentation: false, isGuest: true)
+                usesSegmentation: false, isGuest: true,
+                guestDestinations: guests.book.guests[key]?.allowsExit == true ? withExit : networks
+            )
         }
     }
 }

@@ -100,10 +100,12 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let skipsUnknown = ProtocolRelease(rawValue: 1)
     /// Follows the founder of the cluster to another IPv4 plan.
     package static let movesAddresses = ProtocolRelease(rawValue: 2)
-    /// Sends to guests through the member that serves them, and leaves them their addresses.
+    /// Sends to guests through the member that serves them.
     package static let knowsGuests = ProtocolRelease(rawValue: 3)
+    /// Restricts where guests may send, and reads lists of removed guests.
+    package static let confinesGuests = ProtocolRelease(rawValue: 4)
     /// What this program speaks.
-    package static let current = knowsGuests
+    package static let current = confinesGuests
 
     package static func < (first: ProtocolRelease, second: ProtocolRelease) -> Bool {
         first.rawValue < second.rawValue

@@ -62,17 +62,12 @@ extension Records {
         var claims: [IPAddress: [NodeID]] = [:]
         for (member, facts) in mesh.members {
             // What is outside the plan leads nowhere from here.
-            guard let record = facts.record, let claimed = record.ipv4, claimed != shared,
-                plans.current.contains(claimed),
-                !mesh.guests.owns(claimed, against: record.priority, of: facts.facts.release)
+            guard let claimed = facts.record?.ipv4, claimed != shared,
+                plans.current.contains(claimed)
             else { continue }
             claims[claimed, default: []].append(member)
         }
-        if let ipv4 = address.ipv4,
-            !mesh.guests.owns(ipv4, against: address.priority, of: .current)
-        {
-            claims[ipv4, default: []].append(node)
-        }
+        if let ipv4 = address.ipv4 { claims[ipv4, default: []].append(node) }
         var owners: [IPAddress: NodeID] = [:]
         for (address, claimants) in claims {
             guard claimants.count > 1 else {
@@ -118,7 +113,7 @@ extension Records {
         }
         if let ipv4 = address.ipv4 {
             if owners[ipv4] != node { leaveAddress(mesh, &context) }
-        } else if lacksFreeAddress, freeAddress(for: node, mesh, at: now) != nil {
+        } else if lacksFreeAddress, freeCandidate(of: node, from: 0, mesh, at: now) != nil {
             renewAddress(mesh, &context)
         }
     }
@@ -185,26 +180,28 @@ extension Records {
         address.isChosen && address.ipv4 == nil && fixedIPv4 == nil && plans.conflicts.isEmpty
     }
 
-    /// The first candidate of a machine or a guest that nobody claims.
-    func freeAddress(for key: NodeID, _ mesh: MeshView, at now: BootInstant) -> IPAddress? {
-        freeCandidate(of: key, from: 0, mesh, at: now)?.address
+    /// The first candidate of a guest that neither a machine nor another guest has.
+    func freeAddress(forGuest key: NodeID, _ mesh: MeshView, at now: BootInstant) -> IPAddress? {
+        let found = freeCandidate(of: key, from: 0, mesh, at: now)?.address
+        return found.flatMap { mesh.guests.book.ipv4s.contains($0) ? nil : $0 }
     }
 
+    /// The first candidate that no machine claims. It is a guest's address only if no other is left:
+    /// guests must not keep a machine out.
     private func freeCandidate(
         of node: NodeID, from first: Int, _ mesh: MeshView, at now: BootInstant
     ) -> (index: Int, address: IPAddress)? {
         let taken = addressOwners(mesh, at: now)
         let reserved = Node.serviceAddress(in: plans.current)
+        var lastResort: (index: Int, address: IPAddress)?
         for index in first..<max(first, Records.candidateLimit) {
             let candidate = AddressCandidates.candidate(
                 nodeKey: node, index: UInt32(index), plan: plans.current)
-            if taken[candidate] == nil, candidate != reserved,
-                !mesh.guests.book.ipv4s.contains(candidate)
-            {
-                return (index, candidate)
-            }
+            guard taken[candidate] == nil, candidate != reserved else { continue }
+            guard mesh.guests.book.ipv4s.contains(candidate) else { return (index, candidate) }
+            if lastResort == nil { lastResort = (index, candidate) }
         }
-        return nil
+        return lastResort
     }
 
     /// Claims an address anew.

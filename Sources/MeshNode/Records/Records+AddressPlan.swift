@@ -95,7 +95,7 @@ extension Records {
     func addressProblem(_ mesh: MeshView) -> String? {
         if lacksFreeAddress {
             return "no IPv4 address in the mesh: all of its IPv4 plan \(plans.current) is taken; "
-                + "withdraw a machine or remove a guest"
+                + "revoke a machine with `edgevpn-swift withdraw`"
         }
         guard let network = plans.conflicts.first else {
             guard address.ipv4 == nil, let fixed = fixedIPv4 else { return nil }

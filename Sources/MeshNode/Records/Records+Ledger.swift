@@ -136,6 +136,8 @@ extension Records {
     mutating func revoke(_ revoked: RevocationList, _ context: inout StepContext) {
         let verify = token.certificateVerifier(revoked)
         self.verify = verify
+        removalsBeforeRevocation.formUnion(
+            GuestBook.removals(in: ledger.entries(bucket: GuestEntry.bucket)))
         var results: [LedgerAction] = []
         ledger.reverify(with: { verify($0)?.nodeID }, into: &results)
         // What such a machine said of the cluster still tells who it was in the datastore.

@@ -28,7 +28,14 @@ extension Records {
     mutating func updateFacts(
         _ context: inout StepContext, _ change: (inout MachineFacts) -> Void
     ) {
+        let former = facts
         change(&facts)
+        // Guests may send to what this machine advertises.
+        if facts.offeredNetworks != former.offeredNetworks
+            || facts.offeredExit != former.offeredExit
+        {
+            context.act(.forwardingChanged)
+        }
         publish(
             bucket: MachineFacts.bucket, key: MachineFacts.key, value: facts.encoded, &context)
     }

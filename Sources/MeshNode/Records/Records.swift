@@ -49,6 +49,9 @@ struct Records: Sendable {
 
     /// What members write about guests was not read since it changed.
     var guestsAreStale = true
+    /// The handles of the guests that were removed when a revocation came. The revocation may erase
+    /// removals that were not read yet.
+    var removalsBeforeRevocation: Set<UInt64> = []
     var zoneContent = ZoneContent()
     /// The newest snapshot of names for the resolver.
     var names: NameTable

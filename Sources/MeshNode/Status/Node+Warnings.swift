@@ -14,11 +14,6 @@ extension Node {
                 "member \(rival.short) claims this machine's address \(ipv4), too: give one "
                     + "of them another one")
         }
-        if let ipv4, guests.owns(ipv4, against: records.address.priority, of: .current) {
-            result.append(
-                "a guest has this machine's address \(ipv4) in its configuration: start this node with "
-                    + "another `--address`, or remove the guest (`edgevpn-swift guest list`)")
-        }
         if let nameWarning { result.append(nameWarning) }
         if let problem = records.zoneWarning { result.append(problem) }
         if members.isEmpty, let stranger = reachability.stranger {

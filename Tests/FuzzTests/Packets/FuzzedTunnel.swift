@@ -50,7 +50,8 @@ final class FuzzedTunnel {
                 key: StaticPublicKey(key),
                 endpoint: address,
                 prefixes: ["10.0.0.\(host)/32", "fd00::\(host)/128"].compactMap { IPPrefix($0) },
-                sending: local, receiving: [local], isGuest: host == 3)
+                sending: local, receiving: [local], isGuest: host == 3,
+                guestDestinations: ["10.0.0.0/8", "fd00::/16"].compactMap { IPPrefix($0) })
             peer.pathLimit = 1_200
             peer.joinsPieces = host == 2
             return peer
