@@ -118,18 +118,21 @@ let package = Package(
 
         // 5
         module(
-            "Runtime",
-            values + cores
-                + [
-                    "MeshNode", "LinuxIO", "DataPlane", "Storage", "Transport", "Configuration",
-                    "Proxy", logging,
-                    lifecycle,
-                ]),
+            "HostNetwork",
+            values + [
+                "ClusterPlan", "PathDiscovery", "MeshNode", "LinuxIO", "DataPlane", "Configuration",
+            ]),
         module("Simulator", values + cores + ["MeshNode"]),
         // Yams is here for libyaml, which it contains.
         module("YAML", ["Configuration", .product(name: "Yams", package: "Yams")]),
 
         // 6
+        module(
+            "Runtime",
+            values + cores + [
+                "MeshNode", "LinuxIO", "DataPlane", "Storage", "Transport", "Configuration",
+                "Proxy", "HostNetwork", logging, lifecycle,
+            ]),
         module("Configuration", values + ["ClusterPlan", "MeshNode", logging]),
         module("HTTPAPI", ["Configuration", "NetAddress"] + nio),
         module(
@@ -142,7 +145,7 @@ let package = Package(
             "Operations",
             values + cores + [
                 "MeshNode", "LinuxIO", "Runtime", "Configuration", "HTTPAPI", "ClusterHost",
-                logging, lifecycle,
+                "HostNetwork", logging, lifecycle,
             ]),
 
         // 8
@@ -151,7 +154,7 @@ let package = Package(
             dependencies: values + cores + [
                 "MeshNode", "LinuxIO", "DataPlane", "Storage", "Runtime", "Simulator",
                 "Configuration", "HTTPAPI", "Operations", "ClusterHost", "Pairing", "CQRCode",
-                "Kairos", logging, lifecycle, arguments,
+                "Kairos", "HostNetwork", logging, lifecycle, arguments,
             ], swiftSettings: settings),
 
         .executableTarget(
@@ -259,6 +262,9 @@ let package = Package(
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
                 "Ledger", "LinuxIO", "Membership", logging,
             ]),
+        tests(
+            "HostNetworkTests",
+            ["HostNetwork", "LinuxIO", "MeshNode", "NetAddress", "Configuration"]),
         tests("CommandTests", []),
         tests(
             "ReleasedTests",

@@ -33,7 +33,7 @@ extension K3sDriver {
         }
         for network in clusterConfig.serviceNetworks
         where netlink.interface(towards: network.address) == nil {
-            try? netlink.addRoute(network, to: mesh, isMarked: true)
+            try? netlink.add(serviceRoute(network, mesh))
         }
     }
 
@@ -41,7 +41,13 @@ extension K3sDriver {
         guard let netlink = try? Netlink(), let mesh = netlink.index(of: k3s.interface) else {
             return
         }
-        for network in clusterConfig.serviceNetworks { try? netlink.removeRoute(network, to: mesh) }
+        for network in clusterConfig.serviceNetworks {
+            try? netlink.remove(serviceRoute(network, mesh))
+        }
+    }
+
+    private func serviceRoute(_ network: IPPrefix, _ mesh: UInt32) -> KernelRoute {
+        KernelRoute(network, hops: [KernelRoute.Hop(interface: mesh)], origin: .services)
     }
 
     func environment(_ record: HostRecord) -> [String] {

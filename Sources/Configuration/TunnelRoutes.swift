@@ -42,24 +42,4 @@ package struct TunnelRoutes: Hashable, Sendable {
             hasRules = true
         }
     }
-
-    /// How packets get to ``others``, where ``hasRules``.
-    package var policy: PolicyRouting { PolicyRouting(mark: mark, table: number) }
-
-    /// What ip(8) has to do for ``others``, and how it is taken back. Routes go with the interface.
-    package func commands(interface: String) -> (begin: [[String]], end: [[String]]) {
-        var begin: [[String]] = []
-        var end: [[String]] = []
-        for (option, isIPv4) in [("-4", true), ("-6", false)] {
-            let blocks = others.filter { $0.address.isIPv4 == isIPv4 }
-            begin += blocks.map {
-                ["ip", option, "route", "add", "\($0)", "dev", interface, "table", "\(number)"]
-            }
-            guard hasRules, !blocks.isEmpty else { continue }
-            let rules = policy.rules
-            begin += rules.map { ["ip", option, "rule", "add"] + $0 }
-            end += rules.map { ["ip", option, "rule", "delete"] + $0 }
-        }
-        return (begin, end)
-    }
 }

@@ -22,10 +22,7 @@ package enum ChildProgram {
         _ arguments: [String], input: String = "", output: Int32? = nil
     ) throws(SystemCallError) -> Int32 {
         let (process, pipe) = try start(arguments, output: output)
-        let bytes = Array(input.utf8)
-        // A reader that went away is told by the exit code.
-        _ = bytes.isEmpty ? 0 : write(pipe, bytes, bytes.count)
-        close(pipe)
+        send(input, to: pipe)
         return wait(process)
     }
 
@@ -36,13 +33,31 @@ package enum ChildProgram {
     /// - Parameter limit: in bytes; what comes well behind is passed over.
     /// - Returns: `nil` unless the program succeeded.
     package static func output(of arguments: [String], limit: Int) -> String? {
+        let result = capture(arguments, input: "", limit: limit, includesErrors: false)
+        return result?.code == 0 ? result?.text : nil
+    }
+
+    /// Runs a program that reads all of `input` before it prints anything.
+    ///
+    /// - Returns: the first line that the program printed if it failed; `nil` if it succeeded.
+    package static func failure(of arguments: [String], input: String = "") -> String? {
+        guard let result = capture(arguments, input: input, limit: 4_096, includesErrors: true)
+        else { return "the program cannot be started" }
+        guard result.code != 0 else { return nil }
+        return result.text.split(separator: "\n").first.map(String.init)
+            ?? "exit status \(result.code)"
+    }
+
+    private static func capture(
+        _ arguments: [String], input: String, limit: Int, includesErrors: Bool
+    ) -> (code: Int32, text: String)? {
         var ends: [Int32] = [0, 0]
         guard clinux_pipe(&ends) == 0 else { return nil }
-        let started = try? start(arguments, output: ends[1], printsErrors: false)
+        let started = try? start(arguments, output: ends[1], printsErrors: includesErrors)
         close(ends[1])
         defer { close(ends[0]) }
-        guard let (process, input) = started else { return nil }
-        close(input)
+        guard let (process, pipe) = started else { return nil }
+        send(input, to: pipe)
         var text: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 65_536)
         while true {
@@ -51,7 +66,14 @@ package enum ChildProgram {
             guard count > 0 else { break }
             if text.count < limit { text += chunk.prefix(count) }
         }
-        return wait(process) == 0 ? String(decoding: text, as: UTF8.self) : nil
+        return (wait(process), String(decoding: text, as: UTF8.self))
+    }
+
+    private static func send(_ input: String, to pipe: Int32) {
+        let bytes = Array(input.utf8)
+        // A reader that went away is told by the exit code.
+        _ = bytes.isEmpty ? 0 : write(pipe, bytes, bytes.count)
+        close(pipe)
     }
 
     static func wait(_ process: pid_t) -> Int32 {

@@ -24,6 +24,10 @@ package struct NetlinkError: Error, Hashable, Sendable, CustomStringConvertible 
     }
 
     package var description: String { "cannot \(operation): \(reason)" }
+    /// `EPERM`: the process lacks a capability.
+    package var isForbidden: Bool { code == NLE_PERM }
+    /// `EEXIST`.
+    package var isDuplicate: Bool { code == NLE_EXIST }
 }
 
 /// A conversation with the kernel about links, addresses and routes (rtnetlink(7), by libnl-3)

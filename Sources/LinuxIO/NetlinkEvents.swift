@@ -12,6 +12,8 @@ package struct NetworkChanges: OptionSet, Hashable, Sendable {
     package static let links = NetworkChanges(rawValue: 1)
     package static let addresses = NetworkChanges(rawValue: 2)
     package static let routes = NetworkChanges(rawValue: 4)
+    /// Policy rules, forwarding sysctls or nftables.
+    package static let other: NetworkChanges = NetworkChanges(rawValue: 8)
 }
 
 /// The kernel's announcements of changed links, addresses and routes, as a descriptor to poll.
@@ -21,18 +23,40 @@ package struct NetworkChanges: OptionSet, Hashable, Sendable {
 package final class NetlinkEvents {
     private let socket: OpaquePointer
 
-    package init() throws(NetlinkError) {
+    package enum Subject: Sendable {
+        /// Links, addresses and routes.
+        case networks
+        /// The same, plus policy rules and forwarding sysctls.
+        case routing
+        case nftables
+
+        fileprivate var groups: [UInt32] {
+            switch self {
+            case .networks:
+                [
+                    RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV4_ROUTE,
+                    RTNLGRP_IPV6_ROUTE,
+                ].map(\.rawValue)
+            case .routing:
+                Self.networks.groups
+                    + [
+                        RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF,
+                        RTNLGRP_IPV6_NETCONF,
+                    ].map(\.rawValue)
+            // NFNLGRP_NFTABLES of <linux/netfilter/nfnetlink.h>.
+            case .nftables: [7]
+            }
+        }
+    }
+
+    package init(_ subject: Subject = .networks) throws(NetlinkError) {
         guard let socket = nl_socket_alloc() else {
             throw NetlinkError("subscribe to network changes", -Int32(NLE_NOMEM))
         }
         nl_socket_disable_seq_check(socket)
-        var status = nl_connect(socket, NETLINK_ROUTE)
-        let groups = [
-            RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV4_ROUTE,
-            RTNLGRP_IPV6_ROUTE,
-        ]
-        for group in groups where status == 0 {
-            status = nl_socket_add_membership(socket, Int32(group.rawValue))
+        var status = nl_connect(socket, subject == .nftables ? NETLINK_NETFILTER : NETLINK_ROUTE)
+        for group in subject.groups where status == 0 {
+            status = nl_socket_add_membership(socket, Int32(group))
         }
         if status == 0 { status = nl_socket_set_nonblocking(socket) }
         guard status == 0 else {
@@ -52,34 +76,41 @@ package final class NetlinkEvents {
     /// Reads what is waiting, without blocking. After an overrun everything counts as changed.
     package func drain() -> NetworkChanges {
         var changes: NetworkChanges = []
+        let isComplete = receive { type, _ in
+            switch Int(type) {
+            case Int(RTM_NEWLINK), Int(RTM_DELLINK): changes.insert(.links)
+            case Int(RTM_NEWADDR), Int(RTM_DELADDR): changes.insert(.addresses)
+            case Int(RTM_NEWROUTE), Int(RTM_DELROUTE): changes.insert(.routes)
+            default: changes.insert(.other)
+            }
+        }
+        return isComplete ? changes : [.links, .addresses, .routes, .other]
+    }
+
+    /// The names of the nftables tables that changed; `nil` after an overrun.
+    package func drainTables() -> Set<String>? {
+        // NFT_MSG_NEWGEN ends each transaction. In all other messages, attribute 1 is the table's
+        // name, and the attributes follow a header of four bytes (<linux/netfilter/nf_tables.h>).
+        let newGeneration: UInt16 = 15
+        var tables: Set<String> = []
+        let isComplete = receive { type, payload in
+            guard type & 0xFF != newGeneration else { return }
+            for (kind, value) in NetlinkAttributes(payload.dropFirst(4)) where kind == 1 {
+                tables.insert(String(decoding: value.prefix { $0 != 0 }, as: UTF8.self))
+            }
+        }
+        return isComplete ? tables : nil
+    }
+
+    /// Returns `false` if messages were lost.
+    private func receive(_ body: (_ type: UInt16, _ payload: ArraySlice<UInt8>) -> Void) -> Bool {
         var buffer = [UInt8](repeating: 0, count: 32_768)
         // A bound on the work of one call; what is left keeps the descriptor readable.
         for _ in 0..<64 {
             let count = recv(descriptor, &buffer, buffer.count, Int32(MSG_DONTWAIT))
-            if count < 0, errno == ENOBUFS { return [.links, .addresses, .routes] }
-            guard count > 0 else { break }
-            changes.formUnion(NetlinkEvents.kinds(in: buffer[..<count]))
+            guard count > 0 else { return count == 0 || errno != ENOBUFS }
+            for (type, payload) in NetlinkMessages(buffer[..<count]) { body(type, payload) }
         }
-        return changes
-    }
-
-    /// Walks the message headers (length, type) of one datagram, in host byte order.
-    private static func kinds(in datagram: ArraySlice<UInt8>) -> NetworkChanges {
-        var changes: NetworkChanges = []
-        var rest = datagram
-        while rest.count >= MemoryLayout<nlmsghdr>.size {
-            let header = rest.withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
-            let length = Int(header.nlmsg_len)
-            guard length >= MemoryLayout<nlmsghdr>.size, length <= rest.count else { break }
-            switch Int(header.nlmsg_type) {
-            case Int(RTM_NEWLINK), Int(RTM_DELLINK): changes.insert(.links)
-            case Int(RTM_NEWADDR), Int(RTM_DELADDR): changes.insert(.addresses)
-            case Int(RTM_NEWROUTE), Int(RTM_DELROUTE): changes.insert(.routes)
-            default: break
-            }
-            // Messages start at multiples of four (NLMSG_ALIGN).
-            rest = rest.dropFirst((length + 3) / 4 * 4)
-        }
-        return changes
+        return true
     }
 }

@@ -26,6 +26,20 @@ package struct NetworkInterface: Hashable, Sendable {
     package var alias: String?
     /// For a device of a program: whether one has it open.
     package var hasCarrier = false
+
+    package init(
+        index: UInt32, name: String, mtu: Int = 0, isUp: Bool = true, isLoopback: Bool = false,
+        canMulticast: Bool = true, isPointToPoint: Bool = false, addresses: [InterfaceAddress] = []
+    ) {
+        self.index = index
+        self.name = name
+        self.mtu = mtu
+        self.isUp = isUp
+        self.isLoopback = isLoopback
+        self.canMulticast = canMulticast
+        self.isPointToPoint = isPointToPoint
+        self.addresses = addresses
+    }
 }
 
 extension Netlink {

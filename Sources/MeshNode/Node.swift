@@ -122,6 +122,9 @@ package struct Node {
         case .internet(let families):
             routes.internet = families
             publishNetworks()
+        case .forwardable(let families):
+            routes.forwardable = families
+            publishNetworks()
         case .host(let report):
             cluster.hostReported(report, &context)
             if case .refused(let joiner, _, .withoutPodRoutes) = report { tellOutdated(joiner) }

@@ -30,6 +30,9 @@ package enum NodeInput: Sendable {
     case pods(LocalPods)
     /// In which families this machine has a default route without the mesh, whenever that changed.
     case internet(InternetFamilies)
+    /// The families in which the host can forward safely. The node advertises no route and no exit
+    /// in the others.
+    case forwardable(InternetFamilies)
     /// Addresses where members may be, given by the user.
     case candidates([SocketAddress])
     /// Addresses where nodes of the DHT may be.

@@ -23,6 +23,11 @@ public struct IPPrefix: Hashable, Comparable, Sendable {
         candidate.isIPv4 == address.isIPv4 && candidate.masked(to: length) == address
     }
 
+    /// Whether every address of `other` is in this block.
+    package func covers(_ other: IPPrefix) -> Bool {
+        length <= other.length && contains(other.address)
+    }
+
     package func overlaps(_ other: IPPrefix) -> Bool {
         length <= other.length ? contains(other.address) : other.contains(address)
     }

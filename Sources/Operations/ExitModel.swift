@@ -22,11 +22,17 @@ package struct ExitModel: Codable, Hashable, Sendable {
     package var fallback: String
     /// Why nothing is carried.
     package var reason: String?
+    /// Present while `exit-node bypass` has lifted the kill switch.
+    package var bypassed: Bool?
+
+    /// Whether the kill switch drops Internet traffic now.
+    package var isBlocking: Bool { state != .carrying && fallback == "block" && bypassed != true }
 
     init(_ exit: ExitStatus) {
         node = exit.name
         families = exit.state.families.names
         fallback = exit.fallback.rawValue
+        bypassed = exit.isBypassed ? true : nil
         state =
             switch exit.state {
             case .carrying: .carrying
@@ -44,7 +50,7 @@ package struct ExitModel: Codable, Hashable, Sendable {
                 + (families.count == 1 ? " alone" : "")
         }
         return reason
-            + (fallback == "block"
+            + (isBlocking
                 ? "; nothing leaves for the Internet" : "; packets leave for the Internet directly")
     }
 }

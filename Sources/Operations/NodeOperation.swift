@@ -21,8 +21,6 @@ package struct RunningNode: Sendable {
     package var ciphers: [PacketCipherModel] = []
     /// `nil` without a device.
     package var firewall: FirewallService?
-    /// `nil` without a device.
-    package var sharing: RouteService?
     /// `nil` with a device, and where nobody asked for one.
     package var proxy: MeshProxy?
     /// `nil` where K3s is not the datastore.

@@ -1,6 +1,5 @@
 import MeshBase
 import MeshNode
-import Runtime
 
 /// A network behind machines of the mesh.
 package struct RouteModel: Codable, Hashable, Sendable {
@@ -59,7 +58,7 @@ package struct RouteModel: Codable, Hashable, Sendable {
             return "\(network) is offered by this machine, and "
                 + (others.isEmpty ? "nobody accepts it" : "accepted by \(others)")
         case .detached:
-            return "\(network) is left to others, since this machine has no link to it now"
+            return "\(network) is not advertised, since this machine cannot forward to it now"
         case .accepted:
             let others = offeredBy.filter { $0 != carrier }.joined(separator: ", ")
             return "\(network) through \(carrier ?? machines)"
@@ -69,14 +68,5 @@ package struct RouteModel: Codable, Hashable, Sendable {
         case .refused: return "\(network) of \(machines) is not taken: \(reason ?? "")"
         case .ignored: return "\(network) of \(machines) is not accepted here"
         }
-    }
-}
-
-extension RunningNode {
-    /// What keeps members from the networks that this machine offers, and this one from its exit node.
-    var sharingWarnings: [String] {
-        (sharing?.problems.withLock { $0 } ?? []).map { "\($0.text): \($0.fix)" }
-            + [runtime.exitProblem.map { "the exit node is not used as it should be: \($0)" }]
-            .compactMap { $0 }
     }
 }

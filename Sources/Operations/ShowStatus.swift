@@ -16,7 +16,9 @@ package struct ShowStatus: NodeOperation {
         let status = await node.runtime.judgedStatus()
         let cluster = await node.clusterModel(status)
         var model = StatusModel(status, version: node.version, cluster: cluster)
-        let warnings = (model.node.warnings ?? []) + node.sharingWarnings
+        let host = (node.runtime.host?.status.findings ?? []).map(HostFindingModel.init)
+        if !host.isEmpty { model.host = host }
+        let warnings = (model.node.warnings ?? []) + host.filter(\.isProblem).map(\.warning)
         if !warnings.isEmpty { model.node.warnings = warnings }
         model.proxy = node.proxy.map(ProxyModel.init)
         let exposed = node.exposedPorts(status)
@@ -55,6 +57,9 @@ package struct StatusModel: Codable, Hashable, Sendable {
     package var packetCiphers: [PacketCipherModel]?
     /// How this machine reaches the Internet through a member; absent where none is named.
     package var exit: ExitModel?
+    /// What the node observed on its host; absent if there is nothing to report. The problems are
+    /// also among the node's warnings.
+    package var host: [HostFindingModel]?
 
     package init(_ status: NodeStatus, version: String, cluster: ClusterModel) {
         node = NodeModel(status, version: version)

@@ -6,23 +6,30 @@ extension LinkTopology {
     ///
     /// Parts of them that lie behind other devices are denied: a LAN may use addresses of a bridge.
     package func containerNetworks(among routes: [NetworkRoute]) -> AccessList {
+        let (allowed, denied) = partition(routes)
+        return AccessList(allowed: allowed.map(\.destination), denied: denied.map(\.destination))
+    }
+
+    /// The interfaces that lead to this machine's own containers and virtual machines.
+    package func containerLinks(among routes: [NetworkRoute]) -> Set<UInt32> {
+        Set(partition(routes).containers.flatMap { $0.hops.map(\.interface) })
+    }
+
+    private func partition(
+        _ routes: [NetworkRoute]
+    ) -> (containers: [NetworkRoute], others: [NetworkRoute]) {
         // Who leads to half of the world is a gateway, whatever the device is made of.
         let gateways = Set(
             routes.filter { $0.destination.length < ($0.destination.address.isIPv4 ? 8 : 16) }
                 .flatMap { $0.hops.map(\.interface) })
-        var (allowed, denied): ([IPPrefix], [IPPrefix]) = ([], [])
         // Link-local addresses are the same on all devices.
-        for route in routes where !route.destination.address.isLinkLocal && !route.hops.isEmpty {
-            let isContainers = route.hops.allSatisfy { hop in
+        let usable = routes.filter { !$0.destination.address.isLinkLocal && !$0.hops.isEmpty }
+        let groups = Dictionary(grouping: usable) { route in
+            route.hops.allSatisfy { hop in
                 !gateways.contains(hop.interface) && leadsToContainers(hop, of: route.destination)
             }
-            if isContainers {
-                allowed.append(route.destination)
-            } else {
-                denied.append(route.destination)
-            }
         }
-        return AccessList(allowed: allowed, denied: denied)
+        return (groups[true] ?? [], groups[false] ?? [])
     }
 
     private func leadsToContainers(_ hop: NetworkRoute.Hop, of network: IPPrefix) -> Bool {

@@ -1,4 +1,5 @@
 import DNS
+import HostNetwork
 import LinuxIO
 import MeshNode
 import NetAddress
@@ -15,8 +16,6 @@ struct NetworkView {
     /// What the machine reaches without the mesh, but for its default routes.
     var outside: [OutsideNetwork]
     var pods: LocalPods
-    /// The families in which everything without a more specific route goes into the mesh.
-    var exitRoutes: InternetFamilies
     /// Whether there is a device that can change where it leads without an announcement.
     var changesSilently: Bool
 
@@ -26,18 +25,21 @@ struct NetworkView {
     init(_ netlink: Netlink, overlay: String?, podNetworks: [IPPrefix] = []) throws(NetlinkError) {
         let own = overlay.flatMap { netlink.index(of: $0) }
         let interfaces = try netlink.interfaces()
-        let all = try netlink.routesOfAllTables()
+        // The mesh's own datagrams do not use the routes to an exit node.
+        let all = try netlink.routes().filter {
+            $0.kind == .unicast && !($0.uses(own) && $0.isTransient && $0.destination.length == 0)
+        }
         pods = LocalPods(networks: podNetworks, among: all, overlay: own)
-        // The mesh's own datagrams do not take them.
-        let exits = all.filter { $0.isMarked && $0.destination.length == 0 }
-        exitRoutes = InternetFamilies(
-            exits.filter { $0.hops.contains { $0.interface == own } }.map {
-                $0.destination.address.isIPv4 ? .ipv4 : .ipv6
-            })
-        let routes = all.filter { !exits.contains($0) }.map { NetworkRoute($0) }
+        let routes = all.map(NetworkRoute.init)
         let egress = { (address: IPAddress) in netlink.interface(towards: address) }
-        let topology = LinkTopology(
-            links: interfaces.map { NetworkLink($0) }, routes: routes, own: own, egress: egress)
+        let links = interfaces.map { link in
+            let isWireGuard = link.kind == "wireguard"
+            return NetworkLink(
+                link,
+                endpoints: isWireGuard
+                    ? WireGuardPeers.addresses(ofDevice: link.index) : link.tunnelEnds)
+        }
+        let topology = LinkTopology(links: links, routes: routes, own: own, egress: egress)
         let announced = topology.announced
         let podLinks = topology.podLinks(podNetworks)
         let usable = interfaces.filter {
@@ -57,14 +59,11 @@ struct NetworkView {
         localClients = LocalClients(
             addresses: Set(interfaces.flatMap { $0.addresses.map(\.ip) }),
             containers: topology.containerNetworks(among: routes))
-        outside = OutsideNetwork.list(interfaces, try netlink.routes(), except: own)
+        outside = OutsideNetwork.list(interfaces, all, except: own)
         let inside = topology.roles.filter { $0.value == .overlay }.keys
-        defaultRoutes = try netlink.defaultRoutes(except: Set(inside))
+        defaultRoutes = all.defaultRoutes(except: Set(inside))
         changesSilently = interfaces.contains { $0.kind == "wireguard" }
-        let resting = topology.dependentLinks
-        dependents = DeviceDependents(
-            devices: interfaces.filter { resting.contains($0.index) }.map(\.name),
-            routes: topology.dependentRoutes(among: routes))
+        dependents = DeviceDependents(topology, interfaces, routes)
     }
 
     /// The gateway that may map ports: of the IPv4 default route, if this machine has a private
@@ -76,20 +75,6 @@ struct NetworkView {
         let own = link?.prefixes.firstIndex { $0.contains(gateway) }
         guard let link, let own else { return nil }
         return GatewayLink(gateway: gateway, client: link.addresses[own], interface: link.index)
-    }
-}
-
-/// What others have put on the mesh's device and would lose with it.
-struct DeviceDependents: Hashable, CustomStringConvertible {
-    var devices: [String]
-    var routes: [IPPrefix]
-
-    var isEmpty: Bool { devices.isEmpty && routes.isEmpty }
-
-    /// The first few of them.
-    var description: String {
-        let all = devices + routes.map { "the route to \($0)" }
-        return all.prefix(4).joined(separator: ", ") + (all.count > 4 ? " and others" : "")
     }
 }
 
@@ -105,16 +90,19 @@ extension OutsideNetwork {
     }
 
     fileprivate static func list(
-        _ interfaces: [NetworkInterface], _ routes: [LocalRoute], except own: UInt32?
+        _ interfaces: [NetworkInterface], _ routes: [KernelRoute], except own: UInt32?
     ) -> [Self] {
         let ignored = Set(
             interfaces.filter { $0.index == own || $0.givesWay(to: own) }.map(\.index))
         let links = Dictionary(
             interfaces.map { ($0.index, $0) }, uniquingKeysWith: { first, _ in first })
-        let networks = routes.filter { !ignored.contains($0.interface) }.map {
-            OutsideNetwork(
-                $0.destination, interface: links[$0.interface]?.name ?? "",
-                isLinked: links[$0.interface]?.hasCarrier ?? true)
+        let main = routes.filter { $0.kind == .unicast && $0.table == KernelRoute.mainTable }
+        let networks = main.sorted { $0.destination < $1.destination }.compactMap {
+            route -> Self? in
+            let link = route.hops.count == 1 ? links[route.hops[0].interface] : nil
+            guard !ignored.contains(link?.index ?? 0) else { return nil }
+            return OutsideNetwork(
+                route.destination, interface: link?.name ?? "", isLinked: link?.hasCarrier ?? true)
         }
         let addresses = interfaces.filter { $0.isUp && !ignored.contains($0.index) }.flatMap {
             interface in
@@ -124,7 +112,7 @@ extension OutsideNetwork {
                     isLinked: interface.hasCarrier)
             }
         }
-        return (networks + addresses).filter { $0.block.length > 0 }
+        return (networks + addresses).filter { !$0.block.isPartOfDefaultRoute }
     }
 }
 
@@ -134,43 +122,5 @@ extension NetworkInterface {
     fileprivate func givesWay(to own: UInt32?) -> Bool {
         guard alias?.hasPrefix(PersistentDevice.mark("")) ?? false else { return false }
         return !hasCarrier || own.map { $0 < index } ?? false
-    }
-}
-
-extension NetworkLink {
-    init(_ interface: NetworkInterface) {
-        self.init(
-            index: interface.index, kind: Kind(interface.kind), lower: interface.lower,
-            master: interface.master,
-            addresses: interface.isLoopback || !interface.isUp
-                ? [] : interface.addresses.map(\.ip),
-            endpoints: interface.kind == "wireguard"
-                ? WireGuardPeers.addresses(ofDevice: interface.index) : interface.tunnelEnds,
-            name: interface.name)
-    }
-}
-
-extension NetworkLink.Kind {
-    /// - Parameter name: the kernel's, as `ip -d link` shows it.
-    fileprivate init(_ name: String) {
-        switch name {
-        case "tun": self = .tun
-        case "veth", "netkit": self = .veth
-        case "bridge", "bond", "team": self = .bridge
-        case "dummy": self = .dummy
-        case "vxlan", "geneve", "wireguard", "ipip", "sit", "ip6tnl", "gre", "gretap", "ip6gre",
-            "ip6gretap", "erspan", "ip6erspan", "vti", "vti6", "xfrm", "bareudp":
-            self = .tunnel
-        default: self = .plain
-        }
-    }
-}
-
-extension NetworkRoute {
-    init(_ route: RouteHops) {
-        self.init(
-            destination: route.destination,
-            hops: route.hops.map { Hop(interface: $0.interface, gateway: $0.gateway) },
-            isAutomatic: route.isAutomatic || route.isMarked)
     }
 }

@@ -1,11 +1,13 @@
 import MeshNode
 import Storage
+import Synchronization
 
 extension NodeRuntime {
     /// Marks the state directory once the node has given up its identity, and reports that.
     func noteConcession() {
-        guard !hasNotedConcession, let twin = node.concededTo else { return }
-        hasNotedConcession = true
+        guard let twin = node.concededTo, !hasConceded.exchange(true, ordering: .relaxed) else {
+            return
+        }
         startup = nil
         // A twin of an earlier release does not report its hostname.
         let hostname = twin.hostname.isEmpty ? node.configuration.hostname : twin.hostname

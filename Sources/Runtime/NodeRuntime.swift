@@ -2,6 +2,7 @@ import ClusterPlan
 import Consensus
 import DNS
 import DataPlane
+import HostNetwork
 import Ledger
 import LinuxIO
 import Logging
@@ -9,6 +10,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import Storage
+import Synchronization
 import WireGuard
 
 /// Interprets a ``Node`` on a real machine: waits, feeds it one input, carries out the actions in
@@ -24,14 +26,17 @@ package actor NodeRuntime {
     var node: Node
     let store: NodeStore
     private let dataPlane: PacketPlane
-    let interface: OverlayInterface?
+    private let interface: PersistentDevice?
     private let multicast: MulticastService?
-    let changes: NetworkWatcher
+    private let changes: NetlinkEvents
     let nameServer: NameServer?
     let resolverIntegration: ResolverIntegration?
     /// `nil` without a device.
     package nonisolated let exposure: PortExposure?
-    let exit: ExitRouting?
+    /// `nil` without a device.
+    package nonisolated let host: HostReconciler?
+    /// Whether the reconciler's last status had no problem.
+    var wasHostWorking: Bool = false
     private let executor: any HostExecuting
     private let socketBridge: SocketBridge
     private let proxy: MeshProxy?
@@ -61,7 +66,7 @@ package actor NodeRuntime {
     var peersWithoutAddress: [String] = []
     /// Whether the log says that something waits for the disk.
     var saysDiskIsFull = false
-    var hasNotedConcession = false
+    nonisolated let hasConceded: Atomic<Bool> = Atomic(false)
     /// Gets one element when the node gives up its identity: why that was not stored, or `nil`.
     nonisolated let concessions = AsyncStream<StorageError?>.makeStream()
 
@@ -80,7 +85,7 @@ package actor NodeRuntime {
         nameServer = parts.nameServer
         resolverIntegration = parts.resolverIntegration
         exposure = parts.exposure
-        exit = parts.exit
+        host = parts.host
         executor = parts.executor
         socketBridge = parts.socketBridge
         proxy = parts.proxy
@@ -101,6 +106,7 @@ package actor NodeRuntime {
         assumeIsolated { runtime in
             runtime.carryOut(first, at: SystemClock.now())
             runtime.refreshNetwork()
+            runtime.hostChanged()
             runtime.publish()
             TrapRecord.handleHere()
         }
@@ -159,7 +165,6 @@ package actor NodeRuntime {
         node.stir(SystemRandom.bytes32())
         store.catchUp(at: now, ledger: node.durableLedgerEntries)
         saveWaiting()
-        exit?.check(routes: nil)
         if network?.changesSilently == true { refreshNetwork(isNew: false) }
     }
 
@@ -203,22 +208,25 @@ package actor NodeRuntime {
     /// - Parameter isNew: whether links or addresses changed; a link that was away and is back looks
     ///   as before.
     private func refreshNetwork(isNew: Bool = true) {
-        guard let found = changes.look(overlay: interface?.name, podNetworks: podNetworks) else {
-            return
-        }
+        guard
+            let found = try? NetworkView(
+                Netlink(), overlay: interface?.name, podNetworks: podNetworks)
+        else { return }
         let former = network
         network = found
-        interface?.device.setNeeded(!found.dependents.isEmpty)
+        interface?.setNeeded(!found.dependents.isEmpty)
         if former?.localClients != found.localClients {
             nameServer?.setLocalClients(found.localClients)
         }
         if former?.outside != found.outside { step(.outsideNetworks(found.outside)) }
-        if former?.pods != found.pods { step(.pods(found.pods)) }
+        if former?.pods != found.pods {
+            host?.update { $0.forwarding?.pods = found.pods.networks }
+            step(.pods(found.pods))
+        }
         if isNew || former?.networks != found.networks {
             multicast?.join(found.networks.interfaces)
             step(.interfaces(found.networks))
         }
-        checkInternet(found, former)
         setGateway(found.gateway)
         if let former, former.defaultRoutes != found.defaultRoutes { step(.defaultRouteChanged) }
     }
@@ -314,11 +322,7 @@ package actor NodeRuntime {
     private func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {
         namesAreDirty = true
         forwardingIsDirty = true
-        do {
-            try interface?.setAddresses(ipv4: ipv4, ipv6: ipv6)
-        } catch {
-            logger.error("\(error)")
-        }
+        host?.update { $0.addresses = node.interfaceAddresses }
         proxy?.setAddresses(ipv4: ipv4, ipv6: ipv6)
         if interface == nil {
             nameServer?.listen(on: [])
@@ -329,23 +333,13 @@ package actor NodeRuntime {
         joinResolver()
     }
 
-    private func setServedAddress(_ address: IPAddress?) {
-        do {
-            try interface?.setServedAddress(address)
-        } catch {
-            logger.error("\(error)")
-        }
-    }
-
     func publish() {
         if forwardingIsDirty {
             forwardingIsDirty = false
-            setServedAddress(node.servedAddress)
             dataPlane.publish(
                 ForwardingSnapshot(
                     node.forwarding, relaying: node.relaying, budget: node.configuration.relay))
-            setNetworks()
-            setInternetPath()
+            updateHost()
             for held in heldSends { transmit(held) }
             heldSends = []
         }

@@ -1,6 +1,7 @@
 import Configuration
 import DataPlane
 import Glibc
+import HostNetwork
 import LinuxIO
 import Logging
 
@@ -30,7 +31,7 @@ extension NodeService {
                 // The kernel lists the driver here once it is loaded (sysfs, class misc).
                 throw .noTunDevice(hasDriver: access("/sys/class/misc/tun", F_OK) == 0)
             }
-            if error.isForbidden { throw .notRoot }
+            if error.isForbidden { throw geteuid() == 0 ? .missingCapability : .notRoot }
             if error.isBusy { throw .interfaceTaken(name) }
             throw .system(error)
         }
@@ -48,7 +49,7 @@ extension NodeService {
         }
         guard shards > 1 else { return [try TunDevice(name: left.name, multiQueue: true)] }
         let netlink = try? Netlink()
-        let dependents = netlink.flatMap { try? NetworkView($0, overlay: left.name).dependents }
+        let dependents = netlink.flatMap { try? DeviceDependents(of: left.index, $0) }
         if let netlink, let dependents, dependents.isEmpty {
             try? netlink.removeLink(left.index)
             return try TunDevice.queues(of: name, count: shards)

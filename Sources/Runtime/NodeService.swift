@@ -3,6 +3,7 @@ import Configuration
 import Cryptography
 import DNS
 import DataPlane
+import HostNetwork
 import LinuxIO
 import Logging
 import Membership
@@ -11,6 +12,7 @@ import MeshNode
 import NetAddress
 import ServiceLifecycle
 import Storage
+import Synchronization
 
 /// A node on this machine from start to goodbye.
 ///
@@ -23,7 +25,8 @@ package final class NodeService: Service {
     private let integration: ResolverIntegration?
     private let exposure: PortExposure?
     private let device: PersistentDevice?
-    let exit: ExitRouting?
+    /// `nil` without a device.
+    let host: HostReconciler?
     private let first: FirstActions
     private let executor: any HostExecuting
     private let socketBridge: SocketBridge
@@ -117,7 +120,6 @@ package final class NodeService: Service {
             isStored: hadIdentity, in: store.directory, logger)
         configuration.outsideNetworks =
             (try? OutsideNetwork.current(except: device?.name)) ?? []
-        configuration.internet = (try? InternetFamilies.current()) ?? []
         configuration.canOpenSockets = true
         configuration.keepsFoundingLog = config.foundingLog != nil
         configuration.pods =
@@ -153,23 +155,22 @@ package final class NodeService: Service {
                     devices: queues, sockets: sockets, mtu: Int(token.mtu),
                     workerName: "evpn-packets", followsSources: false))
         }
-        let interface: OverlayInterface?
-        let changes: NetworkWatcher
+        let interface: PersistentDevice?
+        let changes: NetlinkEvents
         do throws(NetlinkError) {
             interface = try device.map { device throws(NetlinkError) in
-                try OverlayInterface(
-                    device, name: config.interfaceName ?? device.name,
-                    mtu: Int(token.mtu), ipv4Length: token.ipv4Plan.length
+                try PersistentDevice(
+                    device, name: config.interfaceName ?? device.name, mtu: Int(token.mtu)
                 ) { logger.warning("\($0)") }
             }
-            changes = try NetworkWatcher()
+            changes = try NetlinkEvents()
         } catch {
             throw ServiceProblem.netlink(error)
         }
         integration = NodeService.resolverIntegration(
             config, isUsual: store.joinsResolver, table: node.names, interface: interface?.name,
             logger)
-        self.device = interface?.device
+        self.device = interface
         exposure = try wrapSystem { () throws(SystemCallError) in
             try interface.map { interface throws(SystemCallError) in
                 try PortExposure(device: interface.name, in: store.directory, logger: logger) {
@@ -177,8 +178,11 @@ package final class NodeService: Service {
                 }
             }
         }
-        exit = NodeService.exitRouting(
-            config, node, interface: interface?.name, port: port, logger)
+        host = try wrapSystem { () throws(SystemCallError) in
+            try interface.map { interface throws(SystemCallError) in
+                try NodeService.hostReconciler(config, node, interface, port: port, logger)
+            }
+        }
         let box = RuntimeBox()
         executor =
             takesPart || config.clusterKind != .none
@@ -190,7 +194,7 @@ package final class NodeService: Service {
                 multicast: NodeService.multicast(config, logger), changes: changes,
                 nameServer: NodeService.nameServer(
                     config, table: node.names, isLocal: integration != nil, logger),
-                resolverIntegration: integration, exposure: exposure, exit: exit,
+                resolverIntegration: integration, exposure: exposure, host: host,
                 executor: executor, socketBridge: socketBridge, proxy: proxy,
                 gatewayTalker: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
                 foundingLog: foundingLog))
@@ -201,15 +205,15 @@ package final class NodeService: Service {
     package func run() async throws {
         let runtime = runtime
         let first = first
-        try beginExit()
         do throws(ServiceProblem) {
+            try startHost()
             try wrapSystem { () throws(SystemCallError) in
                 try plane.start()
                 try proxy?.start()
                 try startSocketBridge()
             }
         } catch {
-            exit?.end()
+            host?.stop()
             throw error
         }
         let failure: String? = try await withGracefulShutdownHandler {
@@ -243,8 +247,11 @@ package final class NodeService: Service {
         socketBridge.stop()
         plane.stop()
         proxy?.stop()
+        // Only a stop that the operator asked for lifts the kill switch.
+        let isRestart = failure != nil || runtime.hasConceded.load(ordering: .relaxed)
+        host?.stop(
+            keepsKillSwitch: config.exitNode != nil && (isRestart || ServiceRestart.isUnderWay))
         device?.end()
-        exit?.end()
         executor.shutDown()
         if let failure { throw ServiceProblem.failed(failure) }
     }
@@ -297,13 +304,13 @@ struct NodeParts {
     let node: Node
     let store: NodeStore
     let plane: PacketPlane
-    let interface: OverlayInterface?
+    let interface: PersistentDevice?
     let multicast: MulticastService?
-    let changes: NetworkWatcher
+    let changes: NetlinkEvents
     let nameServer: NameServer?
     let resolverIntegration: ResolverIntegration?
     let exposure: PortExposure?
-    let exit: ExitRouting?
+    let host: HostReconciler?
     let executor: any HostExecuting
     let socketBridge: SocketBridge
     let proxy: MeshProxy?

@@ -24,11 +24,11 @@ extension LocalPods {
     ///   - networks: this machine's own.
     ///   - routes: of all tables.
     ///   - overlay: the mesh's device.
-    init(networks: [IPPrefix], among routes: [RouteHops], overlay: UInt32?) {
+    init(networks: [IPPrefix], among routes: [KernelRoute], overlay: UInt32?) {
         self.init(
             networks: networks,
             routes: routes.compactMap { route in
-                guard !route.isMarked, route.hops.count == 1, let hop = route.hops.first,
+                guard !route.isTransient, route.hops.count == 1, let hop = route.hops.first,
                     hop.interface == overlay, let gateway = hop.gateway
                 else { return nil }
                 return Route(route.destination, by: gateway)
@@ -37,7 +37,7 @@ extension LocalPods {
 
     /// - Parameter overlay: the name of the mesh's device.
     static func current(on overlay: String, stateDirectory: String) -> LocalPods? {
-        guard let netlink = try? Netlink(), let routes = try? netlink.routesOfAllTables() else {
+        guard let netlink = try? Netlink(), let routes = try? netlink.routes() else {
             return nil
         }
         return LocalPods(

@@ -4,6 +4,7 @@ import Storage
 /// Why a node cannot start. Nothing was changed on disk, and what was opened is closed again.
 package enum ServiceProblem: Error, CustomStringConvertible {
     case notRoot
+    case missingCapability
     /// Whether the kernel has the driver, and only its file is missing.
     case noTunDevice(hasDriver: Bool)
     case interfaceTaken(String)
@@ -16,7 +17,7 @@ package enum ServiceProblem: Error, CustomStringConvertible {
     case netlink(NetlinkError)
     case storage(StorageError)
     /// The exit node cannot be used, with the reason.
-    case noExit(String)
+    case noExit(String, fix: String)
     /// The datastore of a copied machine cannot be stopped or renamed, with the reason.
     case copiedDatastore(String)
     /// The node was running and cannot go on.
@@ -26,6 +27,8 @@ package enum ServiceProblem: Error, CustomStringConvertible {
     package var description: String {
         switch self {
         case .notRoot: "a network interface needs root"
+        case .missingCapability:
+            "cannot create an interface: the process lacks CAP_NET_ADMIN or access to /dev/net/tun"
         case .noTunDevice: "/dev/net/tun is missing"
         case .interfaceTaken(let name): "the interface \(name) exists already"
         case .portTaken(let port): "UDP port \(port) is taken"
@@ -35,7 +38,7 @@ package enum ServiceProblem: Error, CustomStringConvertible {
         case .system(let error): "\(error)"
         case .netlink(let error): "\(error)"
         case .storage(let error): "\(error)"
-        case .noExit(let reason): "the exit node cannot be used: \(reason)"
+        case .noExit(let reason, _): "the exit node cannot be used: \(reason)"
         case .copiedDatastore(let reason):
             "this machine is a copy, and its datastore cannot be moved aside: \(reason)"
         case .failed(let reason): reason
@@ -46,6 +49,8 @@ package enum ServiceProblem: Error, CustomStringConvertible {
     package var fix: String {
         switch self {
         case .notRoot: "run as root, or use --interface none"
+        case .missingCapability:
+            "in a container, pass --cap-add NET_ADMIN --device /dev/net/tun, or use --interface none"
         case .noTunDevice(hasDriver: true):
             "make it with `mkdir -p /dev/net && mknod /dev/net/tun c 10 200`, or use --interface none"
         case .noTunDevice(hasDriver: false):
@@ -59,7 +64,7 @@ package enum ServiceProblem: Error, CustomStringConvertible {
             "to leave that mesh, say `mv \(path) \(path).old` and start again; or name another "
                 + "directory with --state-dir"
         case .noIssuer: "make a token with `edgevpn-swift token new`"
-        case .noExit: "install iproute2 and nftables, or leave --exit-node out"
+        case .noExit(_, let fix): "\(fix), or remove --exit-node"
         case .copiedDatastore:
             "fix that error and start the node again; it then gets a new identity"
         case .system, .netlink, .failed: "look at the log for the cause"

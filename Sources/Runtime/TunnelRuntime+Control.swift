@@ -61,8 +61,7 @@ struct TunnelControl {
         self.routes = routes
         let sockets = try TunnelControl.openSockets(configuration, shards, mark: routes.mark)
         let mtu = configuration.mtu ?? TunnelControl.mtu(to: endpoints)
-        interface = try TunnelInterface(
-            configuration, routes.main, mtu: mtu, name: interfaceName, queueCount: shards)
+        interface = try TunnelInterface(mtu: mtu, name: interfaceName, queueCount: shards)
         let queues = interface.queues
         plane = try TunnelProblem.wrapping { () throws(SystemCallError) in
             let plane = try PacketPlane(

@@ -1,8 +1,7 @@
-import Configuration
+import Glibc
 import LinuxIO
-import NetAddress
 
-/// The TUN interface of a plain tunnel with its addresses and routes.
+/// The TUN interface of a plain tunnel.
 ///
 /// It lives as long as its descriptor, so a process that dies leaves nothing behind.
 struct TunnelInterface {
@@ -11,10 +10,7 @@ struct TunnelInterface {
     var name: String { queues[0].name }
     private let index: UInt32
 
-    init(
-        _ configuration: TunnelConfiguration, _ routes: [IPPrefix], mtu: Int, name: String,
-        queueCount: Int
-    ) throws(TunnelProblem) {
+    init(mtu: Int, name: String, queueCount: Int) throws(TunnelProblem) {
         let allowed = name.utf8.allSatisfy { byte in
             (48...57).contains(byte) || (65...90).contains(byte) || (97...122).contains(byte)
                 || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_")
@@ -28,12 +24,6 @@ struct TunnelInterface {
         try TunnelInterface.wrapping { () throws(NetlinkError) in
             try netlink.setMTU(mtu, of: index)
             try netlink.setQueueLength(TunDevice.queueLength, of: index)
-            for address in configuration.addresses {
-                let entry = InterfaceAddress(address.ip, prefixLength: address.prefixLength)
-                if let entry { try netlink.addAddress(entry, to: index) }
-            }
-            try netlink.bringUp(index)
-            for prefix in routes { try netlink.addRoute(prefix, to: index) }
         }
     }
 
@@ -49,7 +39,7 @@ struct TunnelInterface {
         do throws(SystemCallError) {
             return try TunDevice.queues(of: name, count: count)
         } catch {
-            if error.isForbidden { throw .notRoot }
+            if error.isForbidden { throw geteuid() == 0 ? .missingCapability : .notRoot }
             if error.isMissing { throw .noTunDevice }
             if error.isBusy { throw .interfaceTaken(name) }
             throw .system(error)

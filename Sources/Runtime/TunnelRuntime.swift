@@ -2,6 +2,7 @@ import Configuration
 import Cryptography
 import DataPlane
 import Glibc
+import HostNetwork
 import LinuxIO
 import MeshBase
 import NetAddress
@@ -49,9 +50,9 @@ package enum TunnelRuntime {
             configuration, interfaceName: interfaceName, shards: ShardCount.resolve(shards),
             report)
         defer { control.close() }
-        let hostSettings = try TunnelHostSettings(
-            configuration, control.routes, interface: interfaceName, tell: report)
-        defer { hostSettings.end() }
+        let host = try configureHost(
+            configuration, control.routes, interface: interfaceName, report)
+        defer { host.stop() }
         try control.run(configuration.hooks.postUp, report: report)
         guard control.configuration.hasPrivateKey else { throw .noPrivateKey }
         report(
@@ -79,6 +80,8 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
     case resolverUntouched([IPAddress])
     /// `wg show` cannot ask this tunnel.
     case unseenByTools(SystemCallError)
+    /// The tunnel runs, but a change to the host failed.
+    case hostWarning(HostFinding)
     case stopped
 
     package var description: String {
@@ -95,6 +98,7 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
             "programs of this machine do not ask \(servers.map { "\($0)" }.joined(separator: ", ")): "
                 + "there is neither resolvconf nor systemd-resolved"
         case .unseenByTools(let error): "`wg show` does not find this tunnel: \(error)"
+        case .hostWarning(let finding): "\(finding.text); \(finding.fix)"
         case .stopped: "stopped"
         }
     }
@@ -103,6 +107,7 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
 /// Why a tunnel cannot start or go on. Everything that was made has been removed again.
 package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case notRoot
+    case missingCapability
     case noTunDevice
     case badInterfaceName(String)
     case interfaceTaken(String)
@@ -115,11 +120,17 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case noPrivateKey
     case system(SystemCallError)
     case netlink(NetlinkError)
+    case host(HostFinding)
+    /// The host's resolver rejected the tunnel's DNS servers, with its message.
+    case resolver(String)
 
     /// One sentence: what is wrong.
     package var description: String {
         switch self {
         case .notRoot: "a network interface needs root"
+        case .missingCapability: ServiceProblem.missingCapability.description
+        case .host(let finding): finding.text
+        case .resolver(let message): "cannot register the tunnel's DNS servers: \(message)"
         case .noTunDevice: "/dev/net/tun is missing"
         case .badInterfaceName(let name): "\"\(name)\" cannot name an interface"
         case .interfaceTaken(let name): "the interface \(name) exists already"
@@ -137,11 +148,14 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     package var fix: String {
         switch self {
         case .notRoot: "run as root"
+        case .missingCapability: "in a container, pass --cap-add NET_ADMIN --device /dev/net/tun"
+        case .host(let finding): finding.fix
+        case .resolver: "fix the resolver, or remove DNS from the file"
         case .noTunDevice: "load the tun module (modprobe tun)"
         case .badInterfaceName: "use 1 to 15 letters, digits, - and _"
         case .interfaceTaken: "name another interface with --interface"
         case .portTaken: "stop the process that uses it, or change ListenPort"
-        case .noProgram: "install it (Debian: iproute2, bash)"
+        case .noProgram: "install it"
         case .commandFailed: "run it by hand to see why, or change the file"
         case .badPeerKey: "write the public key that the other machine prints"
         case .noPrivateKey: "write PostUp = wg set %i private-key FILE, or PrivateKey = KEY"

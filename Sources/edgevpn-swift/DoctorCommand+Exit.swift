@@ -1,4 +1,5 @@
 import HTTPAPI
+import HostNetwork
 import Operations
 
 /// The exit node in use. What is wrong on a machine that is one is a warning of its node.
@@ -6,20 +7,35 @@ struct ExitSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }
         var findings: [DoctorFinding] = []
-        if let families = status.node.exit {
+        if let families = status.node.exit, !families.isEmpty {
             findings.append(
                 DoctorFinding(
                     section: "exit", level: .good,
                     text: "members may reach the Internet through this machine, by "
                         + families.joined(separator: " and ")))
         }
-        if let exit = status.exit {
-            let isGood = exit.state == .carrying
-            findings.append(
-                DoctorFinding(
-                    section: "exit", level: isGood ? .good : .problem, text: exit.words,
-                    fix: isGood ? nil : "or name another member with --exit-node, or leave it out"))
-        }
+        if let exit = status.exit { findings.append(finding(about: exit)) }
         return findings
+    }
+
+    private func finding(about exit: ExitModel) -> DoctorFinding {
+        guard exit.state != .carrying else {
+            return DoctorFinding(section: "exit", level: .good, text: exit.words)
+        }
+        var finding = DoctorFinding(
+            section: "exit", level: .problem, text: exit.words,
+            fix: "or name another member with --exit-node, or leave it out")
+        guard exit.isBlocking, exit.state != .refused else { return finding }
+        let bypass = "run `edgevpn-swift exit-node bypass` and sign in with a browser"
+        if CaptivePortal.isPresent() {
+            finding.text =
+                "a captive portal on this network blocks the connection to \(exit.node), and the "
+                + "kill switch blocks the portal"
+            finding.fix = bypass
+        } else {
+            finding.fix =
+                "check that \(exit.node) is running; if this network has a captive portal, \(bypass)"
+        }
+        return finding
     }
 }

@@ -26,19 +26,29 @@ struct DoctorCommand: AsyncParsableCommand {
         var findings: [DoctorFinding] = []
         var hostname = machineHostname()
         var isThere = false
+        // Sections in which the host contradicts what the node intends.
+        var broken: Set<String> = []
         do throws(APIClientFailure) {
-            let node = try await client.ask(ShowStatus()).node
+            let status = try await client.ask(ShowStatus())
+            let host = status.host ?? []
             isThere = true
-            hostname = node.hostname
-            findings = (node.warnings ?? []).map {
-                DoctorFinding(section: "node", level: .problem, text: $0)
+            hostname = status.node.hostname
+            findings = (status.node.warnings ?? []).filter { !host.map(\.warning).contains($0) }
+                .map { DoctorFinding(section: "node", level: .problem, text: $0) }
+            findings += host.map {
+                DoctorFinding(
+                    section: $0.subject, level: $0.isProblem ? .problem : .note, text: $0.text,
+                    fix: $0.fix)
             }
+            broken = Set(host.filter(\.isProblem).map(\.subject))
         } catch {
             let (text, fix) = error.words
             findings = [DoctorFinding(section: "node", level: .problem, text: text, fix: fix)]
         }
         for section in DoctorCommand.sections {
-            findings += await section.examine(isThere ? client : nil)
+            findings += await section.examine(isThere ? client : nil).filter {
+                $0.level != .good || !broken.contains($0.section)
+            }
         }
         let problems = findings.filter { $0.level == .problem }
         findings = problems + findings.filter { $0.level != .problem }

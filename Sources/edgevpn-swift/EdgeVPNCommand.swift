@@ -2,6 +2,7 @@ import ArgumentParser
 import ClusterHost
 import Glibc
 import HTTPAPI
+import HostNetwork
 import LinuxIO
 import Runtime
 
@@ -25,7 +26,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
             TokenCommand.self, PairCommand.self, IdentityCommand.self, UpCommand.self,
             TunnelCommand.self,
             StatusCommand.self, PeersCommand.self, PingCommand.self, DNSCommand.self,
-            GuestCommand.self, ExposeCommand.self,
+            GuestCommand.self, ExposeCommand.self, ExitCommand.self,
             DoctorCommand.self, ClusterCommand.self, ElectCommand.self, LockCommand.self,
             WaitForCommand.self, LedgerCommand.self, WithdrawCommand.self, DemoCommand.self,
             SimulateCommand.self, InstallCommand.self, UninstallCommand.self,
@@ -45,8 +46,8 @@ enum Program {
         if CommandLine.arguments.dropFirst().first == PersistentDevice.guardArgument {
             exit(PersistentDevice.runGuard(Array(CommandLine.arguments.dropFirst(2))))
         }
-        if CommandLine.arguments.dropFirst().first == TunnelRuntime.guardArgument {
-            exit(TunnelRuntime.runGuard(Array(CommandLine.arguments.dropFirst(2))))
+        if CommandLine.arguments.dropFirst().first == HostCleanup.guardArgument {
+            exit(HostCleanup.runGuard(Array(CommandLine.arguments.dropFirst(2))))
         }
         CoreFiles.forbid()
         if KairosProvider.isCalled(CommandLine.arguments.first ?? "") {

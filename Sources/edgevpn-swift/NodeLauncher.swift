@@ -66,10 +66,6 @@ enum NodeLauncher {
             node.firewall = firewall
             services.append(firewall)
         }
-        if let sharing = RouteService(config, stateDirectory: setup.stateDirectory, logger) {
-            node.sharing = sharing
-            services.append(sharing)
-        }
         if let executor = executors.executor, datastore?.needsSnapshots == true || k3s != nil {
             services.append(
                 UpkeepService(

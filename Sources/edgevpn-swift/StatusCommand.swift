@@ -33,7 +33,7 @@ struct StatusCommand: AsyncParsableCommand, NodeCommand {
         }
         if let dht = status.dht { rows.insert(["dht", describe(dht)], at: rows.count - 1) }
         if let exit = status.exit { rows.append(["exit", exit.words]) }
-        if let families = status.node.exit {
+        if let families = status.node.exit, !families.isEmpty {
             rows.append(["exit", "offered to members, " + families.joined(separator: " and ")])
         }
         for route in status.routes ?? [] { rows.append(["route", route.words]) }
@@ -42,6 +42,7 @@ struct StatusCommand: AsyncParsableCommand, NodeCommand {
         for words in status.proxy?.words ?? [] { rows.append(["proxy", words]) }
         for port in status.exposed ?? [] { rows.append(["exposed", port.words]) }
         for warning in status.node.warnings ?? [] { rows.append(["warning", warning]) }
+        for note in status.host ?? [] where !note.isProblem { rows.append(["note", note.warning]) }
         if let role = status.cluster.role { rows.append(["role", role]) }
         if let founder = status.cluster.founder { rows.append(["founder", founder]) }
         if let age = status.cluster.snapshotAgeSeconds {

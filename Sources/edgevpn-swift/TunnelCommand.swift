@@ -74,7 +74,7 @@ struct TunnelCommand: ParsableCommand {
             case .badPeerKey, .noPrivateKey:
                 throw CommandFailure.mistake(config, "\(error)", fix: error.fix)
             case .notRoot, .noTunDevice, .interfaceTaken, .portTaken, .noProgram, .commandFailed,
-                .system, .netlink:
+                .system, .netlink, .missingCapability, .host, .resolver:
                 throw CommandFailure.operating("\(error)", fix: error.fix)
             }
         }

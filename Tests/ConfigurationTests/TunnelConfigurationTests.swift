@@ -244,9 +244,6 @@ struct TunnelConfigurationTests {
         #expect(
             Set(routes.main) == (parsed.routing == .off ? [] : all.subtracting(routes.others)))
         #expect(routes.mark == mark && routes.hasRules == hasRules)
-        let commands = routes.commands(interface: "wg0")
-        #expect(commands.end.isEmpty == !hasRules)
-        #expect(commands.begin.count == others.count + commands.end.count)
     }
 
     @Test func aSecretIsNeverRepeated() {

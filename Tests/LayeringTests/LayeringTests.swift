@@ -11,8 +11,8 @@ private let layers: [String: Int] = [
     "Consensus": 2, "ClusterPlan": 2, "Pairing": 2, "Proxy": 2,
     "MeshNode": 3, "LinuxIO": 3,
     "DataPlane": 4, "Storage": 4, "Configuration": 4, "Transport": 4,
-    "Runtime": 5, "Simulator": 5, "YAML": 5,
-    "HTTPAPI": 6, "ClusterHost": 6, "Kairos": 6,
+    "HostNetwork": 5, "Simulator": 5, "YAML": 5,
+    "Runtime": 6, "HTTPAPI": 6, "ClusterHost": 6, "Kairos": 6,
     "Operations": 7,
     "edgevpn-swift": 8,
 ]

@@ -100,22 +100,42 @@ struct NetlinkTests {
         }
     }
 
-    @Test("A route that is there already can be added again") func repeatedRoute() throws {
+    @Test("Routes of every kind are read back as they were added, and can be removed twice")
+    func routeRoundTrip() throws {
         try inNewNamespace {
             try ip("link add left type veth peer name right")
             let netlink = try Netlink()
             let left = try #require(netlink.index(of: "left"))
-            try netlink.bringUp(try #require(netlink.index(of: "right")))
-            try netlink.bringUp(left)
-            let wanted = try ["10.9.0.0/16", "10.9.8.7/32", "fd00:9::/32", "0.0.0.0/0"].map(prefix)
-            for route in wanted {
-                try netlink.addRoute(route, to: left)
-                try netlink.addRoute(route, to: left)
+            for name in ["lo", "left", "right"] { try ip("link set \(name) up") }
+            for text in ["10.9.0.0/16", "10.9.8.7/32", "fd00:9::/32", "0.0.0.0/0"] {
+                for kind in [KernelRoute.Kind.unicast, .unreachable, .throw] {
+                    let route = KernelRoute(
+                        try prefix(text), hops: kind == .unicast ? [.init(interface: left)] : [],
+                        kind: kind, table: 8_278, metric: 7)
+                    try netlink.add(route)
+                    #expect(try netlink.routes().filter { $0.table == 8_278 } == [route])
+                    try netlink.remove(route)
+                    try netlink.remove(route)
+                }
             }
-            let present = try netlink.routes().filter { $0.interface == left }.map(\.destination)
-            for route in wanted {
-                #expect(present.count { $0 == route } == 1, "\(route)")
+        }
+    }
+
+    @Test("Policy rules are read back as they were added, and can be removed twice")
+    func ruleRoundTrip() throws {
+        try inNewNamespace {
+            let netlink = try Netlink()
+            let before = try netlink.rules()
+            for isIPv4 in [true, false] {
+                let rule = KernelRule(
+                    isIPv4: isIPv4, priority: 99, table: 8_278, mark: 5, isInverted: true,
+                    ignoresDefaultRoute: true)
+                try netlink.add(rule)
+                #expect(try netlink.rules().filter { !before.contains($0) } == [rule])
+                try netlink.remove(rule)
+                try netlink.remove(rule)
             }
+            #expect(try netlink.rules() == before)
         }
     }
 
@@ -129,23 +149,23 @@ struct NetlinkTests {
             let netlink = try Netlink()
             let left = try #require(netlink.index(of: "left"))
             let right = try #require(netlink.index(of: "right"))
-            #expect(try netlink.defaultRoutes() == [])
+            #expect(try netlink.routes().defaultRoutes() == [])
             try ip("addr add 10.1.0.2/24 dev left")
             try ip("addr add 10.2.0.2/24 dev right")
             try ip("route add default via 10.1.0.1 metric 100")
             let first = DefaultRoute(isIPv4: true, gateway: IPAddress("10.1.0.1"), interface: left)
-            #expect(try netlink.defaultRoutes() == [first])
+            #expect(try netlink.routes().defaultRoutes() == [first])
             // A worse one is no way out, a better one is.
             try ip("route add default via 10.2.0.1 metric 200")
-            #expect(try netlink.defaultRoutes() == [first])
+            #expect(try netlink.routes().defaultRoutes() == [first])
             try ip("route add default via 10.2.0.1 metric 50")
             let better = DefaultRoute(
                 isIPv4: true, gateway: IPAddress("10.2.0.1"), interface: right)
-            #expect(try netlink.defaultRoutes() == [better])
-            #expect(try netlink.defaultRoutes(except: [right]) == [first])
+            #expect(try netlink.routes().defaultRoutes() == [better])
+            #expect(try netlink.routes().defaultRoutes(except: [right]) == [first])
             try ip("-6 route add default dev left")
             let six = DefaultRoute(isIPv4: false, gateway: nil, interface: left)
-            #expect(try netlink.defaultRoutes() == [better, six])
+            #expect(try netlink.routes().defaultRoutes() == [better, six])
         }
     }
 
@@ -158,31 +178,13 @@ struct NetlinkTests {
             for end in [left, right] { try netlink.bringUp(end) }
             for text in ["10.9.0.0/16", "0.0.0.0/0", "fd00:9::/32"] {
                 let route = try prefix(text)
-                try netlink.addRoute(route, to: left)
+                try netlink.add(KernelRoute(route, hops: [.init(interface: left)]))
                 #expect(throws: NetlinkError.self, "\(route)") {
-                    try netlink.addRoute(route, to: right)
+                    try netlink.add(KernelRoute(route, hops: [.init(interface: right)]))
                 }
                 let owners = try netlink.routes().filter { $0.destination == route }
-                #expect(owners.map(\.interface) == [left], "\(route)")
+                #expect(owners.flatMap(\.hops).map(\.interface) == [left], "\(route)")
             }
-        }
-    }
-
-    @Test func aPlanThatOverlapsALocalNetworkIsSeen() throws {
-        try inNewNamespace {
-            try ip("link add left type veth peer name right")
-            let netlink = try Netlink()
-            let left = try #require(netlink.index(of: "left"))
-            try netlink.bringUp(try #require(netlink.index(of: "right")))
-            try netlink.bringUp(left)
-            try netlink.addAddress(try address("10.1.200.1", 24), to: left)
-            try netlink.addRoute(try prefix("0.0.0.0/0"), to: left)
-
-            let hit = try netlink.overlap(with: try prefix("10.1.0.0/16"))
-            #expect(hit?.destination == (try prefix("10.1.200.0/24")))
-            #expect(try netlink.overlap(with: try prefix("10.1.200.128/25")) != nil)
-            #expect(try netlink.overlap(with: try prefix("10.2.0.0/16")) == nil)
-            #expect(try netlink.overlap(with: try prefix("10.1.0.0/16"), ignoring: left) == nil)
         }
     }
 
@@ -215,7 +217,7 @@ struct NetlinkTests {
             try netlink.bringUp(try #require(netlink.index(of: "right")))
             try netlink.bringUp(left)
             try netlink.addAddress(try address("10.0.0.1", 24), to: left)
-            try netlink.addRoute(try prefix("10.9.0.0/16"), to: left)
+            try netlink.add(KernelRoute(try prefix("10.9.0.0/16"), hops: [.init(interface: left)]))
             var seen: NetworkChanges = []
             while true {
                 let more = events.drain()
@@ -234,7 +236,8 @@ struct NetlinkTests {
             #expect(text.hasPrefix("cannot take interface 4000000 up: "))
             #expect(text.count > 40)
             #expect(throws: NetlinkError.self) {
-                try netlink.addRoute(try prefix("10.9.0.0/16"), to: 4_000_000)
+                try netlink.add(
+                    KernelRoute(try prefix("10.9.0.0/16"), hops: [.init(interface: 4_000_000)]))
             }
             #expect(throws: NetlinkError.self) {
                 try netlink.addAddress(try address("10.0.0.1", 24), to: 4_000_000)

@@ -16,7 +16,7 @@ package enum ExitState: Hashable, Sendable {
     /// It runs a release that knows of no such thing.
     case outdated
     case notOffered
-    /// It is an exit node and has no default route itself.
+    /// It is an exit node, but has no default route or cannot install its firewall rules.
     case cutOff
     case unreached
     case carrying(InternetFamilies)
@@ -35,7 +35,7 @@ package enum ExitState: Hashable, Sendable {
         case .outdated: "\(name) runs an earlier release, which cannot be an exit node: update it"
         case .notOffered:
             "\(name) is no exit node: start its node with `edgevpn-swift up --offer-exit`"
-        case .cutOff: "\(name) has no default route itself"
+        case .cutOff: "\(name) cannot forward to the Internet: run `edgevpn-swift doctor` there"
         case .unreached: "\(name) does not answer"
         case .carrying(let families):
             "the Internet is reached through \(name), by \(families.names.joined(separator: " and "))"
@@ -60,6 +60,9 @@ struct ExitChoice: Sendable {
     /// When to look at the member again; `nil` while only an event can change anything.
     private(set) var deadline: BootInstant?
 
+    /// Until when traffic may leave directly although the fallback is `block`.
+    private(set) var bypassEnd: BootInstant?
+
     private static let interval = Duration.seconds(1)
     /// A member's name and facts come a moment after its first answer.
     private static let startupGrace = Duration.seconds(5)
@@ -73,6 +76,13 @@ struct ExitChoice: Sendable {
     /// Has the next step look at the member anew.
     mutating func reconsider(at now: BootInstant) {
         if name != nil { deadline = now }
+    }
+
+    /// Lifts the block until the exit node is reachable, but at most for `duration`.
+    mutating func bypass(for duration: Duration, _ context: inout StepContext) {
+        bypassEnd = context.now.boot + duration
+        context.log(.warning, "the kill switch is lifted: traffic bypasses the exit node")
+        context.act(.forwardingChanged)
     }
 
     /// Records how the member does now.
@@ -89,6 +99,11 @@ struct ExitChoice: Sendable {
         let began = state == former ? since ?? now : now
         (self.state, since) = (state, began)
         let carries = !state.families.isEmpty
+        if let end = bypassEnd, carries || end <= now {
+            bypassEnd = nil
+            context.log(.notice, "the kill switch is on again")
+            context.act(.forwardingChanged)
+        }
         if state != told, carries || now - began >= Self.startupGrace {
             told = state
             let end = carries ? "" : "; \(consequence)"
@@ -98,16 +113,19 @@ struct ExitChoice: Sendable {
         if state.families != former.families { context.act(.forwardingChanged) }
     }
 
+    /// Whether traffic is dropped while the exit node is unreachable.
+    var blocks: Bool { fallback == .block && bypassEnd == nil }
+
     private var consequence: String {
-        switch fallback {
-        case .block: "until then nothing leaves for the Internet"
-        case .direct: "until then packets leave for the Internet directly"
-        }
+        blocks
+            ? "until then nothing leaves for the Internet"
+            : "until then packets leave for the Internet directly"
     }
 
     func fingerprint(into fingerprint: inout Fingerprint) {
         if let machine { fingerprint.mix(machine) }
         fingerprint.mix("\(state)")
         fingerprint.mix(deadline)
+        fingerprint.mix(bypassEnd)
     }
 }

@@ -58,7 +58,7 @@ extension MachineFacts {
 extension [IPPrefix] {
     /// Whether a network lies in one of these blocks.
     func cover(_ network: IPPrefix) -> Bool {
-        contains { $0.length <= network.length && $0.contains(network.address) }
+        contains { $0.covers(network) }
     }
 }
 

@@ -49,11 +49,21 @@ extension Node {
         guard routes.exit.name != nil else { return .direct }
         var families = routes.exit.state.families
         guard !families.isEmpty, let exit = routes.exit.machine.flatMap({ members[$0] }) else {
-            return routes.exit.fallback == .block ? .nowhere : .direct
+            return routes.exit.blocks ? .nowhere : .direct
         }
         // Without an address of the mesh packets would leave with another one, and be refused there.
         if ipv4 == nil { families.remove(.ipv4) }
         return .mesh(families, exit: [exit.certificate.ipv6] + [exit.ipv4].compactMap { $0 })
+    }
+
+    /// Lets traffic leave directly while the exit node is unreachable, for example to sign in to a
+    /// captive portal. Returns `false`, and changes nothing, unless traffic is being blocked.
+    package mutating func bypassExit(
+        for duration: Duration, at now: Now, into actions: inout [NodeAction]
+    ) -> Bool {
+        guard internetPath == .nowhere || routes.exit.bypassEnd != nil else { return false }
+        step(at: now, into: &actions) { $0.routes.exit.bypass(for: duration, &$0.context) }
+        return true
     }
 
     var exitStatus: ExitStatus? {
@@ -61,7 +71,7 @@ extension Node {
             ExitStatus(
                 name: routes.exit.machine.flatMap { hostnames[$0] } ?? name,
                 machine: routes.exit.machine, state: routes.exit.state,
-                fallback: routes.exit.fallback)
+                fallback: routes.exit.fallback, isBypassed: routes.exit.bypassEnd != nil)
         }
     }
 }
@@ -73,4 +83,6 @@ package struct ExitStatus: Hashable, Sendable {
     package var machine: NodeID?
     package var state: ExitState
     package var fallback: ExitFallback
+    /// Whether the operator has lifted the block for a while.
+    package var isBypassed: Bool
 }

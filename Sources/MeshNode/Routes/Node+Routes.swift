@@ -11,11 +11,12 @@ extension Node {
     /// Says which networks this machine offers now, which it takes, and whether it is an exit node.
     mutating func publishNetworks() {
         var facts = records.facts
-        facts.offeredNetworks = routes.served
+        facts.offeredNetworks = routes.advertised
         facts.acceptedNetworks = routes.accepted
         facts.podNetworks = routes.pods.local.networks
         facts.networkResolvers = configuration.networkResolvers
-        facts.offeredExit = configuration.offersExit ? routes.internet : nil
+        facts.offeredExit =
+            configuration.offersExit ? routes.internet.intersection(routes.forwardable) : nil
         guard facts != records.facts else { return }
         records.updateFacts(&context) { $0 = facts }
     }
@@ -91,7 +92,7 @@ extension Node {
 
     private func routeState(of network: IPPrefix) -> RouteStatus.State {
         if routes.offered.contains(network) {
-            return routes.served.contains(network) ? .offeredHere : .detached
+            return routes.advertised.contains(network) ? .offeredHere : .detached
         }
         if let carrier = routes.carriers[network] { return .carried(by: carrier.machine) }
         if let refusal = routes.refusals[network] {
@@ -107,7 +108,7 @@ package struct RouteStatus: Hashable, Sendable {
     package enum State: Hashable, Sendable {
         /// This machine offers it itself.
         case offeredHere
-        /// This machine would offer it, and has lost its own route there.
+        /// This machine would offer it, but has lost its route there or cannot forward.
         case detached
         case carried(by: NodeID)
         /// It is accepted, and nobody carries it yet.

@@ -28,6 +28,8 @@ struct Routes: Sendable {
     private(set) var outside: [OutsideNetwork]
     /// In which families this machine reaches the Internet without the mesh.
     var internet: InternetFamilies
+    /// The families in which the host can forward safely.
+    var forwardable: InternetFamilies = [.ipv4, .ipv6]
     var exit: ExitChoice
     /// Who carries which network.
     private(set) var carriers: [IPPrefix: RouteCarrier] = [:]
@@ -59,6 +61,11 @@ struct Routes: Sendable {
     /// What this machine offers now. A network that it was attached to and is no more is left to others;
     /// where it never was, its default route may lead there.
     var served: [IPPrefix] { offered.filter { reaches($0) || !attached.contains($0) } }
+
+    /// What peers may route through this machine.
+    var advertised: [IPPrefix] {
+        served.filter { forwardable.contains($0.address.isIPv4 ? .ipv4 : .ipv6) }
+    }
 
     private func reaches(_ network: IPPrefix) -> Bool {
         outside.contains { $0.isLinked && $0.block.overlaps(network) }

@@ -2,22 +2,23 @@ import ClusterHost
 import ClusterPlan
 import Configuration
 import Glibc
+import HostNetwork
 import Logging
 import MeshNode
 import Runtime
 import ServiceLifecycle
 import Synchronization
 
-/// Looks again and again whether this machine's firewall lets members in, says so when it does not, and
-/// opens it where `up` was told to.
+/// Looks again and again whether this machine's firewall lets members in, and reports it if not. With
+/// `--open-firewall`, it then has the reconciler open the firewall.
 package actor FirewallService: Service {
     private let runtime: NodeRuntime
     private let probe: InputProbe
-    private let firewall: MachineFirewall
+    private let interface: String
     private let config: NodeConfig
     private let logger: Logger
-    /// How often it was opened since it last let everything in.
-    private var openings = 0
+    /// What has not been tried yet, the narrowest first.
+    private var openings: [OpeningPolicy] = [.defaultDeny, .possibleDrop]
 
     /// What this machine's own `status` says of it.
     fileprivate nonisolated let finding = Mutex<FindingModel?>(nil)
@@ -26,8 +27,8 @@ package actor FirewallService: Service {
     private static let interval = Duration.seconds(60)
     private static let blockedInterval = Duration.seconds(5)
     private static let addressInterval = Duration.seconds(1)
-    /// First the chains that drop by default, then those that drop something.
-    private static let openingLimit = 2
+    /// Time for the reconciler to add its rules.
+    private static let openingInterval: Duration = .seconds(2)
 
     /// `nil` without a device.
     package init?(_ config: NodeConfig, _ service: NodeService, _ logger: Logger) {
@@ -36,21 +37,18 @@ package actor FirewallService: Service {
         }
         runtime = service.runtime
         self.probe = probe
-        firewall = MachineFirewall(for: .interface(interface))
+        self.interface = interface
         self.config = config
         self.logger = logger
     }
 
     package func run() async throws {
-        let firewall = firewall
-        try? await runBlocking { firewall.restore() }
         await cancelWhenGracefulShutdown {
             while !Task.isCancelled {
                 let pause = await self.look()
                 try? await Task.sleep(for: pause)
             }
         }
-        try? await runBlocking { firewall.restore() }
     }
 
     /// - Returns: after which time to look again.
@@ -63,15 +61,14 @@ package actor FirewallService: Service {
         let services = await datastorePorts() + exposed
         // Without a datastore the port of our own name server stands for all.
         let ports = services.isEmpty ? [.udp(53)] : services
-        guard var dropped = await probe.dropped(ports, at: own, from: unused) else {
+        guard let dropped = await probe.dropped(ports, at: own, from: unused) else {
             return FirewallService.interval
         }
-        while config.opensFirewall, !dropped.isEmpty, openings < FirewallService.openingLimit {
-            openings += 1
-            await open()
-            dropped = await probe.dropped(ports, at: own, from: unused) ?? dropped
+        if config.opensFirewall, !dropped.isEmpty, !openings.isEmpty {
+            let policy = openings.removeFirst()
+            runtime.host?.update { $0.opensInput = policy }
+            return FirewallService.openingInterval
         }
-        if dropped.isEmpty { openings = 0 }
         await report(dropped)
         await publish(services.isEmpty ? [] : dropped)
         return dropped.isEmpty ? FirewallService.interval : FirewallService.blockedInterval
@@ -87,30 +84,17 @@ package actor FirewallService: Service {
             usesVXLAN: access("/sys/class/net/flannel.1", F_OK) == 0)
     }
 
-    private func open() async {
-        do throws(HostFailure) {
-            let commands = try await runBlocking { [firewall] () throws(HostFailure) in
-                do throws(FirewallProblem) {
-                    return try firewall.open()
-                } catch {
-                    throw HostFailure("\(error)")
-                }
-            }
-            for command in commands { logger.notice("opened the firewall: \(command)") }
-        } catch {
-            logger.error("the firewall cannot be opened: \(error)")
-        }
-    }
-
     /// Says what changed.
     private func report(_ dropped: [ServicePort]) async {
         var found: FindingModel?
         if !dropped.isEmpty {
-            let ruleset = try? await runBlocking { [firewall] in firewall.ruleset() }
+            let remedies = try? await runBlocking { [interface] in
+                HostFirewall.read()?.remedies(for: .input(from: interface, policy: .never))
+            }
             found = FindingModel(
                 code: FirewallReport.key, level: .problem, hostname: config.hostname,
                 text: text(dropped, of: config.hostname),
-                fix: FirewallService.remedy(ruleset, interface: config.interfaceName ?? ""))
+                fix: FirewallService.remedy(remedies, interface: interface))
         }
         let former = finding.withLock { finding in
             defer { finding = found }
@@ -122,13 +106,13 @@ package actor FirewallService: Service {
         logger.warning("\(found.text)\(advice): \(found.fix)")
     }
 
-    private static func remedy(_ ruleset: FirewallRuleset?, interface: String) -> String {
-        guard let ruleset else {
+    private static func remedy(_ remedies: [String]?, interface: String) -> String {
+        guard let remedies else {
             return "an accept for \(interface); neither nft nor iptables is here to show where"
         }
-        return ruleset.remedies.isEmpty
+        return remedies.isEmpty
             ? "no input chain drops it: look for drops in prerouting, and at rp_filter"
-            : "say `\(ruleset.remedies.joined(separator: "; "))`"
+            : "say `\(remedies.joined(separator: "; "))`"
     }
 
     /// For the other machines; nothing where there never was anything to say.

@@ -2,6 +2,7 @@ import ArgumentParser
 import ClusterHost
 import Configuration
 import Glibc
+import HostNetwork
 import LinuxIO
 import MeshBase
 
@@ -101,7 +102,8 @@ struct UninstallCommand: ParsableCommand {
         commandName: "uninstall",
         abstract: "Stop the service and remove everything that `install` wrote.",
         discussion: """
-            The state directory stays, and with it this machine's identity and the datastore's \
+            It also removes the routes and firewall rules that a crashed node has left, including \
+            the kill switch. The state directory stays, and with it this machine's identity and the datastore's \
             data. `cluster leave` takes this machine out of the datastore first.
             """)
 
@@ -113,23 +115,50 @@ struct UninstallCommand: ParsableCommand {
         let installation = Installation(root: directory, layout: asPackage ? .package : .local)
         if asPackage {
             installation.removeProvider()
-            return release(installation)
+            release(installation)
+            _ = try cleanHost(installation)
+            return reportToken(installation)
         }
         try installation.checkPackage()
         let state = installation.stateDirectory
         guard installation.isPresent else {
+            if try cleanHost(installation) { return reportToken(installation) }
             throw CommandFailure.operating(
                 "`install` wrote nothing here", fix: "name the --root that it was given")
         }
         if directory.isEmpty { ServiceManager.present?.stop(Installation.serviceName) }
         release(installation)
+        _ = try cleanHost(installation)
         let kept = try installation.remove()
         if directory.isEmpty { ServiceManager.present?.reload() }
         print("removed what `install` wrote")
         for path in kept { print("left: \(path), which is not empty") }
+        reportToken(installation)
         if access(state, F_OK) == 0 {
             print("left: \(state), this machine's identity and the datastore's data")
         }
+    }
+
+    private func reportToken(_ installation: Installation) {
+        let path = "\(installation.root)\(Installation.token)"
+        guard access(path, F_OK) == 0 else { return }
+        print("left: \(path), which lets any machine join the mesh; delete it unless you need it")
+    }
+
+    /// Removes what a node left in the kernel. Returns whether there was anything.
+    private func cleanHost(_ installation: Installation) throws(CommandFailure) -> Bool {
+        guard installation.root.isEmpty else { return false }
+        let result: HostCleanup.Result
+        do throws(NetlinkError) {
+            let config = installation.config ?? NodeConfig(hostname: "")
+            result = try HostCleanup.removeLeftovers(of: config.interfaceName)
+        } catch {
+            throw .operating("\(error)", fix: "run this command with CAP_NET_ADMIN")
+        }
+        for name in result.cleaned { print("removed the routes and firewall rules of \(name)") }
+        for name in result.running { print("left: \(name), which a running process uses") }
+        for failure in result.failures { printError("warning: \(failure.text); \(failure.fix)") }
+        return !result.cleaned.isEmpty
     }
 
     /// Ends what goes on without the node, and has K3s start without asking it.

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Cryptography
 import Glibc
+import HostNetwork
 import LinuxIO
 import MeshBase
 import Pairing
@@ -66,10 +67,9 @@ struct PairWaitCommand: ParsableCommand {
             pause(until: SystemClock.boot() + Self.loginDelay, network)
             openConsole()
         }
-        let firewall = MachineFirewall(for: .port(PairingNetwork.port))
-        openFirewall(firewall)
+        let firewall = openFirewall()
         let end = showCodes(network, files)
-        firewall.restore()
+        firewall?.stop()
         Interruption.unwatch()
         if let end { try finish(end, files) }
     }
@@ -91,16 +91,20 @@ struct PairWaitCommand: ParsableCommand {
     }
 
     /// Lets members in while the machine is to be found.
-    private func openFirewall(_ firewall: MachineFirewall) {
-        // What a run left that was killed.
-        firewall.restore()
-        do throws(FirewallProblem) {
-            guard try !firewall.open().isEmpty else { return }
-            say("the firewall lets in UDP port \(PairingNetwork.port) while this runs")
-        } catch {
-            let commands = (firewall.ruleset()?.remedies ?? []).joined(separator: "; ")
-            say("warning: the firewall keeps members out, and \(error): say `\(commands)`")
+    private func openFirewall() -> HostReconciler? {
+        let port = PairingNetwork.port
+        let firewall = try? HostReconciler(HostIntent(openingPort: port)) { _, _ in }
+        guard let status = try? firewall?.start(cleansUpAfterCrash: false) else { return nil }
+        if let failure = status.failures.first {
+            let commands = HostFirewall.read()?.remedies(for: .input(toUDPPort: port)) ?? []
+            say(
+                "warning: the firewall keeps members out: \(failure.text); "
+                    + "run `\(commands.joined(separator: "; "))`")
+        } else if status.hasOpenings {
+            say("the firewall lets in UDP port \(port) while this runs")
         }
+        try? firewall?.watch()
+        return firewall
     }
 
     /// - Returns: how the last code ended; `nil` when a signal did it.

@@ -1,0 +1,72 @@
+/// Follows a flow through a base chain and the chains that it jumps to.
+struct FirewallTrace {
+    /// Whether the packets that no narrower rule accepted are dropped.
+    private(set) var isDropped: Bool = false
+    /// The rule that drops them; `nil` if it is the chain's policy.
+    private(set) var dropRule: FirewallRule?
+    /// Whether a rule accepts a part of the flow before that.
+    private(set) var isPartlyAccepted: Bool = false
+    /// Whether a rule may drop a part of the flow.
+    private(set) var isPartlyDropped: Bool = false
+    /// The first rule that drops all traffic to some of the flow's destinations.
+    private(set) var destinationDrop: FirewallRule?
+
+    private let flow: Flow
+    private let chains: [String: FirewallChain]
+    private let ignores: (FirewallRule) -> Bool
+    /// A second visit has the same result as the first, so each rule is read at most twice.
+    private var visited: [Bool: Set<String>] = [:]
+
+    /// - Parameter chains: all chains of the base chain's table, by name.
+    init(
+        _ flow: Flow, through base: FirewallChain, among chains: [String: FirewallChain],
+        ignoring ignores: @escaping (FirewallRule) -> Bool
+    ) {
+        self.flow = flow
+        self.chains = chains
+        self.ignores = ignores
+        if !follow(base.name, isCertain: true) { isDropped = base.dropsByDefault }
+    }
+
+    /// Returns whether the chain decided about the rest of the flow.
+    ///
+    /// - Parameter isCertain: whether the whole flow enters the chain.
+    private mutating func follow(_ name: String, isCertain: Bool) -> Bool {
+        guard visited[isCertain, default: []].insert(name).inserted else { return false }
+        for rule in chains[name]?.rules ?? [] where !ignores(rule) {
+            let share = rule.conditions.map { $0.share(of: flow) }.min() ?? .all
+            guard share != .none, let verdict = rule.verdict else { continue }
+            let isWhole = isCertain && share == .all
+            switch verdict {
+            case .accept:
+                if isWhole { return true }
+                isPartlyAccepted = true
+            case .drop:
+                if isWhole {
+                    (isDropped, dropRule) = (true, rule)
+                    return true
+                }
+                isPartlyDropped = true
+                if isCertain, destinationDrop == nil, selectsDestination(rule) {
+                    destinationDrop = rule
+                }
+            case .jump(let target):
+                if follow(target, isCertain: isWhole) { return true }
+            case .goto(let target):
+                if follow(target, isCertain: isWhole) { return true }
+                if share == .all { return false }
+            case .return:
+                if share == .all { return false }
+                isPartlyAccepted = true
+            }
+        }
+        return false
+    }
+
+    private func selectsDestination(_ rule: FirewallRule) -> Bool {
+        flow.destination != nil
+            && rule.conditions.allSatisfy { condition in
+                if case .destination = condition { true } else { condition.share(of: flow) == .all }
+            }
+    }
+}

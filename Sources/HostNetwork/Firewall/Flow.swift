@@ -1,0 +1,94 @@
+import NetAddress
+
+/// Which chains of another program's firewall get a rule that accepts a flow.
+package enum OpeningPolicy: Hashable, Sendable {
+    case never
+    /// Chains whose policy is to drop, as Docker's and ufw's.
+    case defaultDeny
+    /// Also chains with a rule that drops the whole flow.
+    case anyDrop
+    /// Also chains with a rule that may drop a part of the flow.
+    case possibleDrop
+}
+
+/// A class of packets that must pass the host's firewalls. A field that is `nil` may have any value.
+package struct Flow: Hashable, Sendable {
+    var family: IPFamily?
+    var input: String?
+    /// `nil` for packets to this machine.
+    var output: String?
+    var source: IPPrefix?
+    var destination: IPPrefix?
+    var isReply: Bool = false
+    var transport: String?
+    var port: UInt16?
+    /// The output that the packets would use without the mesh. If the firewall drops them there, the
+    /// operator does not want them to pass.
+    var formerOutput: String?
+    /// The rule that lets the flow pass.
+    var opening: Opening
+    var policy: OpeningPolicy = .defaultDeny
+    /// Where a drop is reported; `nil` if the caller reports it.
+    var subject: HostFinding.Subject?
+
+    var isForwarded: Bool { output != nil }
+
+    /// Everything that peers send to this machine.
+    package static func input(from mesh: String, policy: OpeningPolicy) -> Flow {
+        Flow(input: mesh, opening: Opening(mesh, [.input([mesh])]), policy: policy)
+    }
+
+    package static func input(toUDPPort port: UInt16) -> Flow {
+        Flow(
+            transport: "udp", port: port,
+            opening: Opening("udp-\(port)", [.transport(["udp"]), .port([port])]), policy: .anyDrop)
+    }
+
+    static func dnsQueries(from mesh: String, _ family: IPFamily) -> [Flow] {
+        ["udp", "tcp"].map { transport in
+            let conditions: [Condition] = [.input([mesh]), .transport([transport]), .port([53])]
+            return Flow(
+                family: family, input: mesh, transport: transport, port: 53,
+                opening: Opening("names-\(transport)-\(mesh)", conditions), subject: .exit)
+        }
+    }
+
+    /// Connections of peers to a network, or to the Internet if that is `nil`, and their replies.
+    static func fromMesh(
+        _ mesh: String, to link: String, _ network: IPPrefix?, _ family: IPFamily
+    ) -> [Flow] {
+        let subject: HostFinding.Subject = network == nil ? .exit : .routes
+        return [
+            Flow(
+                family: family, input: mesh, output: link, destination: network,
+                opening: Opening("forwarded-\(mesh)", [.input([mesh])]), subject: subject),
+            Flow(
+                family: family, input: link, output: mesh, source: network, isReply: true,
+                opening: Opening("answers-\(mesh)", [.output([mesh]), .reply]), subject: subject),
+        ]
+    }
+
+    /// Connections that the hosts of a subnet open to peers.
+    static func intoMesh(
+        _ mesh: String, from link: String, _ network: IPPrefix, _ family: IPFamily
+    ) -> Flow {
+        Flow(
+            family: family, input: link, output: mesh, source: network,
+            opening: Opening("outbound-\(mesh)", [.output([mesh])]), subject: .routes)
+    }
+
+    /// Connections that hosts behind this machine open to the Internet, and their replies.
+    static func toExit(
+        _ mesh: String, from link: String, insteadOf uplink: String, _ family: IPFamily
+    ) -> [Flow] {
+        [
+            Flow(
+                family: family, input: link, output: mesh, formerOutput: uplink,
+                opening: Opening("outbound-\(mesh)", [.input([link]), .output([mesh])]),
+                subject: .exit),
+            Flow(
+                family: family, input: mesh, output: link, isReply: true,
+                opening: Opening("answers-\(mesh)", [.input([mesh]), .reply]), subject: .exit),
+        ]
+    }
+}

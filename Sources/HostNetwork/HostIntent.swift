@@ -1,0 +1,113 @@
+import LinuxIO
+import MeshNode
+import NetAddress
+
+/// What the settings and the mesh require of the host, whatever state the host is in.
+///
+/// An intent with nothing but its interface requires that everything be removed.
+package struct HostIntent: Hashable, Sendable {
+    /// The name of the TUN interface. It also identifies the tables and rules that belong to it.
+    package var interface: String
+    /// Whether the interface should be up.
+    package var isRunning: Bool = false
+    package var addresses: [InterfaceAddress] = []
+    /// Addresses that were assigned earlier. Addresses that other programs add are left alone.
+    package var retiredAddresses: Set<InterfaceAddress> = []
+    /// Destinations that the main table routes to the interface.
+    package var routes: [IPPrefix] = []
+    /// `nil` for a plain tunnel.
+    package var forwarding: ForwardingIntent?
+    /// `nil` unless this machine uses an exit node.
+    package var exit: ExitIntent?
+    package var tunnel: TunnelIntent?
+    /// Which input chains of other firewalls get a rule that accepts the interface's traffic.
+    package var opensInput: OpeningPolicy = .never
+    /// A UDP port to accept on all interfaces.
+    private(set) var openPort: UInt16?
+
+    package init(interface: String) {
+        self.interface = interface
+    }
+
+    /// An intent without an interface, which only opens a UDP port in the host's firewall.
+    package init(openingPort port: UInt16) {
+        interface = Flow.input(toUDPPort: port).opening.name
+        openPort = port
+    }
+
+    /// The intent that removes everything that this one has added.
+    var removal: HostIntent {
+        var removal = HostIntent(interface: interface)
+        removal.tunnel = tunnel
+        removal.tunnel?.routes = []
+        return removal
+    }
+}
+
+/// What a node forwards between the mesh and other networks.
+package struct ForwardingIntent: Hashable, Sendable {
+    package var subnets: [AdvertisedSubnet] = []
+    package var masquerades: Bool = true
+    package var offersExit: Bool = false
+    /// Whether peers can query this node's DNS server, as the users of an exit node do.
+    package var servesDNS: Bool = true
+    /// This machine's pod networks.
+    package var pods: [IPPrefix] = []
+
+    package init() {}
+}
+
+/// A network that this machine advertises.
+package struct AdvertisedSubnet: Hashable, Sendable {
+    package let network: IPPrefix
+    /// The prefix under which peers reach it. It differs from ``network`` with 1:1 NAT.
+    package let advertised: IPPrefix
+
+    package init(_ network: IPPrefix, advertised: IPPrefix? = nil) {
+        self.network = network
+        self.advertised = advertised ?? network
+    }
+
+    var isMapped: Bool { network != advertised }
+}
+
+/// How a machine uses its exit node.
+package struct ExitIntent: Hashable, Sendable {
+    /// The node's own packets carry this mark, which keeps them out of the tunnel. It uses no bits of
+    /// Kubernetes (0x4000, 0x8000), Cilium (0x0F00), Calico or Tailscale (above 0xFFFF).
+    package static let mark: UInt32 = 0x2056
+
+    package var path: InternetPath
+    /// Whether the kill switch is on. It stays in the kernel if the node crashes.
+    package var blocks: Bool
+    /// The UDP and TCP port on which peers connect.
+    package var port: UInt16
+    /// Whether peers also connect to TCP port 443.
+    package var listensTLS: Bool = false
+    /// DNS servers that programs may query directly. Queries to other servers are redirected to this
+    /// node; `nil` turns that off.
+    package var directDNSServers: [IPAddress]?
+
+    package init(path: InternetPath, blocks: Bool, port: UInt16) {
+        self.path = path
+        self.blocks = blocks
+        self.port = port
+    }
+}
+
+/// The routes of a plain tunnel that are not in the main table, as wg-quick(8) sets them up.
+package struct TunnelIntent: Hashable, Sendable {
+    package var routes: [IPPrefix]
+    package var table: UInt32
+    /// Whether packets without the mark `table` are looked up in the table.
+    package var hasRules: Bool
+    /// Whether ``TunnelDNS`` has to be undone.
+    let hasDNS: Bool
+
+    package init(routes: [IPPrefix], table: UInt32, hasRules: Bool, hasDNS: Bool = false) {
+        self.hasDNS = hasDNS
+        self.routes = routes
+        self.table = table
+        self.hasRules = hasRules
+    }
+}

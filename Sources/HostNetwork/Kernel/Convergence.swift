@@ -1,0 +1,72 @@
+import LinuxIO
+
+/// Runs passes of the reconciler: observe, compare, apply, and again until nothing differs.
+///
+/// Reading the packet filter takes child processes, and seconds on a large Kubernetes node. It is
+/// therefore read again only after an event, a change of ours, or the periodic poll.
+struct Convergence {
+    /// Enough for the longest chain of changes that wait for each other.
+    private static let roundLimit: Int = 12
+
+    /// `nil` when out of date.
+    var tables: [NFTable.Name: String]?
+    /// `nil` when out of date.
+    var firewall: HostFirewall?
+    /// Whether the last pass depended on the rules of other programs. The first one does, because an
+    /// earlier run may have left openings.
+    private(set) var usesFirewall: Bool = true
+    /// What the last pass required.
+    private(set) var desired: DesiredState?
+    /// What the last pass changed.
+    private(set) var applied: [HostChange] = []
+
+    /// Whether the sysctls still have their values. The kernel announces changes of only some.
+    var sysctlsHold: Bool {
+        ((desired?.sysctls ?? []) + (desired?.forwardingSysctls ?? [])).allSatisfy {
+            Sysctl.read($0.name) == $0.value
+        }
+    }
+
+    /// - Parameter readsFirewall: `false` leaves the firewalls of other programs to the next pass.
+    mutating func run(_ intent: HostIntent, readsFirewall: Bool = true) throws(NetlinkError)
+        -> HostStatus
+    {
+        let netlink = try Netlink()
+        var failures: [HostChange: ChangeFailure] = [:]
+        var skipped: Set<HostChange> = []
+        var round = 0
+        applied = []
+        while true {
+            round += 1
+            var host = try HostState(readingFor: intent, netlink)
+            host.tables = tables ?? NFTable.listings(for: intent.interface)
+            tables = host.tables
+            let desired = DesiredState(intent, on: host)
+            self.desired = desired
+            usesFirewall = usesFirewall || !desired.flows.isEmpty
+            host.firewall = usesFirewall ? firewall : HostFirewall()
+            var changes = desired.changes(from: host, skipping: skipped)
+            if changes.isEmpty, host.firewall == nil, readsFirewall {
+                firewall = HostFirewall.read() ?? HostFirewall()
+                host.firewall = firewall
+                changes = desired.changes(from: host, skipping: skipped)
+            }
+            guard !changes.isEmpty, round <= Self.roundLimit else {
+                let status = desired.status(of: host, failures: failures)
+                if host.firewall != nil, desired.flows.isEmpty { usesFirewall = status.hasOpenings }
+                return status
+            }
+            for change in changes {
+                failures[change] = change.apply(for: intent, netlink)
+                if failures[change] == nil { applied.append(change) }
+                switch change {
+                case .loadTables, .deleteTable: tables = nil
+                case .open, .close: firewall = nil
+                default: if failures[change] == nil { continue }
+                }
+                // A program runs once in a pass. Tables that it did not load count as failed.
+                skipped.insert(change)
+            }
+        }
+    }
+}

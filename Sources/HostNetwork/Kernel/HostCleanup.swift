@@ -1,0 +1,73 @@
+import LinuxIO
+
+/// Removes what a process left on the host because it was killed.
+package enum HostCleanup {
+    /// The argument of the child that cleans up. `INTERFACE TABLE HAS-DNS` follows, where
+    /// the table is that of a tunnel's policy rules, or 0.
+    package static let guardArgument: String = "internal-host-guard"
+
+    /// What ``removeLeftovers(of:)`` found.
+    package struct Result: Sendable {
+        /// The interfaces whose leftovers were removed.
+        package var cleaned: [String] = []
+        /// The interfaces that a running process still uses.
+        package var running: [String] = []
+        package var failures: [HostFinding] = []
+    }
+
+    static func lockPath(_ interface: String) -> String {
+        RunDirectory.file(Journal.exitClaim(interface)) + ".lock"
+    }
+
+    static func startGuard(for intent: HostIntent) throws(SystemCallError) -> EndGuard {
+        try SystemFile.makeDirectory(RunDirectory.path)
+        let table = intent.tunnel.flatMap { $0.hasRules ? $0.table : nil } ?? 0
+        let words = [intent.interface, "\(table)", "\(intent.tunnel?.hasDNS ?? false)"]
+        return try EndGuard(
+            ["/proc/self/exe", guardArgument] + words, lockPath: lockPath(intent.interface))
+    }
+
+    /// The child: waits until its parent has exited, cleans up, and returns an exit status.
+    package static func runGuard(_ words: [String]) -> Int32 {
+        guard words.count == 3, let table = UInt32(words[1]) else { return 2 }
+        var intent = HostIntent(interface: words[0])
+        intent.tunnel = TunnelIntent(routes: [], table: table, hasRules: table != 0)
+        EndGuard.awaitEnd()
+        if words[2] == "true" { TunnelDNS.unregister(interface: words[0]) }
+        var convergence = Convergence()
+        return (try? convergence.run(intent))?.findings.isEmpty == true ? 0 : 1
+    }
+
+    /// Removes everything of `interface` and of every other interface that has left a trace,
+    /// including the kill switch and an interface that was kept for a cluster's pods.
+    package static func removeLeftovers(of interface: String?) throws(NetlinkError) -> Result {
+        let netlink = try Netlink()
+        let traces =
+            RunDirectory.names + NFTable.allNames().map(\.table)
+            + (try netlink.interfaces()).compactMap(\.alias)
+        let prefixes = [
+            Journal.sysctlPrefix, Journal.exitClaim(""), NFTable.mainPrefix, NFTable.exitPrefix,
+            PersistentDevice.mark(""),
+        ]
+        var names = Set([interface].compactMap { $0 })
+        for prefix in prefixes {
+            names.formUnion(
+                traces.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) })
+        }
+        var result = Result()
+        for name in names.sorted() {
+            PersistentDevice.awaitEarlier(name)
+            let links = try netlink.interfaces()
+            guard !links.contains(where: { $0.name == name && $0.hasCarrier }) else {
+                result.running.append(name)
+                continue
+            }
+            let kept = PersistentDevice.find(name, among: links)
+            if let kept { try netlink.removeLink(kept.index) }
+            var convergence = Convergence()
+            result.failures += try convergence.run(HostIntent(interface: name)).findings
+            if kept != nil || !convergence.applied.isEmpty { result.cleaned.append(name) }
+        }
+        return result
+    }
+}

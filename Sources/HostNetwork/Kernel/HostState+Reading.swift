@@ -1,0 +1,102 @@
+import LinuxIO
+import NetAddress
+
+extension HostState {
+    /// Reads everything but the packet filter, which takes child processes.
+    init(readingFor intent: HostIntent, _ netlink: Netlink) throws(NetlinkError) {
+        self.init()
+        links = try netlink.interfaces()
+        routes = try netlink.routes()
+        rules = try netlink.rules()
+        journal = Journal(of: intent)
+        var names = IPFamily.allCases.map { Sysctl.forwarding($0, "all") }
+        names += [
+            Sysctl.validMark, Sysctl.disableIPv6(intent.interface), Sysctl.acceptRA("default"),
+        ]
+        names += links.flatMap { [Sysctl.forwarding(.ipv4, $0.name), Sysctl.acceptRA($0.name)] }
+        for name in names { sysctls[name] = Sysctl.read(name) }
+        guard intent.exit != nil else { return }
+        // Any public address serves, since this is only a lookup in the routing tables.
+        for network in prefixes("1.0.0.0 2001:1::") {
+            internetInterfaces[network.family] = netlink.interface(towards: network.address)
+        }
+    }
+}
+
+extension Sysctl {
+    /// Returns `nil` if there is no such parameter.
+    static func read(_ name: String) -> String? {
+        SystemFile.text("/proc/sys/\(name)")?.split(whereSeparator: \.isWhitespace).first
+            .map(String.init)
+    }
+}
+
+extension NFTable {
+    /// The names of all tables in the kernel.
+    static func allNames() -> [Name] {
+        (output(of: ["nft", "list", "tables"]) ?? "").split(separator: "\n").compactMap { line in
+            let words = line.split(separator: " ").map(String.init)
+            return words.count == 3 ? Name(family: words[1], table: words[2]) : nil
+        }
+    }
+
+    static func listings(for interface: String) -> [Name: String] {
+        var listings: [Name: String] = [:]
+        for name in allNames() where names(for: interface).contains(name.table) {
+            listings[name] = output(of: ["nft", "list", "table", name.family, name.table])
+        }
+        return listings
+    }
+}
+
+extension HostFirewall {
+    /// The tables of iptables that can drop a packet.
+    private static let filterTables: [String] = ["raw", "mangle", "filter"]
+
+    /// Reads the rules with nft and iptables. Returns `nil` if neither can show them.
+    package static func read() -> HostFirewall? {
+        var firewall = HostFirewall()
+        // Old versions have no -t, which leaves out the elements of sets.
+        let ruleset =
+            output(of: ["nft", "-a", "-t", "list", "ruleset"])
+            ?? output(of: ["nft", "-a", "list", "ruleset"])
+        var isKnown = ruleset != nil
+        var readThroughIPTables: Set<String> = []
+        for (family, program) in [("ip", "iptables"), ("ip6", "ip6tables")] {
+            let usesNFT =
+                ChildProgram.find(program).flatMap(SystemFile.realPath)?.contains("nft") == true
+            var sources = legacyTables(family).map { (usesNFT ? "\(program)-legacy" : program, $0) }
+            if usesNFT {
+                sources += filterTables.filter {
+                    ruleset?.contains("table \(family) \($0) ") ?? true
+                }
+                .map { (program, $0) }
+            }
+            for (source, table) in sources {
+                guard let text = output(of: [source, "-w", "-t", table, "-S"]) else { continue }
+                firewall.read(iptables: text, program: source, table: table)
+                if usesNFT, source == program { readThroughIPTables.insert("\(family) \(table)") }
+                isKnown = true
+            }
+        }
+        firewall.read(nftables: ruleset ?? "", except: readThroughIPTables)
+        return isKnown ? firewall : nil
+    }
+
+    /// Legacy iptables sends no events.
+    static var usesLegacyTables: Bool { ["ip", "ip6"].contains { !legacyTables($0).isEmpty } }
+
+    /// Listing a legacy table that does not exist would create it.
+    private static func legacyTables(_ family: String) -> [String] {
+        let names = SystemFile.text("/proc/net/\(family)_tables_names") ?? ""
+        return filterTables.filter { names.contains($0) }
+    }
+}
+
+private func output(of command: [String]) -> String? {
+    // More than the rules of a Kubernetes node with ten thousand Services.
+    let limit = 32 << 20
+    return ChildProgram.find(command[0]).flatMap {
+        ChildProgram.output(of: [$0] + command.dropFirst(), limit: limit)
+    }
+}

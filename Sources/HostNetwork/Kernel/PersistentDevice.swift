@@ -1,0 +1,155 @@
+import LinuxIO
+import NetAddress
+import Synchronization
+
+/// Lets the mesh's device outlive the node while others need it.
+///
+/// The kernel removes a device together with everything on it: the pod network of a cluster would be
+/// gone with each restart of the node, and few of its owners make it again. So while devices or
+/// routes of others rest on it, the device is persistent, and a child process puts it aside when the
+/// node ends, however it ends. The next start takes it back.
+///
+/// Aside means: under another name, since versions that know nothing of this refuse to start where
+/// theirs is taken, and without the mesh's network, to which nothing leads now. Its IPv4 address
+/// stays, for programs of this machine that talk to each other there.
+package final class PersistentDevice: Sendable {
+    /// The argument of the child that puts the device aside: followed by the interface.
+    package static let guardArgument = "internal-device-guard"
+
+    package let name: String
+    /// The addresses that an earlier run left on the interface.
+    package let inheritedAddresses: [InterfaceAddress]
+    private let device: TunDevice
+    private let tell: @Sendable (String) -> Void
+    private let state: Mutex<State>
+
+    private struct State {
+        var isPersistent: Bool
+        var end: EndGuard?
+        var hasEnded = false
+    }
+
+    /// Names and configures an open device, which an earlier run may have left under another name.
+    ///
+    /// - Parameter tell: one sentence for the log, about what went wrong.
+    package init(
+        _ device: TunDevice, name: String, mtu: Int, tell: @escaping @Sendable (String) -> Void
+    ) throws(NetlinkError) {
+        let netlink = try Netlink()
+        guard let link = try netlink.interfaces().first(where: { $0.name == device.name }) else {
+            throw NetlinkError(
+                operation: "find interface \(device.name)", code: 19, reason: "no such device")
+        }
+        let wasLeft = link.alias == Self.mark(name)
+        // The kernel may have filled in a number.
+        self.name = wasLeft ? name : link.name
+        self.device = device
+        self.tell = tell
+        inheritedAddresses = link.addresses.filter { !$0.ip.isLinkLocal }
+        state = Mutex(State(isPersistent: wasLeft))
+        if link.name != self.name {
+            let dependents = try DeviceDependents(of: link.index, netlink)
+            try Self.rename(link.index, to: name, dependents, netlink)
+        }
+        if !wasLeft { try netlink.setAlias(Self.mark(self.name), of: link.index) }
+        try netlink.setMTU(mtu, of: link.index)
+        try netlink.setQueueLength(TunDevice.queueLength, of: link.index)
+    }
+
+    /// Says whether something rests on the device now.
+    package func setNeeded(_ isNeeded: Bool) {
+        state.withLock { state in
+            // Once there is a guard, it finds out at the end.
+            guard state.end == nil, !state.hasEnded, isNeeded || state.isPersistent else { return }
+            do throws(SystemCallError) {
+                try device.setPersistent(isNeeded)
+                state.isPersistent = isNeeded
+                guard isNeeded else { return }
+                try SystemFile.makeDirectory(RunDirectory.path)
+                state.end = try EndGuard(
+                    ["/proc/self/exe", Self.guardArgument, name], lockPath: Self.lockPath(name))
+            } catch {
+                tell("what rests on \(name) may not survive the end of this node: \(error)")
+            }
+        }
+    }
+
+    /// Puts the device aside, if it is still needed. The packet threads have stopped.
+    package func end() {
+        state.withLock { state in
+            guard !state.hasEnded else { return }
+            state.hasEnded = true
+            if let end = state.end {
+                _ = end.release()
+            } else if state.isPersistent {
+                try? Self.putAside(name)
+            }
+            state.end = nil
+        }
+    }
+
+    // MARK: - Marks
+
+    /// What is written on the device, so that nobody else's is taken for it.
+    package static func mark(_ name: String) -> String { "edgevpn-swift \(name)" }
+
+    private static func lockPath(_ name: String) -> String {
+        RunDirectory.file("device.\(name)") + ".lock"
+    }
+
+    /// The device that an earlier run with this interface left, whatever it is called now.
+    package static func find(_ name: String, among interfaces: [NetworkInterface])
+        -> NetworkInterface?
+    {
+        interfaces.first { $0.kind == "tun" && $0.alias == mark(name) && !$0.hasCarrier }
+    }
+
+    /// Waits while the guard of an earlier run puts its device aside.
+    package static func awaitEarlier(_ name: String) {
+        // Whoever still holds the lock has the device, too, and is found by that.
+        try? EndGuard.awaitEarlier(lockPath: lockPath(name))
+    }
+
+    // MARK: - Aside and back
+
+    /// The life of the guard: waits for the node's end and gives an exit code.
+    package static func runGuard(_ words: [String]) -> Int32 {
+        guard words.count == 1 else { return 2 }
+        EndGuard.awaitEnd()
+        return (try? putAside(words[0])) == nil ? 1 : 0
+    }
+
+    /// Removes the device if nothing rests on it any more.
+    private static func putAside(_ name: String) throws(NetlinkError) {
+        let netlink = try Netlink()
+        let all = try netlink.interfaces()
+        guard let device = all.first(where: { $0.name == name && $0.alias == mark(name) }) else {
+            return
+        }
+        let dependents = try DeviceDependents(of: device.index, netlink)
+        guard !dependents.isEmpty else { return try netlink.removeLink(device.index) }
+        for route in try netlink.routes() where route.isTransient && route.uses(device.index) {
+            try netlink.remove(route)
+        }
+        let former = device.addresses.filter { !$0.ip.isLinkLocal }
+        // First what stays: with the last IPv4 address the kernel takes the routes, too.
+        for address in former where address.ip.isIPv4 && address.prefixLength < 32 {
+            guard let host = InterfaceAddress(address.ip, prefixLength: 32) else { continue }
+            try netlink.addAddress(host, to: device.index)
+        }
+        for address in former { try netlink.removeAddress(address, from: device.index) }
+        try rename(device.index, to: "evpn-kept\(device.index % 1_000_000)", dependents, netlink)
+    }
+
+    /// Renames the device without harm to what rests on it.
+    private static func rename(
+        _ index: UInt32, to name: String, _ dependents: DeviceDependents, _ netlink: Netlink
+    ) throws(NetlinkError) {
+        // Routes would not survive that the device goes down, and older kernels rename none that is up:
+        // there it keeps the name that it has.
+        guard dependents.routes.isEmpty else { return try netlink.rename(index, to: name) }
+        try netlink.bringDown(index)
+        try netlink.rename(index, to: name)
+        try netlink.bringUp(index)
+    }
+}

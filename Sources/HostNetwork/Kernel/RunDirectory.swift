@@ -1,0 +1,61 @@
+import Glibc
+import LinuxIO
+
+/// Files in /run that describe this network namespace until the next boot.
+package enum RunDirectory {
+    package static let path: String = "/run/edgevpn"
+
+    /// Other network namespaces may share /run and have interfaces of the same name.
+    private static var suffix: String {
+        "." + (SystemFile.linkTarget("/proc/self/ns/net") ?? "").filter(\.isNumber)
+    }
+
+    static func file(_ name: String) -> String { "\(path)/\(name)\(suffix)" }
+
+    /// The names of this namespace's files.
+    static var names: [String] {
+        let suffix = suffix
+        return SystemFile.names(in: path).filter { $0.hasSuffix(suffix) }
+            .map { String($0.dropLast(suffix.count)) }
+    }
+
+    static func write(_ text: String, to name: String) throws(SystemCallError) {
+        try SystemFile.makeDirectory(path)
+        let draft = file(name) + ".new"
+        try SystemFile.write(text, to: draft)
+        guard rename(draft, file(name)) == 0 else { throw SystemCallError("write \(file(name))") }
+    }
+}
+
+extension Journal {
+    static let sysctlPrefix: String = "routes."
+
+    /// Release 519bd9b wrote the second file, for the sysctls of an exit node's user.
+    private static func sysctlFiles(_ interface: String) -> [String] {
+        [
+            RunDirectory.file(sysctlPrefix + interface),
+            RunDirectory.file(exitClaim(interface)) + ".settings",
+        ]
+    }
+
+    /// Reads the journal: a line `NAME ORIGINAL APPLIED` for each sysctl, and an empty file for each
+    /// claim.
+    init(of intent: HostIntent) {
+        self.init()
+        let lines = Self.sysctlFiles(intent.interface).compactMap { SystemFile.text($0) }
+            .flatMap { $0.split(separator: "\n") }
+        for words in lines.map({ $0.split(separator: " ").map(String.init) }) where words.count == 3
+        {
+            sysctls.append(Entry(name: words[0], original: words[1], applied: words[2]))
+        }
+        let possible =
+            [Self.exitClaim(intent.interface)] + Opening.names(for: intent).map(Self.firewalldClaim)
+        claims = Set(possible.filter { access(RunDirectory.file($0), F_OK) == 0 })
+    }
+
+    func saveSysctls(of interface: String) throws(SystemCallError) {
+        let text = sysctls.map { "\($0.name) \($0.original) \($0.applied)\n" }.joined()
+        if !text.isEmpty { try RunDirectory.write(text, to: Self.sysctlPrefix + interface) }
+        for file in Self.sysctlFiles(interface).dropFirst(text.isEmpty ? 0 : 1) { unlink(file) }
+    }
+}

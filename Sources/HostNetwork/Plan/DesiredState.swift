@@ -1,0 +1,57 @@
+import LinuxIO
+import NetAddress
+
+/// The state that the host should be in. It is a pure function of the intent and the observed host.
+///
+///     HostIntent + HostState -> DesiredState -> [HostChange]
+///
+/// ``ForwardingPlan`` adds what a router needs, and ``PolicyRouting`` what the user of an exit node or
+/// a full tunnel needs.
+package struct DesiredState: Sendable {
+    let intent: HostIntent
+    package internal(set) var routes: [KernelRoute] = []
+    package internal(set) var rules: [KernelRule] = []
+    package internal(set) var tables: [NFTable] = []
+    /// Set as soon as possible.
+    var sysctls: [Sysctl] = []
+    /// Set only while ``tables`` are in the kernel.
+    var forwardingSysctls: [Sysctl] = []
+    /// Traffic that other firewalls must let pass.
+    var flows: [Flow] = []
+    /// Problems that no change of ours can fix.
+    var findings: [HostFinding] = []
+    let topology: HostTopology
+
+    package init(_ intent: HostIntent, on host: HostState) {
+        self.intent = intent
+        topology = HostTopology(host, intent)
+        // The kernel adds a route for each address, but does not restore one that was deleted.
+        let onLink = intent.addresses.filter { $0.prefixLength < $0.ip.bitWidth }.map(\.prefix)
+        routes = ((intent.isRunning ? onLink : []) + intent.routes).compactMap {
+            routeToInterface($0)
+        }
+        // Without IPv6 in the kernel, its tables cannot be loaded, and nothing can leak through it.
+        let families = IPFamily.allCases.filter {
+            $0 == .ipv4 || host.sysctls[Sysctl.forwarding(.ipv6, "all")] != nil
+        }
+        for family in families {
+            let policy = PolicyRouting(
+                family: family, intent: intent, host: host, topology: topology)
+            policy.add(to: &self)
+            guard let forwarding = intent.forwarding else { continue }
+            ForwardingPlan(family, forwarding, intent, host, topology).add(to: &self)
+        }
+        if intent.opensInput != .never {
+            flows.append(.input(from: intent.interface, policy: intent.opensInput))
+        }
+        if let port = intent.openPort { flows.append(.input(toUDPPort: port)) }
+    }
+
+    func routeToInterface(
+        _ destination: IPPrefix, table: UInt32 = KernelRoute.mainTable
+    ) -> KernelRoute? {
+        topology.mesh.map {
+            KernelRoute(destination, hops: [KernelRoute.Hop(interface: $0)], table: table)
+        }
+    }
+}

@@ -1,0 +1,148 @@
+import LinuxIO
+import MeshNode
+import NetAddress
+
+/// Why a change failed.
+package enum ChangeFailure: Error, Hashable, Sendable, CustomStringConvertible {
+    case missingCapability
+    case duplicate
+    case missingProgram(String)
+    /// The kernel's or the program's own message.
+    case other(String)
+
+    package var description: String {
+        switch self {
+        case .missingCapability: "the process lacks the capability CAP_NET_ADMIN"
+        case .duplicate: "it exists already"
+        case .missingProgram(let program): "\(program) is not installed"
+        case .other(let message): message
+        }
+    }
+}
+
+extension DesiredState {
+    /// Describes a host to which all possible changes have been applied.
+    package func status(of host: HostState, failures: [HostChange: ChangeFailure] = [:])
+        -> HostStatus
+    {
+        var status = HostStatus()
+        status.isInterfaceDeleted = intent.isRunning && topology.mesh == nil
+        status.hasOpenings =
+            host.firewall?.hasOpenings(named: Opening.names(for: intent)) == true
+            || host.journal.claims.contains(Journal.firewalldClaim(intent.interface))
+        let isConfined = isConfined(on: host)
+        for family in IPFamily.allCases {
+            if !topology.uplinks(family).isEmpty { status.internet.insert(family.option) }
+            let isEnabled = forwardingSysctls.allSatisfy {
+                !$0.name.hasPrefix("net/\(family.rawValue)/") || host.sysctls[$0.name] == $0.value
+            }
+            if isConfined, isEnabled { status.forwardable.insert(family.option) }
+        }
+        let explained = failures.map { explain($0.key, $0.value, on: host) }
+            .sorted { $0.text < $1.text }
+        status.failures = explained.filter(\.isProblem)
+        let blocked = isConfined ? flows.flatMap { host.firewall?.findings(for: $0) ?? [] } : []
+        var seen: Set<String> = []
+        status.findings = (explained + findings + blocked)
+            .filter { seen.insert($0.text).inserted }
+        return status
+    }
+
+    private func explain(
+        _ change: HostChange, _ failure: ChangeFailure, on host: HostState
+    ) -> HostFinding {
+        let name = intent.interface
+        if change.isIPv6, host.sysctls[Sysctl.disableIPv6(name)] != "0" {
+            // A node works with IPv4 alone, but a tunnel's configuration demands its addresses.
+            return HostFinding(
+                subject: .interface, isProblem: intent.forwarding == nil,
+                text: "\(name) cannot use IPv6, because IPv6 is disabled on this machine",
+                fix: "run `sysctl -w net.ipv6.conf.all.disable_ipv6=0`"
+                    + (intent.forwarding == nil ? ", or remove IPv6 from the file" : ""))
+        }
+        var cause = "\(failure)"
+        let fix: String
+        switch (failure, change) {
+        case (.missingCapability, _):
+            fix = "run it as root; in a container, pass --cap-add NET_ADMIN"
+        case (.missingProgram(let program), _):
+            fix = "install \(program == "nft" ? "nftables" : program)"
+        case (.duplicate, .addRoute(let route)):
+            let others = host.routes.filter {
+                $0.destination == route.destination && $0.table == route.table
+            }
+            let owner = topology.interfaces(of: others).min() ?? "another interface"
+            cause = "\(owner) already has a route to that network"
+            fix = "remove that route, or do not send the network through \(name)"
+        case (_, .setSysctl(let sysctl)):
+            fix =
+                "run `sysctl -w \(sysctl.name)=\(sysctl.value)`; in a container, set it on the host"
+        case (_, .loadTables):
+            fix = "check that the kernel supports nftables with NAT and connection tracking"
+        default: fix = "check `dmesg` for details"
+        }
+        var finding = HostFinding(
+            subject: subject(of: change), text: "cannot \(change.action): \(cause)", fix: fix)
+        if case .loadTables = change {
+            // A node that neither routes nor uses an exit node is no worse off than without us.
+            finding.isProblem = finding.subject != .firewall || intent.forwarding == nil
+            finding.text += consequenceOfMissingTables
+        }
+        return finding
+    }
+
+    private var routerSubject: HostFinding.Subject? {
+        guard let forwarding = intent.forwarding else { return nil }
+        return forwarding.offersExit ? .exit : forwarding.subnets.isEmpty ? nil : .routes
+    }
+
+    private var consequenceOfMissingTables: String {
+        if routerSubject != nil { return "; forwarding stays off, and nothing is advertised" }
+        return intent.exit == nil && intent.forwarding != nil
+            ? "; this machine forwards packets, so its neighbours may reach the mesh through it"
+            : ""
+    }
+
+    private func subject(of change: HostChange) -> HostFinding.Subject {
+        switch change {
+        case .addRoute(let route) where route.table == PolicyRouting.exitTable: .exit
+        case .addRule where intent.exit != nil: .exit
+        case .bringUp, .addAddress, .removeAddress, .addRoute, .removeRoute, .addRule, .removeRule:
+            .interface
+        case .setSysctl(let sysctl) where sysctl.name != Sysctl.validMark:
+            routerSubject ?? .firewall
+        case .loadTables, .setSysctl, .claim:
+            intent.exit != nil ? .exit : routerSubject ?? .firewall
+        case .deleteTable, .restoreSysctl, .open, .close, .release: .firewall
+        }
+    }
+}
+
+extension HostChange {
+    fileprivate var isIPv6: Bool {
+        switch self {
+        case .addAddress(let address, _): !address.ip.isIPv4
+        case .addRoute(let route): route.destination.family == .ipv6
+        default: false
+        }
+    }
+
+    /// Completes the sentence "cannot ...".
+    fileprivate var action: String {
+        switch self {
+        case .bringUp: "bring the interface up"
+        case .addAddress(let address, _): "add the address \(address)"
+        case .removeAddress(let address, _): "remove the address \(address)"
+        case .addRoute(let route): "add a route to \(route.destination)"
+        case .removeRoute(let route): "remove the route to \(route.destination)"
+        case .addRule: "add a policy rule"
+        case .removeRule: "remove a policy rule"
+        case .loadTables: "install the firewall rules"
+        case .deleteTable(let name): "delete the nftables table \(name)"
+        case .setSysctl(let sysctl): "set the sysctl \(sysctl.name)"
+        case .restoreSysctl(let name, _): "restore the sysctl \(name)"
+        case .open(let words), .close(let words): "run `\(words.joined(separator: " "))`"
+        case .claim, .release: "update the journal"
+        }
+    }
+}

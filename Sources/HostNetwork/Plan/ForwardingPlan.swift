@@ -1,0 +1,256 @@
+import LinuxIO
+import NetAddress
+
+/// Forwarding between the mesh and other networks in one address family: which interfaces forward,
+/// and the table that limits what they forward.
+///
+/// The table is also installed on a machine that forwards for another reason, such as Docker or
+/// Kubernetes, because its neighbours could otherwise route into the mesh through it.
+struct ForwardingPlan {
+    private let family: IPFamily
+    private let wanted: ForwardingIntent
+    private let intent: HostIntent
+    private let host: HostState
+    private let topology: HostTopology
+    private let build: RuleBuilder
+    private let mesh: Set<String>
+    private let subnets: [AdvertisedSubnet]
+    /// The interfaces through which members reach the Internet; empty unless this is an exit node.
+    private let exits: Set<String>
+
+    init(
+        _ family: IPFamily, _ wanted: ForwardingIntent, _ intent: HostIntent, _ host: HostState,
+        _ topology: HostTopology
+    ) {
+        self.family = family
+        self.wanted = wanted
+        self.intent = intent
+        self.host = host
+        self.topology = topology
+        build = RuleBuilder(family: family)
+        mesh = [intent.interface]
+        subnets = wanted.subnets.filter { $0.network.family == family }
+        exits = wanted.offersExit ? topology.uplinks(family) : []
+    }
+
+    func add(to state: inout DesiredState) {
+        let isRouter = !wanted.subnets.isEmpty || wanted.offersExit
+        if isRouter || topology.external.contains(where: forwardsWithoutUs) {
+            state.tables.append(
+                NFTable(family, NFTable.mainPrefix + intent.interface, [filter] + translation))
+        }
+        state.forwardingSysctls += sysctls
+        state.flows += flows
+        state.findings += findings
+    }
+
+    // MARK: - Interfaces
+
+    private func interfaces(of subnet: AdvertisedSubnet) -> Set<String> {
+        topology.interfaces(of: topology.routes(to: subnet.network))
+    }
+
+    private func forwardsWithoutUs(_ interface: String) -> Bool {
+        guard family == .ipv6 else {
+            return host.originalValue(of: Sysctl.forwarding(.ipv4, interface)) == "1"
+        }
+        // Kubernetes needs IPv6 forwarding for its pods, also if we turned it on first.
+        return host.originalValue(of: Sysctl.forwarding(.ipv6, "all")) == "1"
+            || !wanted.pods.only(.ipv6).isEmpty
+    }
+
+    private var allUplinks: Set<String> { topology.uplinks(.ipv4).union(topology.uplinks(.ipv6)) }
+
+    /// The interfaces of hosts whose gateway this machine is, while it uses an exit node. Uplinks are
+    /// left out: a neighbour in a café must not get to use the exit node.
+    private var downlinks: Set<String> {
+        guard let exit = intent.exit, exit.path != .direct else { return [] }
+        return topology.external.subtracting(allUplinks).filter(forwardsWithoutUs)
+    }
+
+    /// The interfaces whose incoming packets must be forwarded.
+    private var forwarding: Set<String> {
+        let outer = subnets.map(interfaces).reduce(exits) { $0.union($1) }.union(downlinks)
+        return outer.isEmpty ? [] : outer.filter(RuleBuilder.isUsable).union(mesh)
+    }
+
+    /// The interfaces that forward only because of us.
+    private var isolated: Set<String> {
+        guard family == .ipv4 else { return topology.external.filter { !forwardsWithoutUs($0) } }
+        let forwarding = forwarding
+        return Set(host.links.map(\.name)).subtracting(mesh).filter { name in
+            !forwardsWithoutUs(name)
+                && (forwarding.contains(name)
+                    || host.sysctls[Sysctl.forwarding(.ipv4, name)] == "1")
+        }
+    }
+
+    private var sysctls: [Sysctl] {
+        let forwarding = forwarding.sorted()
+        guard family == .ipv6, !forwarding.isEmpty else {
+            return forwarding.map { Sysctl(name: Sysctl.forwarding(.ipv4, $0), value: "1") }
+        }
+        // IPv6 has one switch for the whole machine. With it on, the kernel ignores router
+        // advertisements unless accept_ra is 2, and the machine would lose its default route.
+        let all = Sysctl.forwarding(.ipv6, "all")
+        let listeners = (["default"] + host.links.map(\.name)).map(Sysctl.acceptRA).filter {
+            host.originalValue(of: all) != "1" && host.originalValue(of: $0) == "1"
+        }
+        return listeners.map { Sysctl(name: $0, value: "2") } + [Sysctl(name: all, value: "1")]
+    }
+
+    // MARK: - The table
+
+    /// Matches the packets that an exit node forwards to the Internet.
+    private var toInternet: String? {
+        let closed = AddressRanges.notInternet + topology.ownNetworks + topology.meshNetworks
+        return build.rule(
+            build.from(mesh), build.to(exits),
+            family == .ipv6 ? build.destination(AddressRanges.ipv6Internet) : "",
+            build.destination(not: closed + closed.compactMap(AddressRanges.nat64)))
+    }
+
+    private var filter: NFTable.Chain {
+        let clamp = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
+        let isolated = isolated
+        // With br_netfilter, traffic within a bridge passes this hook too.
+        let isolation =
+            isolated.intersection(topology.bridges).sorted().map {
+                build.rule(build.from([$0]), build.to([$0]), "accept")
+            } + [build.rule(build.from(isolated), "oifname != \"\(intent.interface)\" drop")]
+        // Published ports of containers, Kubernetes Services, and 1:1 NAT.
+        let translated: [String?] = ["ct status dnat accept"]
+        let reachable = subnets.filter { !$0.isMapped }.map(\.network) + wanted.pods
+
+        var rules: [String?] = [
+            build.rule(build.from(mesh), clamp), build.rule(build.to(mesh), clamp),
+            "ct state established,related accept",
+        ]
+        // Docker may start later and publish ports, and it leaves no trace in IPv6's switch.
+        rules += family == .ipv4 ? isolation + translated : translated + isolation
+        rules += [
+            build.rule(build.from(mesh), build.destination(reachable), "accept"),
+            build.rule(toInternet, "accept"),
+            build.rule(build.from(mesh), "drop"),
+        ]
+        for subnet in subnets where !wanted.masquerades {
+            rules.append(
+                build.rule(
+                    build.from(interfaces(of: subnet)), build.to(mesh),
+                    build.source([subnet.network]), "accept"))
+        }
+        rules += [
+            build.rule(
+                build.from(downlinks), build.to(mesh),
+                build.destination(not: topology.meshNetworks), "accept"),
+            build.rule(build.from(topology.external.union(isolated)), build.to(mesh), "drop"),
+        ]
+        return NFTable.Chain("forward", "filter hook forward priority 0", rules)
+    }
+
+    /// The priorities put these chains before those of other programs, since the first match wins.
+    private var translation: [NFTable.Chain] {
+        let mapped = subnets.filter(\.isMapped)
+        let inbound = mapped.map {
+            build.rule(
+                build.from(mesh), build.destination([$0.advertised]),
+                "dnat to \(replacingPrefix("daddr", with: $0.network))")
+        }
+        let outbound = mapped.map {
+            build.rule(
+                build.to(mesh), build.source([$0.network]),
+                build.destination(topology.meshNetworks),
+                "snat to \(replacingPrefix("saddr", with: $0.advertised))")
+        }
+        let masquerading = [
+            build.rule(
+                build.from(mesh), build.destination(subnets.map(\.network)),
+                wanted.masquerades ? "masquerade" : "accept"),
+            build.rule(toInternet, "masquerade"),
+        ]
+        return [
+            NFTable.Chain("prerouting", "nat hook prerouting priority -101", inbound),
+            NFTable.Chain(
+                "postrouting", "nat hook postrouting priority 99", outbound + masquerading),
+        ]
+    }
+
+    /// Bitwise operations work on older kernels than nft's `prefix` keyword, which needs Linux 5.8.
+    private func replacingPrefix(_ field: String, with network: IPPrefix) -> String {
+        let ones: IPAddress = family == .ipv4 ? .v4(.max) : .v6(.max, .max)
+        let hostMask = IPAddress(bytes: ones.masked(to: network.length).bytes.map { ~$0 }) ?? ones
+        return "\(family.keyword) \(field) & \(hostMask) | \(network.address)"
+    }
+
+    // MARK: - Other firewalls
+
+    private var flows: [Flow] {
+        let name = intent.interface
+        var flows: [Flow] = []
+        for subnet in subnets {
+            for link in interfaces(of: subnet).sorted() {
+                flows += Flow.fromMesh(name, to: link, subnet.network, family)
+                if !wanted.masquerades {
+                    flows.append(.intoMesh(name, from: link, subnet.network, family))
+                }
+            }
+        }
+        flows += exits.sorted().flatMap { Flow.fromMesh(name, to: $0, nil, family) }
+        if !exits.isEmpty, wanted.servesDNS { flows += Flow.dnsQueries(from: name, family) }
+        for link in downlinks.sorted() {
+            flows += topology.uplinks(family).sorted().flatMap {
+                Flow.toExit(name, from: link, insteadOf: $0, family)
+            }
+        }
+        return flows
+    }
+
+    // MARK: - Findings
+
+    private var findings: [HostFinding] {
+        var findings = subnets.compactMap { missingRoute(to: $0.network) }
+        guard family == .ipv4 else { return findings }
+        if wanted.offersExit, allUplinks.isEmpty {
+            findings.append(
+                HostFinding(
+                    subject: .exit, text: "this exit node has no default route",
+                    fix: "add a default route, or remove --offer-exit"))
+        }
+        if wanted.offersExit, !wanted.servesDNS {
+            findings.append(
+                HostFinding(
+                    subject: .exit, isProblem: false,
+                    text: "this exit node does not serve DNS to the mesh, so its users have no DNS",
+                    fix: "remove --dns here, or set --dns-upstream on each of its users"))
+        }
+        let allowed = wanted.masquerades ? [] : subnets.flatMap(interfaces)
+        for link in topology.uplinks(.ipv4).subtracting(allowed).sorted()
+        where intent.exit != nil && forwardsWithoutUs(link) {
+            findings.append(
+                HostFinding(
+                    subject: .exit, isProblem: false,
+                    text:
+                        "hosts on the uplink \(link) cannot use the exit node through this machine",
+                    fix:
+                        "if this machine is their gateway, advertise their subnet with --route and "
+                        + "--route-masquerade off"))
+        }
+        return findings
+    }
+
+    private func missingRoute(to network: IPPrefix) -> HostFinding? {
+        let routes = topology.routes(to: network)
+        guard routes.allSatisfy(\.destination.isPartOfDefaultRoute) else { return nil }
+        let attached = host.links.first { $0.addresses.contains { network.contains($0.ip) } }
+        let command = "`ip route add \(network) "
+        let fix = attached.map {
+            $0.isUp ? "run \(command)dev \($0.name)`" : "run `ip link set \($0.name) up`"
+        }
+        let hasDefault = !routes.isEmpty
+        return HostFinding(
+            subject: .routes, isProblem: !hasDefault || attached != nil,
+            text: "this machine advertises \(network) but has no route to it"
+                + (hasDefault ? " other than the default route" : ""),
+            fix: fix ?? "connect it to that network, or run \(command)via GATEWAY`")
+    }
+}

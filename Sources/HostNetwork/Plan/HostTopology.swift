@@ -1,0 +1,107 @@
+import LinuxIO
+import NetAddress
+import PathDiscovery
+
+/// Classifies the host's interfaces and routes: which lead to the mesh, to local networks, to
+/// containers and to the Internet.
+struct HostTopology {
+    /// The index of the TUN interface; `nil` if it does not exist.
+    let mesh: UInt32?
+    /// The destinations that are routed to the TUN interface, except the Internet.
+    let meshNetworks: [IPPrefix]
+    /// The routes that lead neither into the mesh nor to the exit node.
+    let routes: [KernelRoute]
+    /// The interfaces on which packets of other machines arrive.
+    let external: Set<String>
+    private let links: [NetworkInterface]
+    private let names: [UInt32: String]
+
+    init(_ host: HostState, _ intent: HostIntent) {
+        let mesh = host.link(named: intent.interface)?.index
+        let all = host.routes.filter { $0.table != PolicyRouting.exitTable && $0.kind != .throw }
+        let routes = all.filter { !$0.uses(mesh) }
+        let routed = all.filter { $0.uses(mesh) && $0.origin != .node }.map(\.destination)
+        self.mesh = mesh
+        self.routes = routes
+        meshNetworks = (intent.addresses.map(\.prefix) + intent.routes + routed).compacted
+        links = host.links.filter { $0.index != mesh && !$0.isLoopback }
+        names = Dictionary(links.map { ($0.index, $0.name) }, uniquingKeysWith: { $1 })
+
+        let paths = routes.map(NetworkRoute.init)
+        let topology = LinkTopology(
+            links: host.links.map { NetworkLink($0, endpoints: []) }, routes: paths, own: mesh,
+            egress: { _ in nil })
+        let pods = intent.forwarding?.pods ?? []
+        let inner = topology.containerLinks(among: paths).union(
+            routes.filter { pods.cover($0.destination) }.flatMap { $0.hops.map(\.interface) })
+        external = Set(
+            links.filter { link in
+                // Ports of bridges and unconfigured veth pairs come and go with each container.
+                let isConfigured = link.addresses.contains { !$0.ip.isLinkLocal }
+                return !inner.contains(link.index)
+                    && (isConfigured || link.master == nil && link.kind != "veth")
+            }.map(\.name))
+    }
+
+    var bridges: Set<String> { Set(links.filter { $0.kind == "bridge" }.map(\.name)) }
+
+    /// The networks that the machine reaches directly while it uses an exit node.
+    var localNetworks: [IPPrefix] {
+        (routes.filter(\.isLocal).map(\.destination) + assigned.map(\.prefix))
+            .filter { !$0.isPartOfDefaultRoute }.compacted
+    }
+
+    /// The networks that an exit node keeps closed: everything that may be part of its site.
+    var ownNetworks: [IPPrefix] {
+        // DHCP clients add host routes to public DNS and NTP servers.
+        let announced = routes.filter {
+            $0.destination.isSiteSized && $0.destination.length < $0.destination.address.bitWidth
+        }
+        // DHCPv6 assigns single addresses, whose neighbours are on the same /64.
+        let subnets = assigned.filter { !$0.ip.isIPv4 }.compactMap { IPPrefix($0.ip, length: 64) }
+        return (localNetworks + announced.map(\.destination) + subnets).compacted
+    }
+
+    private var assigned: [InterfaceAddress] { links.filter(\.isUp).flatMap(\.addresses) }
+
+    /// The interfaces that lead to the Internet, in any routing table.
+    func uplinks(_ family: IPFamily) -> Set<String> {
+        interfaces(
+            of: routes.filter {
+                $0.destination.family == family && !$0.isLocal && !$0.destination.isSiteSized
+                    && !AddressRanges.link.cover($0.destination)
+            })
+    }
+
+    /// The routes that carry traffic to a network. Default routes count only if no other covers it.
+    func routes(to network: IPPrefix) -> [KernelRoute] {
+        let covering = routes.filter { $0.destination.covers(network) }
+        let specific = covering.filter { !$0.destination.isPartOfDefaultRoute }
+        let best = Dictionary(grouping: specific.isEmpty ? covering : specific, by: \.table)
+            .values.flatMap { table in
+                let longest = table.map(\.destination.length).max()
+                return table.filter { $0.destination.length == longest }
+            }
+        return (best + routes.filter { network.covers($0.destination) })
+            .filter { $0.kind == .unicast }
+    }
+
+    func interfaces(of routes: [KernelRoute]) -> Set<String> {
+        Set(routes.flatMap(\.hops).compactMap { names[$0.interface] })
+    }
+}
+
+extension KernelRoute {
+    /// Whether the route leads to a network of this site rather than to a part of the Internet.
+    ///
+    /// A DHCP server or a router can announce any destination (CVE-2024-3661), so their routes count
+    /// only for private ranges.
+    var isLocal: Bool {
+        guard !destination.isPartOfDefaultRoute else { return false }
+        if origin == .kernel || AddressRanges.site.cover(destination) { return true }
+        let isAnnounced = origin == .dhcp || origin == .routerAdvertisement && hasGateway
+        return destination.isSiteSized && !isAnnounced
+    }
+
+    var hasGateway: Bool { hops.contains { $0.gateway != nil } }
+}

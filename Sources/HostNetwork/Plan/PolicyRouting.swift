@@ -1,0 +1,239 @@
+import LinuxIO
+import NetAddress
+
+/// Sends Internet traffic of one family into the TUN interface, for an exit node or a full tunnel.
+///
+/// A policy rule directs every packet without the tunnel's mark to a table of its own. The exit
+/// node's table lists the local networks as exceptions, so that a new route in the main table cannot
+/// divert traffic. The kill switch is built twice, as a route and as a firewall rule, and holds if
+/// another program removes either.
+struct PolicyRouting {
+    static let exitTable: UInt32 = 0x2056
+    /// The first is for exceptions, and the second for the rule that selects ``exitTable``.
+    static let exitPriorities: ClosedRange<UInt32> = 32_100...32_101
+    private static let mainRulePriority: UInt32 = 32_766
+
+    let family: IPFamily
+    let intent: HostIntent
+    let host: HostState
+    let topology: HostTopology
+
+    private var build: RuleBuilder { RuleBuilder(family: family) }
+    private var isIPv4: Bool { family == .ipv4 }
+
+    func add(to state: inout DesiredState) {
+        if let tunnel = intent.tunnel { add(tunnel, to: &state) }
+        guard let exit = intent.exit else { return }
+        if isIPv4 { state.sysctls.append(Sysctl(name: Sysctl.validMark, value: "1")) }
+        if exit.path != .direct { add(exit, to: &state) }
+    }
+
+    /// Whether a rule in the kernel was added for this intent, now or by an earlier run.
+    static func owns(_ rule: KernelRule, _ intent: HostIntent, on host: HostState) -> Bool {
+        if exitPriorities.contains(rule.priority), ownsExitTable(intent, on: host) {
+            return [exitTable, KernelRoute.mainTable].contains(rule.table)
+        }
+        guard let tunnel = intent.tunnel, tunnel.hasRules, rule.origin == .node,
+            rule.mark == tunnel.table
+        else { return false }
+        // Another tunnel may have had the table first.
+        let own = host.link(named: intent.interface)?.index
+        return !host.routes.contains {
+            $0.table == tunnel.table && $0.destination.address.isIPv4 == rule.isIPv4
+                && !$0.uses(own)
+        }
+    }
+
+    /// A second node on the machine must leave the first one's table alone.
+    static func ownsExitTable(_ intent: HostIntent, on host: HostState) -> Bool {
+        intent.exit != nil || host.journal.claims.contains(Journal.exitClaim(intent.interface))
+            || host.tables.keys.contains { $0.table == NFTable.exitPrefix + intent.interface }
+    }
+
+    /// Replies get the mark of their connection, or a strict reverse path filter would drop them.
+    private func connectionMarks(_ mark: UInt32, _ incoming: [String?] = []) -> [NFTable.Chain] {
+        [
+            NFTable.Chain(
+                "restore_mark", "filter hook prerouting priority -150",
+                ["ct mark \(mark) meta mark set ct mark"] + incoming),
+            NFTable.Chain(
+                "save_mark", "filter hook postrouting priority -150",
+                ["meta mark \(mark) ct mark set meta mark"]),
+        ]
+    }
+
+    // MARK: - A plain tunnel
+
+    private func add(_ tunnel: TunnelIntent, to state: inout DesiredState) {
+        let routes = tunnel.routes.only(family).compactMap {
+            state.routeToInterface($0, table: tunnel.table)
+        }
+        state.routes += routes
+        guard tunnel.hasRules, !tunnel.routes.isEmpty else { return }
+        let own = intent.addresses.map { IPPrefix(host: $0.ip) }
+        let guardRule = build.rule(
+            "iifname != \"\(intent.interface)\"", build.destination(own),
+            "fib saddr type != local drop")
+        state.tables.append(
+            NFTable(
+                family, NFTable.mainPrefix + intent.interface,
+                [NFTable.Chain("raw", "filter hook prerouting priority -300", [guardRule])]
+                    + connectionMarks(tunnel.table)))
+        guard !routes.isEmpty else { return }
+        if isIPv4 { state.sysctls.append(Sysctl(name: Sysctl.validMark, value: "1")) }
+
+        // Like wg-quick's, the rules go before all that are there.
+        let rules = host.rules.filter { $0.isIPv4 == isIPv4 && $0.priority > 2 }
+        let present = rules.first { Self.owns($0, intent, on: host) }
+        let first =
+            present.map { $0.ignoresDefaultRoute ? $0.priority : $0.priority - 1 }
+            ?? (rules.first?.priority ?? Self.mainRulePriority) - 2
+        state.rules += [
+            KernelRule(
+                isIPv4: isIPv4, priority: first, table: KernelRoute.mainTable, mark: tunnel.table,
+                isInverted: true, ignoresDefaultRoute: true),
+            KernelRule(
+                isIPv4: isIPv4, priority: first + 1, table: tunnel.table, mark: tunnel.table,
+                isInverted: true),
+        ]
+    }
+
+    // MARK: - An exit node
+
+    private var localNetworks: [IPPrefix] {
+        topology.localNetworks + (intent.forwarding?.subnets.map(\.network) ?? [])
+    }
+
+    /// The rules by which other VPNs keep their own packets out of tunnels.
+    private var otherMarks: [KernelRule] {
+        host.rules.filter {
+            $0.isIPv4 == isIPv4 && $0.mark != 0 && !Self.owns($0, intent, on: host)
+        }
+    }
+
+    private func add(_ exit: ExitIntent, to state: inout DesiredState) {
+        let table = Self.exitTable
+        state.routes += (localNetworks + topology.meshNetworks).only(family).compacted.map {
+            KernelRoute($0, kind: .throw, table: table)
+        }
+        state.routes += family.defaultRoute.map {
+            KernelRoute($0, kind: .unreachable, table: table, metric: 20_000)
+        }
+        // IPv4 always has a route, because Kubernetes translates a Service's address only after the
+        // route lookup. Without an exit node, the packet threads drop the rest.
+        var isCarried = isIPv4
+        if case .mesh(let families, _) = exit.path, families.contains(.ipv6) { isCarried = true }
+        if isCarried {
+            let routes = family.defaultRoute.compactMap { state.routeToInterface($0, table: table) }
+            state.routes += routes
+        }
+        for mark in Set(otherMarks.filter(\.isInverted).map(\.mark)).sorted() {
+            state.rules.append(
+                KernelRule(
+                    isIPv4: isIPv4, priority: Self.exitPriorities.lowerBound,
+                    table: KernelRoute.mainTable, mark: mark))
+        }
+        state.rules.append(
+            KernelRule(
+                isIPv4: isIPv4, priority: Self.exitPriorities.upperBound, table: table,
+                mark: ExitIntent.mark, isInverted: true))
+        state.tables.append(
+            NFTable(
+                family, NFTable.exitPrefix + intent.interface,
+                tunnelChains(exit) + (exit.blocks ? killSwitch : []) + [dnsRedirection(exit)]))
+        state.findings += findings(exit)
+    }
+
+    private func tunnelChains(_ exit: ExitIntent) -> [NFTable.Chain] {
+        let mesh: Set<String> = [intent.interface]
+        let incoming = "iifname != \"\(intent.interface)\" fib daddr type local"
+        let streams = exit.listensTLS && exit.port != 443 ? "{ \(exit.port), 443 }" : "\(exit.port)"
+        let fromExit = build.rule(build.from(mesh), build.source(not: topology.meshNetworks))
+        let own = intent.addresses.map { IPPrefix(host: $0.ip) }
+        return connectionMarks(
+            ExitIntent.mark,
+            ["udp dport \(exit.port)", "tcp dport \(streams)"].map {
+                "\(incoming) \($0) meta mark set \(ExitIntent.mark)"
+            }) + [
+                // The exit node may only deliver replies from the Internet.
+                NFTable.Chain(
+                    "from_exit", "filter hook prerouting priority -149",
+                    [
+                        build.rule(fromExit, build.source(localNetworks), "drop"),
+                        build.rule(fromExit, "fib saddr type != local ct state new drop"),
+                    ]),
+                // The exit node accepts only this machine's address in the mesh as a source.
+                NFTable.Chain(
+                    "to_exit", "nat hook postrouting priority 99",
+                    [
+                        build.rule(
+                            build.to(mesh), build.source(not: own),
+                            build.destination(not: topology.meshNetworks), "masquerade")
+                    ]),
+            ]
+    }
+
+    private var killSwitch: [NFTable.Chain] {
+        let marks = Set(otherMarks.map { "meta mark & \($0.markMask) == \($0.mark) accept" })
+        let allowed = localNetworks + topology.meshNetworks + AddressRanges.link
+        let block = build.rule(
+            "oifname != { \"lo\", \"\(intent.interface)\" }", build.destination(not: allowed),
+            "drop")
+        let dhcp = isIPv4 ? "udp sport 68 udp dport 67 accept" : nil
+        // With br_netfilter, traffic within a bridge passes the forward hook too.
+        let bridged = topology.bridges.intersection(topology.external).sorted().map {
+            build.rule(build.from([$0]), build.to([$0]), "accept")
+        }
+        return [
+            NFTable.Chain(
+                "block_output", "filter hook output priority 0",
+                ["meta mark \(ExitIntent.mark) accept", dhcp] + marks.sorted() + [block]),
+            NFTable.Chain("block_forward", "filter hook forward priority 0", bridged + [block]),
+        ]
+    }
+
+    /// A router on the local network would pass DNS queries on to its provider.
+    private func dnsRedirection(_ exit: ExitIntent) -> NFTable.Chain {
+        var rules: [String?] = []
+        if let direct = exit.directDNSServers,
+            let own = intent.addresses.first(where: { IPFamily($0.ip) == family })
+        {
+            rules = [
+                "meta mark \(ExitIntent.mark) accept",
+                build.rule(build.to(["lo", intent.interface]), "accept"),
+                build.rule(build.destination(direct.map { IPPrefix(host: $0) }), "accept"),
+                "udp dport 53 dnat to \(own.ip)", "tcp dport 53 dnat to \(own.ip)",
+            ]
+        }
+        return NFTable.Chain("redirect_dns", "nat hook output priority -100", rules)
+    }
+
+    private func findings(_ exit: ExitIntent) -> [HostFinding] {
+        var findings: [HostFinding] = []
+        if let index = host.internetInterfaces[family],
+            let link = host.links.first(where: { $0.index == index && index != topology.mesh }),
+            !link.isLoopback
+        {
+            findings.append(
+                HostFinding(
+                    subject: .exit,
+                    text: "another program's policy rule routes Internet traffic to \(link.name), "
+                        + (exit.blocks ? "where the kill switch drops it" : "past the exit node"),
+                    fix: "start that VPN before this node, or give its rule a priority above "
+                        + "\(Self.exitPriorities.upperBound); `ip rule` lists the rules"))
+        }
+        let bypasses = topology.routes.filter {
+            $0.destination.family == family && $0.isLocal && $0.hasGateway
+                && !AddressRanges.site.cover($0.destination)
+        }.map(\.destination).compacted
+        if let first = bypasses.first {
+            let others = bypasses.count > 1 ? " and \(bypasses.count - 1) more networks" : ""
+            findings.append(
+                HostFinding(
+                    subject: .exit, isProblem: false,
+                    text: "a static route sends traffic to \(first)\(others) past the exit node",
+                    fix: "if that is not intended, run `ip route del \(first)`"))
+        }
+        return findings
+    }
+}

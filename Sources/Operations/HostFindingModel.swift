@@ -1,0 +1,21 @@
+import HostNetwork
+
+/// Something that the node observed in the host's routes, sysctls or firewall.
+package struct HostFindingModel: Codable, Hashable, Sendable {
+    /// `interface`, `routes`, `exit` or `firewall`.
+    package var subject: String
+    /// `false` if the configuration works, or may be intended.
+    package var isProblem: Bool
+    package var text: String
+    package var fix: String
+
+    init(_ finding: HostFinding) {
+        subject = finding.subject.rawValue
+        isProblem = finding.isProblem
+        text = finding.text
+        fix = finding.fix
+    }
+
+    /// The finding as an element of ``NodeModel/warnings``.
+    package var warning: String { "\(text): \(fix)" }
+}

@@ -1,0 +1,57 @@
+import HostNetwork
+import MeshNode
+import NetAddress
+
+/// Connects the node and the host reconciler in both directions.
+extension NodeRuntime {
+    /// This machine's own pod networks.
+    var podNetworks: [IPPrefix] { LocalPods.ownNetworks(stateDirectory: store.directory.path) }
+
+    /// Passes the node's addresses and routes to the reconciler. The packet threads know them by now.
+    func updateHost() {
+        let path = node.internetPath
+        host?.update { intent in
+            intent.addresses = node.interfaceAddresses
+            intent.routes = node.carriedNetworks
+            intent.exit?.path = path
+        }
+        guard node.configuration.exitNode != nil else { return }
+        switch path {
+        case .direct: nameServer?.setExit(nil)
+        case .nowhere: nameServer?.setExit([])
+        case .mesh(_, let addresses):
+            nameServer?.setExit(addresses.map { SocketAddress(ip: $0, port: 53) })
+        }
+    }
+
+    /// Passes what the reconciler observed to the node, which advertises only what the host can forward.
+    func hostChanged() {
+        guard let status = host?.status, stopAt == nil else { return }
+        if status.isInterfaceDeleted { hasFailed = "another program deleted the interface" }
+        step(.internet(status.internet))
+        step(.forwardable(status.forwardable))
+        publish()
+        let isWorking = !status.findings.contains(where: \.isProblem)
+        let offers =
+            node.configuration.offeredNetworks.map(\.description)
+            + (node.configuration.offersExit ? ["the Internet"] : [])
+        if isWorking, !wasHostWorking, !offers.isEmpty {
+            logger.notice(
+                "members may reach \(offers.joined(separator: ", ")) through this machine")
+        }
+        wasHostWorking = isWorking
+    }
+
+    /// This machine's IPv4 address in the mesh, and another one that no machine has; `nil` before the
+    /// first is settled.
+    package func probeAddresses() -> (own: IPAddress, unused: IPAddress)? {
+        let status = status()
+        let plan = node.ipv4Plan
+        guard let own = status.ipv4, case .v4(let network) = plan.address else { return nil }
+        let taken = Set(status.peers.compactMap(\.ipv4) + [own])
+        let last = network | (UInt32.max >> UInt32(plan.length))
+        // The last one is for broadcasts, and the one before may be a service's.
+        let unused = (2..<8).lazy.map { IPAddress.v4(last &- $0) }.first { !taken.contains($0) }
+        return unused.map { (own, $0) }
+    }
+}

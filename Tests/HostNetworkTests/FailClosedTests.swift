@@ -1,0 +1,148 @@
+import HostNetwork
+import LinuxIO
+import Testing
+
+@Suite("The reconciler converges and fails closed") struct FailClosedTests {
+    private static func withoutNFT(_ change: HostChange) -> ChangeFailure? {
+        if case .loadTables = change { .missingProgram("nft") } else { nil }
+    }
+
+    private func dockerHost() throws -> HostState {
+        var host = try HostState.home()
+        host.firewall?.read(iptables: "-P FORWARD DROP", program: "iptables")
+        host.firewall?.read(iptables: "-P FORWARD DROP", program: "ip6tables")
+        return host
+    }
+
+    @Test("Both families are confined before anything forwards, and only IPv4 is opened")
+    func order() throws {
+        var host = try dockerHost()
+        let changes = try host.converge(to: .node(routes: ["192.168.7.0/24"])).changes
+        guard case .loadTables(let tables)? = changes.first else {
+            Issue.record("the first change is \(changes.prefix(1))")
+            return
+        }
+        #expect(tables.map(\.name.family) == ["ip", "ip6"])
+        #expect(host.forwarding == ["eth1", "evpn"] && !host.forwardsIPv6)
+        #expect(changes.commandLines.count == 2)
+        #expect(changes.commandLines.allSatisfy { $0.hasPrefix("iptables ") })
+    }
+
+    @Test("Without nft, nothing forwards, nothing is opened and nothing is advertised")
+    func missingProgram() throws {
+        var host = try dockerHost()
+        let (changes, status) = try host.converge(
+            to: .node { $0.offersExit = true }, failing: Self.withoutNFT)
+        #expect(host.forwarding == [] && !host.forwardsIPv6 && changes.commandLines == [])
+        #expect(status.forwardable == [])
+        #expect(status.failures.map(\.fix) == ["install nftables"])
+    }
+
+    @Test("Forwarding is turned off when flushed tables cannot be restored")
+    func lostTables() throws {
+        var host = try HostState.home()
+        let intent = try HostIntent.node { $0.offersExit = true }
+        #expect(try host.converge(to: intent).status.forwardable == [.ipv4, .ipv6])
+        #expect(host.forwarding == ["eth0", "evpn"] && host.forwardsIPv6)
+        host.tables = [:]
+        try host.converge(to: intent, failing: Self.withoutNFT)
+        #expect(host.forwarding == [] && !host.forwardsIPv6)
+    }
+
+    @Test("A family whose sysctl is read-only is not advertised, and the other one is")
+    func readOnlySysctl() throws {
+        var host = try HostState.home()
+        let status = try host.converge(to: .node { $0.offersExit = true }) { change in
+            guard case .setSysctl(let sysctl) = change else { return nil }
+            return sysctl.name.hasPrefix("net/ipv6") ? .other("Read-only file system") : nil
+        }.status
+        #expect(status.forwardable == .ipv4)
+        #expect(status.failures.contains { $0.fix.contains("net/ipv6/conf/all/forwarding=1") })
+    }
+
+    @Test(
+        "Any edit of our table is repaired",
+        arguments: [
+            ("policy accept", "policy drop"), ("chain forward {", "flags dormant\nchain forward {"),
+            ("ct status dnat", "accept\nct status dnat"),
+            ("ct status dnat accept comment", "accept #"),
+        ])
+    func editedTable(old: String, new: String) throws {
+        var host = try HostState.home()
+        let intent = try HostIntent.node(routes: ["192.168.7.0/24"])
+        try host.converge(to: intent)
+        #expect(try host.converge(to: intent).changes == [])
+        let original = host.tables
+        host.tables = original.mapValues {
+            $0.split(separator: "\n").map { line in
+                line.contains(old) && new.hasSuffix("#") ? "accept" : line.replacing(old, with: new)
+            }.joined(separator: "\n")
+        }
+        #expect(host.tables != original)
+        try host.converge(to: intent)
+        #expect(host.tables == original)
+    }
+
+    @Test("Stopping restores every sysctl before it deletes the tables")
+    func removal() throws {
+        let before = try HostState.home()
+        var host = before
+        try host.converge(to: .node(routes: ["192.168.7.0/24"]) { $0.offersExit = true })
+        #expect(host.sysctls["net/ipv6/conf/eth0/accept_ra"] == "2")
+        let changes = try host.converge(to: .stopped).changes
+        #expect(host.sysctls == before.sysctls && host.tables == [:] && host.journal == Journal())
+        let isDeletion = changes.map { if case .deleteTable = $0 { true } else { false } }
+        #expect(isDeletion.drop { !$0 } == [true, true])
+    }
+
+    @Test("Forwarding stays on if Docker has enabled it meanwhile")
+    func takenOver() throws {
+        var host = try HostState.home()
+        let intent = try HostIntent.node(routes: ["192.168.7.0/24"])
+        try host.converge(to: intent)
+        host.enableIPv4Forwarding()
+        #expect(!host.rules("forward", for: intent).contains { $0.contains("oifname !=") })
+        try host.converge(to: .stopped)
+        #expect(host.forwarding.count == host.links.count)
+    }
+
+    @Test("Lost addresses and routes come back, and an address of another program stays")
+    func interface() throws {
+        var host = try HostState.home()
+        var intent = try HostIntent.node()
+        intent.routes = [try prefix("192.168.9.0/24")]
+        intent.retiredAddresses = [try address("10.1.0.6/16")]
+        host.links[4].isUp = false
+        host.links[4].addresses = [try address("10.1.0.6/16"), try address("10.1.9.9/32")]
+        try host.converge(to: intent)
+        #expect(host.links[4].isUp)
+        #expect(host.links[4].addresses == [try address("10.1.9.9/32")] + intent.addresses)
+        #expect(host.routes.filter { $0.origin == .node }.map(\.destination) == intent.routes)
+        intent.routes = []
+        try host.converge(to: intent)
+        #expect(!host.routes.contains { $0.origin == .node })
+    }
+
+    @Test("A rejected change is reported with its cause")
+    func causes() throws {
+        func problems(_ route: String, _ failure: ChangeFailure, disabled: String = "0") throws
+            -> [String]
+        {
+            var host = try HostState.home()
+            host.sysctls["net/ipv6/conf/evpn/disable_ipv6"] = disabled
+            var intent = HostIntent(interface: "evpn")
+            intent.routes = [try prefix(route)]
+            return try host.converge(to: intent) { _ in failure }.status.failures.map(\.text)
+        }
+        #expect(
+            try problems("192.168.7.0/24", .duplicate) == [
+                "cannot add a route to 192.168.7.0/24: eth1 already has a route to that network"
+            ])
+        #expect(
+            try problems("10.9.0.0/16", .missingCapability).first?.contains("CAP_NET_ADMIN") == true
+        )
+        #expect(
+            try problems("fd09::/64", .other("No Access"), disabled: "1").first?
+                .contains("IPv6 is disabled") == true)
+    }
+}

@@ -1,0 +1,119 @@
+import HostNetwork
+import MeshNode
+import Testing
+
+/// The rules are as iptables 1.8 and nft 1.0 print them.
+@Suite("Other firewalls are opened, or named as the cause") struct ForwardFirewallTests {
+    private func outcome(
+        _ filter: String, raw: String = "", nftables: String = "", route: String = "192.168.7.0/24"
+    ) throws -> (commands: [String], findings: [HostFinding]) {
+        var host = try HostState.home()
+        host.firewall?.read(iptables: filter, program: "iptables")
+        host.firewall?.read(iptables: raw, program: "iptables", table: "raw")
+        host.firewall?.read(nftables: nftables)
+        let (changes, status) = try host.converge(to: .node(routes: [route]))
+        return (changes.commandLines, status.findings)
+    }
+
+    private let own = #"-m comment --comment "edgevpn-swift forwarded-evpn" -j ACCEPT"#
+    private let replies = "-A FORWARD -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT"
+
+    @Test("A chain that drops by default gets only the openings that it lacks")
+    func defaultDeny() throws {
+        #expect(
+            try outcome("-P FORWARD DROP\n\(replies)").commands == [
+                "iptables -w -I FORWARD -i evpn -m comment --comment edgevpn-swift forwarded-evpn "
+                    + "-j ACCEPT"
+            ])
+        let open = try outcome("-P FORWARD DROP\n-A FORWARD -i evpn \(own)\n\(replies)")
+        #expect(open.commands == [] && open.findings == [])
+    }
+
+    @Test("An opening that is no longer needed is removed, and another node's is not")
+    func staleOpening() throws {
+        let other = own.replacing("evpn", with: "evpn2")
+        let filter = "-P FORWARD ACCEPT\n-A FORWARD -i evpn \(own)\n-A FORWARD -i evpn2 \(other)"
+        let commands = try outcome(filter).commands
+        #expect(commands.count == 1 && commands[0].contains("-D FORWARD -i evpn -m comment"))
+    }
+
+    @Test("A final REJECT is named with its fix, and is not overridden")
+    func finalReject() throws {
+        let reject = "-A FORWARD -j REJECT --reject-with icmp-host-prohibited"
+        let (commands, findings) = try outcome("-P FORWARD ACCEPT\n\(replies)\n\(reject)")
+        #expect(commands == [])
+        #expect(findings.count == 1 && findings[0].isProblem && findings[0].text.contains(reject))
+        #expect(findings.first?.fix.contains("`iptables -I FORWARD -i evpn -j ACCEPT`") == true)
+    }
+
+    @Test("Docker's drop in the raw table is named only if it covers an advertised address")
+    func dockerRaw() throws {
+        let raw = "-P PREROUTING ACCEPT\n-A PREROUTING -d 172.17.0.2/32 ! -i docker0 -j DROP"
+        #expect(try outcome("", raw: raw).findings == [])
+        let finding = try #require(try outcome("", raw: raw, route: "172.17.0.0/16").findings.first)
+        #expect(finding.isProblem && finding.text.contains("Docker"))
+        #expect(
+            finding.fix.contains(
+                "`iptables -t raw -I PREROUTING -i evpn -d 172.17.0.0/16 -j ACCEPT`"))
+    }
+
+    @Test(
+        "Jumps, returns and narrow rules are followed",
+        arguments: [
+            ("-A FORWARD -j A\n-A A -i evpn -j DROP", [true]),
+            ("-A FORWARD -j A\n-A A -j RETURN\n-A A -j DROP", []),
+            ("-A FORWARD -i ev+ -j ACCEPT\n-A FORWARD ! -i eth1 -j DROP", []),
+            ("-A FORWARD -p tcp -m tcp --dport 25 -j DROP", []),
+            ("-A FORWARD -m mark --mark 0x8000 -j DROP", []),
+            ("-A FORWARD -d 192.168.7.9/32 -j DROP", [false]),
+            ("-A FORWARD -p tcp -j ACCEPT\n-A FORWARD -i evpn -j DROP", [false]),
+            ("-A FORWARD -j A\n-A A -j A", []),
+        ] as [(String, [Bool])])
+    func traces(rules: String, problems: [Bool]) throws {
+        #expect(try outcome("-P FORWARD ACCEPT\n\(rules)").findings.map(\.isProblem) == problems)
+    }
+
+    @Test("An inet chain is opened for one family, and the opening is recognized afterwards")
+    func nftables() throws {
+        func table(_ rules: [String]) -> String {
+            """
+            table inet guard { # handle 1
+            \tchain forward { # handle 1
+            \t\ttype filter hook forward priority filter; policy drop;
+            \(rules.enumerated().map { "\t\t\($1) # handle \($0 + 2)" }.joined(separator: "\n"))
+            \t}
+            }
+            """
+        }
+        let state = "ct state vmap { invalid : drop, established : accept }"
+        let opening =
+            #"meta nfproto ipv4 iifname "evpn" accept comment "edgevpn-swift forwarded-evpn""#
+        #expect(
+            try outcome("", nftables: table([state])).commands == [
+                "nft insert rule inet guard forward \(opening)"
+            ])
+        let after = try outcome("", nftables: table([opening, state]))
+        #expect(after.commands == [] && after.findings == [])
+    }
+
+    @Test("Hosts behind an exit node's user get an opening only if they had Internet access")
+    func hostsBehind() throws {
+        var host = try HostState.home()
+        host.enableIPv4Forwarding()
+        host.firewall?.read(
+            iptables: "-P FORWARD DROP\n\(replies)\n-A FORWARD -i eth1 -o eth0 -j ACCEPT",
+            program: "iptables")
+        var intent = try HostIntent.node()
+        intent.exit = ExitIntent(path: .mesh(.ipv4, exit: []), blocks: true, port: 7_000)
+        let commands = try host.converge(to: intent).changes.commandLines
+        #expect(commands.count == 1 && commands[0].contains("-I FORWARD -i eth1 -o evpn "))
+    }
+
+    @Test("An exit node's input chain is opened for DNS")
+    func dnsQueries() throws {
+        var host = try HostState.home()
+        host.firewall?.read(iptables: "-P INPUT DROP", program: "iptables")
+        let commands = try host.converge(to: .node { $0.offersExit = true }).changes.commandLines
+        #expect(commands.count == 2 && commands[0].contains("-i evpn -p udp -m udp --dport 53 "))
+    }
+}
