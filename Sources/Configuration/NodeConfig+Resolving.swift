@@ -64,6 +64,7 @@ private struct Misfits {
                 .route, "\(config.offeredNetworks.count) networks are offered",
                 fix: "offer at most \(MachineFacts.networkLimit), such as wider ones")
         }
+        checkMappings(config)
         if config.acceptedNetworks.count > MachineFacts.networkLimit {
             complain(
                 .acceptRoutes, "\(config.acceptedNetworks.count) blocks are accepted",
@@ -76,9 +77,17 @@ private struct Misfits {
                 .acceptRoutes, "off stands beside others", fix: "leave off out, or the others")
         }
         let stray = config.networkResolvers.first { resolver in
-            !config.offeredNetworks.contains { $0.contains(resolver.server.ip) }
+            !config.offeredNetworks.contains {
+                (config.mappedNetworks[$0] ?? $0).contains(resolver.server.ip)
+            }
         }
-        if let stray {
+        if let stray,
+            let route = config.mappedNetworks.first(where: { $0.key.contains(stray.server.ip) })
+        {
+            complain(
+                .routeDNS, "\(stray.server.ip) is a mapped address",
+                fix: "specify the server's real address in \(route.value)")
+        } else if let stray {
             complain(
                 .routeDNS, "\(stray.server.ip) is in no network that this machine offers",
                 fix: "offer its network with --route, or leave it out")
@@ -109,6 +118,22 @@ private struct Misfits {
             complain(
                 option, "it has no effect: there is no device",
                 fix: "leave it out, or leave --interface none out")
+        }
+    }
+
+    private mutating func checkMappings(_ config: NodeConfig) {
+        let limit = MachineFacts.networkLimit
+        guard config.offeredNetworks.count <= limit else { return }
+        let routes = (settings[.route]?.values ?? []).compactMap { SubnetRoute($0) }
+        for conflict in SubnetRoute.conflicts(among: routes) {
+            complain(.route, conflict.message, fix: conflict.fix)
+        }
+        // A mapped IPv6 route needs twice the space in the machine's facts.
+        if routes.count + routes.count(where: { $0.isMapped && !$0.lan.address.isIPv4 }) > limit {
+            complain(
+                .route, "too many routes: a mapped IPv6 route counts as two",
+                fix: "advertise at most \(limit), for example by combining them into wider prefixes"
+            )
         }
     }
 

@@ -93,10 +93,19 @@ extension NodeOption {
 
     package static let route = NodeOption.list(
         "route", "network",
-        "A network behind this machine that the others may reach through it; may be repeated.",
-        takes: "a network such as 192.168.7.0/24 that a router can forward to, no default route",
-        offeredNetwork
-    ) { $0.offeredNetworks = $1 }
+        "Advertise a subnet that members may reach through this machine. Write LAN=ADVERTISED to "
+            + "advertise it under another prefix of the same length (1:1 NAT). May be repeated.",
+        takes:
+            "a network such as 192.168.7.0/24 that a router can forward to, no default route; or "
+            + "LAN=ADVERTISED, such as 192.168.1.0/24=10.201.1.0/24",
+        { SubnetRoute($0) }
+    ) { config, routes in
+        config.offeredNetworks = routes.map(\.advertised)
+        config.mappedNetworks = [:]
+        for route in routes where route.isMapped {
+            config.mappedNetworks[route.advertised] = route.lan
+        }
+    }
 
     package static let acceptRoutes = NodeOption.list(
         "accept-routes", "networks",

@@ -49,6 +49,7 @@ struct Attempt {
     /// The name as we spelled it, with random case: some twenty more bits that a forger must guess
     /// (draft-vixie-dnsext-dns0x20).
     let spelledName: [UInt8]
+    let mappings: [PrefixMapping]
     let usesEDNS: Bool
     let sentAt: BootInstant
     let deadline: BootInstant
@@ -101,7 +102,7 @@ struct Attempt {
         }
         var reader = DNSReader(bytes, at: DNSReader.headerSize)
         guard loadUInt16(bytes, at: 4) == 1, let question = try? reader.readQuestion(),
-            question == key.question
+            question == mappings.lanQuestion(key.question)
         else { return .drop(.wrongQuestion) }
         if transport == .udp {
             // A server that does not keep the case is asked over TCP, where it does not matter.
@@ -110,8 +111,10 @@ struct Attempt {
             }
         }
         if dislikesEDNS { return .askWithoutEDNS }
+        let response = mappings.advertisedResponse(bytes, to: key.question)
         guard
-            let reply = try? UpstreamReply(bytes, question: key.question, isForbidden: isForbidden)
+            let reply = try? UpstreamReply(
+                response, question: key.question, isForbidden: isForbidden)
         else { return .broken }
         return .reply(reply)
     }

@@ -25,16 +25,16 @@ extension ResourceRecord {
         switch data {
         case .address(let ip): return [ip]
         case .opaque(let type, let bytes) where type == .svcb || type == .https:
-            return addressHints(bytes)
+            return addressHintRanges(bytes).compactMap { IPAddress(bytes: bytes[$0]) }
         case .ns, .cname, .ptr, .soa, .mx, .txt, .srv, .opaque: return []
         }
     }
 }
 
-/// The `ipv4hint` and `ipv6hint` of a service binding (RFC 9460 section 7.3), as far as it can be
-/// read.
-func addressHints(_ data: [UInt8]) -> [IPAddress] {
-    var result: [IPAddress] = []
+/// The position of each address in the `ipv4hint` and `ipv6hint` of a service binding (RFC 9460
+/// section 7.3), as far as it can be read.
+func addressHintRanges(_ data: [UInt8]) -> [Range<Int>] {
+    var result: [Range<Int>] = []
     var offset = 2
     while offset < data.count, data[offset] != 0 { offset += 1 + Int(data[offset]) }
     offset += 1
@@ -46,7 +46,7 @@ func addressHints(_ data: [UInt8]) -> [IPAddress] {
         let step = key == 4 ? 4 : 16
         if key == 4 || key == 6 {
             for place in stride(from: start, through: end - step, by: step) {
-                if let ip = IPAddress(bytes: data[place..<place + step]) { result.append(ip) }
+                result.append(place..<place + step)
             }
         }
         offset = end

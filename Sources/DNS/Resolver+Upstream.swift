@@ -155,10 +155,12 @@ extension Resolver {
         into actions: inout [ResolverAction]
     ) -> Attempt {
         let isPlain = health[upstream]?.plainUntil.map { now < $0 } ?? false
+        let mappings = route(of: key.question.name)?.mappings ?? []
         let attempt = Attempt(
             exchange: nextExchange, upstream: upstream, transport: transport,
             queryID: UInt16(truncatingIfNeeded: random.next()),
-            spelledName: respelled(key.question.name, random: &random), usesEDNS: !isPlain,
+            spelledName: respelled(mappings.lanQuestion(key.question).name, random: &random),
+            mappings: mappings, usesEDNS: !isPlain,
             sentAt: now, deadline: deadline)
         nextExchange += 1
         counters.upstreamQueries += 1

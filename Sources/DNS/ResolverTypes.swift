@@ -70,8 +70,11 @@ package struct ResolverConfiguration: Sendable {
 package struct ResolverRoute: Hashable, Sendable {
     package var suffix: DNSName
     package var upstreams: [SocketAddress]
+    /// The upstreams' LANs that are reached under other prefixes; queries and responses are translated.
+    package var mappings: [PrefixMapping]
 
-    package init(suffix: DNSName, upstreams: [SocketAddress]) {
+    package init(suffix: DNSName, upstreams: [SocketAddress], mappings: [PrefixMapping] = []) {
+        self.mappings = mappings
         self.suffix = suffix
         self.upstreams = upstreams
     }

@@ -47,9 +47,11 @@ package struct NodeChoices: Hashable, Sendable {
     package var guessesPorts = false
     /// Networks behind this machine that the others may reach through it.
     package var offeredNetworks: [IPPrefix] = []
+    /// The real LAN of each of ``offeredNetworks`` that is advertised under another prefix (1:1 NAT).
+    package var mappedNetworks: [IPPrefix: IPPrefix] = [:]
     /// Networks behind others are reached through them if they lie in one of these blocks.
     package var acceptedNetworks: [IPPrefix] = []
-    /// Name servers on the networks that this machine offers.
+    /// Name servers on the networks that this machine offers, at their real addresses.
     package var networkResolvers: [NetworkResolver] = []
     /// Whether others may reach the Internet through this machine.
     package var offersExit = false

@@ -20,6 +20,8 @@ package struct RouteModel: Codable, Hashable, Sendable {
 
     /// Such as `192.168.7.0/24`.
     package var network: String
+    /// The real LAN, if ``network`` is another prefix that it is advertised under (1:1 NAT).
+    package var lan: String?
     package var state: State
     /// The machines that offer it, by hostname or id.
     package var offeredBy: [String]
@@ -35,6 +37,7 @@ package struct RouteModel: Codable, Hashable, Sendable {
     init(_ route: RouteStatus, names: [NodeID: String]) {
         let name = { (machine: NodeID) in names[machine] ?? machine.short }
         network = "\(route.network)"
+        lan = route.lan?.description
         offeredBy = route.offeredBy.map(name)
         if !route.resolvers.isEmpty {
             resolvers = route.resolvers.map { "\($0.suffix)=\($0.server)" }
@@ -51,6 +54,7 @@ package struct RouteModel: Codable, Hashable, Sendable {
 
     /// The network and how it is reached, in a few words.
     package var words: String {
+        let network = lan.map { "\(self.network) (mapped to LAN \($0))" } ?? self.network
         let machines = offeredBy.joined(separator: ", ")
         switch state {
         case .offered:

@@ -120,8 +120,12 @@ package final class NameServer: Sendable {
                 state.listeners[address] = nil
             }
             for address in wanted where state.listeners[address] == nil {
+                // An address that the operator chose is the node's alone.
+                let isShared = address.port == 53 && !configuration.fixedAddresses.contains(address)
                 do throws(SystemCallError) {
-                    state.listeners[address] = try NameListener(address)
+                    state.listeners[address] =
+                        try isShared
+                        ? NameListener.shared(address, warn: warn) : NameListener.exclusive(address)
                 } catch {
                     warn("DNS does not listen on \(address): \(error)")
                 }
@@ -192,7 +196,9 @@ package final class NameServer: Sendable {
         return Forwarding(
             upstreams: others(state.upstreams, than: own),
             routes: configuration.routes.adding(state.offeredRoutes).map {
-                ResolverRoute(suffix: $0.suffix, upstreams: others($0.upstreams, than: own))
+                ResolverRoute(
+                    suffix: $0.suffix, upstreams: others($0.upstreams, than: own),
+                    mappings: $0.mappings)
             })
     }
 
@@ -231,20 +237,6 @@ func isOwn(_ upstream: SocketAddress, _ own: [SocketAddress]) -> Bool {
         listener.port == upstream.port
             && (listener.ip == upstream.ip || listener.ip.isUnspecified && upstream.ip.isLoopback)
     }
-}
-
-/// The two sockets of one address.
-final class NameListener: Sendable {
-    let datagrams: DatagramSocket
-    let streams: StreamListener
-
-    init(_ address: SocketAddress) throws(SystemCallError) {
-        datagrams = try DatagramSocket(boundTo: address)
-        // With port 0 TCP takes the port that UDP got.
-        streams = try StreamListener(boundTo: datagrams.localAddress)
-    }
-
-    var localAddress: SocketAddress { datagrams.localAddress }
 }
 
 /// Where names that are not the mesh's are asked.

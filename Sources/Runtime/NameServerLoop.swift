@@ -37,7 +37,7 @@ final class NameServerLoop: @unchecked Sendable {
 
     enum Endpoint {
         case datagrams(NameListener)
-        case streams(NameListener)
+        case streams(StreamListener)
         case client(NameConnection)
         case upstreamDatagrams(DatagramSocket, exchange: UInt64, upstream: SocketAddress)
         case upstreamStream(NameConnection, exchange: UInt64, upstream: SocketAddress)
@@ -138,7 +138,7 @@ final class NameServerLoop: @unchecked Sendable {
         for listener in listeners where listenerTokens[ObjectIdentifier(listener)] == nil {
             let tokens = [
                 watch(listener.datagrams.descriptor, .datagrams(listener)),
-                watch(listener.streams.descriptor, .streams(listener)),
+                listener.streams.flatMap { watch($0.descriptor, .streams($0)) },
             ]
             listenerTokens[ObjectIdentifier(listener)] = tokens.compactMap { $0 }
         }
@@ -211,10 +211,10 @@ final class NameServerLoop: @unchecked Sendable {
         }
     }
 
-    private func acceptConnections(_ listener: NameListener, token: UInt64) {
+    private func acceptConnections(_ listener: StreamListener, token: UInt64) {
         do throws(SystemCallError) {
             for _ in 0..<NameServerLoop.burst {
-                guard let (socket, peer) = try listener.streams.accept() else { return }
+                guard let (socket, peer) = try listener.accept() else { return }
                 if connectionCount >= NameServerLoop.maximumConnections { closeLongestIdle() }
                 let connection = NameConnection(socket, peer: peer, at: SystemClock.boot())
                 if let token = watch(socket.descriptor, .client(connection)) {
@@ -223,7 +223,7 @@ final class NameServerLoop: @unchecked Sendable {
                 }
             }
         } catch {
-            pausedListeners.add(listener.streams, token: token, of: poller, at: SystemClock.boot())
+            pausedListeners.add(listener, token: token, of: poller, at: SystemClock.boot())
         }
     }
 

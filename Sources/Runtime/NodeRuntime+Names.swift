@@ -1,5 +1,5 @@
 import DNS
-import LinuxIO
+import HostNetwork
 import MeshNode
 import NetAddress
 
@@ -19,13 +19,9 @@ extension NodeRuntime {
 
     /// Has this machine's programs ask the name server where it listens now.
     func joinResolver() {
-        guard let resolverIntegration else { return }
         let answering = (nameServer?.addresses ?? []).filter { $0.port == 53 }.map(\.ip)
         let servers = [node.ipv4, node.ipv6].compactMap { $0 }.filter(answering.contains)
         let suffixes = (nameServer?.offeredSuffixes ?? []).map(\.description)
-        // It talks to other programs and waits for them.
-        try? WorkerThread(name: "evpn-resolver") {
-            resolverIntegration.apply(servers, suffixes: suffixes)
-        }.detach()
+        host?.setDNSServers(servers, suffixes: suffixes)
     }
 }

@@ -30,10 +30,9 @@ package actor NodeRuntime {
     private let multicast: MulticastService?
     private let changes: NetlinkEvents
     let nameServer: NameServer?
-    let resolverIntegration: ResolverIntegration?
     /// `nil` without a device.
     package nonisolated let exposure: PortExposure?
-    /// `nil` without a device.
+    /// `nil` if the node changes nothing on the host.
     package nonisolated let host: HostReconciler?
     /// Whether the reconciler's last status had no problem.
     var wasHostWorking: Bool = false
@@ -83,7 +82,6 @@ package actor NodeRuntime {
         multicast = parts.multicast
         changes = parts.changes
         nameServer = parts.nameServer
-        resolverIntegration = parts.resolverIntegration
         exposure = parts.exposure
         host = parts.host
         executor = parts.executor

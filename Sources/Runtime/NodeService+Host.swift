@@ -7,13 +7,27 @@ import NetAddress
 
 /// The node's settings as the host reconciler needs them.
 extension NodeService {
+    /// Returns `nil` if the node changes nothing on the host.
+    ///
     /// - Parameter port: the UDP port of the mesh.
     static func hostReconciler(
-        _ config: NodeConfig, _ node: Node, _ device: PersistentDevice, port: UInt16,
-        _ logger: Logger
-    ) throws(SystemCallError) -> HostReconciler {
+        _ config: NodeConfig, _ node: Node, _ device: PersistentDevice?,
+        _ resolver: ResolverIntegration?, port: UInt16, _ logger: Logger
+    ) throws(SystemCallError) -> HostReconciler? {
+        guard device != nil || resolver != nil else { return nil }
+        let intent = device.map { hostIntent(config, node, $0, port: port) }
+        return try HostReconciler(intent, resolver: resolver) { text, isWarning in
+            logger.log(level: isWarning ? .warning : .notice, "\(text)")
+        }
+    }
+
+    private static func hostIntent(
+        _ config: NodeConfig, _ node: Node, _ device: PersistentDevice, port: UInt16
+    ) -> HostIntent {
         var forwarding = ForwardingIntent()
-        forwarding.subnets = config.offeredNetworks.map { AdvertisedSubnet($0) }
+        forwarding.subnets = config.offeredNetworks.map {
+            AdvertisedSubnet(config.mappedNetworks[$0] ?? $0, advertised: $0)
+        }
         forwarding.masquerades = config.masqueradesRoutes
         forwarding.offersExit = config.offersExit
         forwarding.servesDNS = config.dns == .overlay
@@ -32,9 +46,7 @@ extension NodeService {
             exit.directDNSServers = config.dns == .off ? nil : chosen.map(\.address.ip)
             intent.exit = exit
         }
-        return try HostReconciler(intent) { text, isProblem in
-            logger.log(level: isProblem ? .warning : .notice, "\(text)")
-        }
+        return intent
     }
 
     /// Configures the host before the first packet is sent, so that none bypasses the exit node.

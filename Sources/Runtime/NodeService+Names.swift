@@ -1,5 +1,6 @@
 import Configuration
 import DNS
+import HostNetwork
 import LinuxIO
 import Logging
 import Membership

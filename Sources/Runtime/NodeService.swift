@@ -22,10 +22,9 @@ package final class NodeService: Service {
     package let runtime: NodeRuntime
     private let thread: ControlThread
     private let plane: PacketPlane
-    private let integration: ResolverIntegration?
     private let exposure: PortExposure?
     private let device: PersistentDevice?
-    /// `nil` without a device.
+    /// `nil` if the node changes nothing on the host.
     let host: HostReconciler?
     private let first: FirstActions
     private let executor: any HostExecuting
@@ -167,7 +166,7 @@ package final class NodeService: Service {
         } catch {
             throw ServiceProblem.netlink(error)
         }
-        integration = NodeService.resolverIntegration(
+        let integration = NodeService.resolverIntegration(
             config, isUsual: store.joinsResolver, table: node.names, interface: interface?.name,
             logger)
         self.device = interface
@@ -179,9 +178,7 @@ package final class NodeService: Service {
             }
         }
         host = try wrapSystem { () throws(SystemCallError) in
-            try interface.map { interface throws(SystemCallError) in
-                try NodeService.hostReconciler(config, node, interface, port: port, logger)
-            }
+            try NodeService.hostReconciler(config, node, interface, integration, port: port, logger)
         }
         let box = RuntimeBox()
         executor =
@@ -194,7 +191,7 @@ package final class NodeService: Service {
                 multicast: NodeService.multicast(config, logger), changes: changes,
                 nameServer: NodeService.nameServer(
                     config, table: node.names, isLocal: integration != nil, logger),
-                resolverIntegration: integration, exposure: exposure, host: host,
+                exposure: exposure, host: host,
                 executor: executor, socketBridge: socketBridge, proxy: proxy,
                 gatewayTalker: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
                 foundingLog: foundingLog))
@@ -242,7 +239,6 @@ package final class NodeService: Service {
             proxy?.stop()
             Task { await runtime.leave() }
         }
-        integration?.undo()
         exposure?.stop()
         socketBridge.stop()
         plane.stop()
@@ -308,7 +304,6 @@ struct NodeParts {
     let multicast: MulticastService?
     let changes: NetlinkEvents
     let nameServer: NameServer?
-    let resolverIntegration: ResolverIntegration?
     let exposure: PortExposure?
     let host: HostReconciler?
     let executor: any HostExecuting

@@ -18,7 +18,7 @@ extension TunnelRuntime {
         intent.tunnel = TunnelIntent(
             routes: routes.others, table: routes.number, hasRules: routes.hasRules, hasDNS: hasDNS)
         let host = try TunnelProblem.wrapping { () throws(SystemCallError) in
-            try HostReconciler(intent) { _, _ in }
+            try HostReconciler(intent)
         }
         do throws(TunnelProblem) {
             let status = try TunnelProblem.wrapping { () throws(SystemCallError) in

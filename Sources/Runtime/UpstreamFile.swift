@@ -1,4 +1,5 @@
 import Glibc
+import HostNetwork
 import LinuxIO
 import MeshBase
 import NetAddress
@@ -24,7 +25,7 @@ struct UpstreamFile {
     /// list that follows the networks, what the integration put aside is as old as the node.
     static let usualPaths = [
         ResolvConf.path, "/run/NetworkManager/no-stub-resolv.conf",
-        ResolverIntegration.originalFile, "/run/systemd/resolve/resolv.conf",
+        ResolvConfMount.originalFile, "/run/systemd/resolve/resolv.conf",
     ]
 
     /// Looks whether the files changed, if it is time.
@@ -53,7 +54,9 @@ struct UpstreamFile {
         for path in paths {
             guard let text = SystemFile.text(path) else { continue }
             let file = ResolvConf(text, realPath: path)
-            let servers = file.nameServers.map { ip in
+            // A node's file may repeat the host's servers for dnsmasq; later paths are more current.
+            let limit = file.owner == .edgevpn ? ResolvConf.serverLimit : Int.max
+            let servers = file.nameServers.prefix(limit).map { ip in
                 SocketAddress(
                     ip: ip, port: 53, scope: file.scopes[ip].map { if_nametoindex($0) } ?? 0)
             }.filter { !isOwn($0) }

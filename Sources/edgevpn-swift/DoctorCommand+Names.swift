@@ -1,5 +1,6 @@
 import Glibc
 import HTTPAPI
+import HostNetwork
 import NetAddress
 import Operations
 import Runtime

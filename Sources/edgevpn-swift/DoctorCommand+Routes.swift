@@ -12,6 +12,10 @@ struct RoutesSection: DoctorSection {
                 fix = "to reach it, start this machine's node with \(option)"
             } else if route.state == .offered, route.acceptedBy == [] {
                 fix = "start the nodes of those who shall reach it with \(option)"
+            } else if route.state == .refused {
+                fix =
+                    "if it overlaps a network here, advertise it under another prefix on its router: "
+                    + "`--route \(route.lan ?? route.network)=PREFIX`"
             }
             let isGood = fix == nil && [.offered, .accepted].contains(route.state)
             return DoctorFinding(

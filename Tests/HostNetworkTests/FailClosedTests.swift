@@ -121,6 +121,10 @@ import Testing
         intent.routes = []
         try host.converge(to: intent)
         #expect(!host.routes.contains { $0.origin == .node })
+        host.routes.removeAll { $0.uses(6) }
+        try host.converge(to: intent)
+        #expect(
+            host.routes.filter { $0.uses(6) }.map(\.destination) == intent.addresses.map(\.prefix))
     }
 
     @Test("A rejected change is reported with its cause")

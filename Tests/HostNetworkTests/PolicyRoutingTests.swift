@@ -31,8 +31,8 @@ import Testing
         let status = try host.converge(to: user()).status
         #expect(
             exceptions(host) == [
-                "10.1.0.0/16", "172.17.0.0/16", "172.20.0.0/16", "192.168.1.0/24", "192.168.7.0/24",
-                "198.51.100.7/32", "2001:db8:aa:1::/64", "fd01::/48", "fe80::/64",
+                "172.17.0.0/16", "172.20.0.0/16", "192.168.1.0/24", "192.168.7.0/24",
+                "198.51.100.7/32", "2001:db8:aa:1::/64", "fe80::/64",
             ])
         #expect(status.findings.map(\.text).joined().contains("198.51.100.7/32 past the exit node"))
     }

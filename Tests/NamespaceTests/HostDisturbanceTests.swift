@@ -28,7 +28,7 @@ extension MeshTests {
 
         private static let targets: [String] = InternetLab.servers + ["192.168.7.9", "fd07::9"]
 
-        /// Counts what anna sends to the servers past the exit node.
+        /// Counts what anna sends to the servers or to the mesh past the tunnel.
         private static let capture: String = """
             table inet capture {
                 counter leaked { }
@@ -36,6 +36,7 @@ extension MeshTests {
                     type filter hook prerouting priority -400;
                     iifname { "wan1", "wan2" } ip daddr 203.0.113.9 counter name leaked
                     iifname { "wan1", "wan2" } ip6 daddr 2001:db8:9::9 counter name leaked
+                    iifname { "wan1", "wan2" } ip daddr 10.1.0.0/16 counter name leaked
                 }
             }
             """
@@ -79,6 +80,10 @@ extension MeshTests {
                 for site in sites { site.node?.send(SIGKILL) }
                 for site in sites { try await site.node?.end(within: waitLimit) }
                 #expect(try await !anna.host.pings(InternetLab.servers[0]))
+                // The query is redirected to the dead node's address.
+                _ = try await anna.host.attempt([
+                    "dig", "+time=1", "+tries=1", "@198.51.100.5", "example.org",
+                ])
                 #expect(try await Self.leaked(lab).contains("packets 0 "))
                 for (site, state) in zip(sites, before) {
                     try await Self.uninstall(site, lab)

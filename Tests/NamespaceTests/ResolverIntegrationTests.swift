@@ -90,6 +90,50 @@ extension MeshTests {
             }
         }
 
+        @Test(
+            "The node restores DNS settings that another program removed",
+            arguments: [ResolverWorld.Manager.resolved, .openresolv, .debianResolvconf, .file])
+        func lostSettingsAreRestored(_ manager: ResolverWorld.Manager) async throws {
+            try await withMesh { mesh in
+                let world = try await ResolverWorld(manager, try await mesh.machine("alpha"))
+                let node = try await world.up("auto")
+                let own = try #require(try await world.machine.status().node.ipv6)
+                let written = "nameserver 192.0.2.53\n"
+                let disturbances =
+                    switch manager {
+                    case .resolved:
+                        [
+                            "busctl call org.freedesktop.resolve1 /org/freedesktop/resolve1 "
+                                + "org.freedesktop.resolve1.Manager RevertLink i "
+                                + "$(ip -o link show edgevpn0 | cut -d: -f1)"
+                        ]
+                    case .openresolv, .debianResolvconf:
+                        ["/usr/local/sbin/resolvconf -d tun0.edgevpn0"]
+                    case .file, .networkManager:
+                        ["umount /etc/resolv.conf", "printf '\(written)' >/etc/resolv.conf"]
+                    }
+                @Sendable func repairs() -> Int {
+                    node.output.components(separatedBy: "restored the DNS").count - 1
+                }
+                for (index, command) in disturbances.enumerated() {
+                    #expect(repairs() == index)
+                    // The new address is a kernel event, which starts a pass.
+                    let script = "\(command) && ip address add 192.0.2.\(100 + index)/24 dev net0"
+                    let done = try await world.run(["sh", "-c", script])
+                    #expect(done.status == 0, "\(done.output)")
+                    try await eventually("the settings are restored after: \(command)") {
+                        let found = try await world.lookUp("alpha")
+                        return found == own && repairs() == index + 1
+                    }
+                    #expect(try await world.lookUp("www.example.com") == ResolverWorld.elsewhere)
+                }
+                node.send(SIGTERM)
+                try await node.end(within: waitLimit)
+                #expect(repairs() == disturbances.count)
+                if manager == .file { #expect(try await world.resolvConf == written) }
+            }
+        }
+
         /// NetworkManager replaces resolv.conf by renaming, which the node's file does not let it;
         /// it also keeps a list of its own, and that is what the node follows.
         @Test(arguments: [SIGTERM, SIGKILL])
@@ -201,7 +245,7 @@ extension MeshTests {
                 _ = try await world.run(["sh", "-c", "echo '# nobody' >/etc/resolv.conf"])
                 let node = try world.start(
                     try world.machine.upCommand + ["--no-mdns", "--dns-integration", "file"])
-                try await node.prints("nobody is known whom other names could be asked")
+                try await node.prints("resolv.conf lists no upstream DNS server yet")
                 #expect(try await world.resolvConf == "# nobody\n")
                 // DHCP is late.
                 _ = try await world.run([

@@ -176,4 +176,8 @@ int clinux_bind_mount(const char *source, const char *target);
 /* Takes the uppermost file off target, also while somebody has it open. */
 int clinux_unmount(const char *target);
 
+/* Delivers UDP and TCP for an address (4 or 16 bytes) and port to the sockets udp and tcp.
+   Returns a descriptor that keeps this in effect, or a negative errno. */
+int clinux_steer(const unsigned char *address, int size, unsigned short port, int udp, int tcp);
+
 #endif

@@ -20,12 +20,13 @@ struct Convergence {
     /// What the last pass changed.
     private(set) var applied: [HostChange] = []
 
-    /// Whether the sysctls still have their values. The kernel announces changes of only some.
-    var sysctlsHold: Bool {
-        ((desired?.sysctls ?? []) + (desired?.forwardingSysctls ?? [])).allSatisfy {
-            Sysctl.read($0.name) == $0.value
-        }
-    }
+    var hasTables: Bool { desired?.tables.isEmpty == false }
+
+    /// The sysctls that the last pass required and could set.
+    private(set) var sysctls: [Sysctl] = []
+
+    /// Whether they still have their values. The kernel announces changes of only some sysctls.
+    var sysctlsHold: Bool { sysctls.allSatisfy { Sysctl.read($0.name) == $0.value } }
 
     /// - Parameter readsFirewall: `false` leaves the firewalls of other programs to the next pass.
     mutating func run(_ intent: HostIntent, readsFirewall: Bool = true) throws(NetlinkError)
@@ -52,6 +53,9 @@ struct Convergence {
                 changes = desired.changes(from: host, skipping: skipped)
             }
             guard !changes.isEmpty, round <= Self.roundLimit else {
+                sysctls = (desired.sysctls + desired.forwardingSysctls).filter {
+                    host.sysctls[$0.name] == $0.value
+                }
                 let status = desired.status(of: host, failures: failures)
                 if host.firewall != nil, desired.flows.isEmpty { usesFirewall = status.hasOpenings }
                 return status

@@ -62,6 +62,7 @@ package enum HostCleanup {
                 result.running.append(name)
                 continue
             }
+            ResolverIntegration.removeLeftovers(interface: name)
             let kept = PersistentDevice.find(name, among: links)
             if let kept { try netlink.removeLink(kept.index) }
             var convergence = Convergence()

@@ -1,6 +1,7 @@
 import Glibc
 import LinuxIO
 import MeshBase
+import NetAddress
 import Synchronization
 
 /// Keeps the host's network configuration equal to an intent, on a thread of its own.
@@ -11,17 +12,8 @@ import Synchronization
 ///          |
 ///     HostStatus, for the node and for `doctor`
 package final class HostReconciler: Sendable {
-    /// A backstop for changes that cause no event.
-    private static let pollInterval: Duration = .seconds(30)
-    /// While there is a problem, or a legacy iptables firewall matters.
-    private static let quickPollInterval: Duration = .seconds(2)
-    private static let sysctlInterval: Duration = .seconds(1)
-    /// Limits the load when another program keeps undoing our changes, and still restores a table
-    /// within a second.
-    private static let pauseLimit: Duration = .milliseconds(400)
-
     private struct Shared {
-        var intent: HostIntent
+        var intent: HostIntent?
         var status: HostStatus = HostStatus()
         var hasStopped: Bool = false
         var cleanup: EndGuard?
@@ -30,14 +22,18 @@ package final class HostReconciler: Sendable {
     private let shared: Mutex<Shared>
     /// Held for a whole pass, so the control thread never takes it.
     private let convergence: Mutex<Convergence> = Mutex(Convergence())
+    private let resolver: ResolverIntegration?
     private let bell: Doorbell
-    private let log: @Sendable (_ text: String, _ isProblem: Bool) -> Void
+    private let log: @Sendable (_ text: String, _ isWarning: Bool) -> Void
 
+    /// - Parameter intent: `nil` for a node without an interface, which manages only the resolver.
     package init(
-        _ intent: HostIntent, log: @escaping @Sendable (_ text: String, _ isProblem: Bool) -> Void
+        _ intent: HostIntent?, resolver: ResolverIntegration? = nil,
+        log: @escaping @Sendable (_ text: String, _ isWarning: Bool) -> Void = { _, _ in }
     ) throws(SystemCallError) {
         shared = Mutex(Shared(intent: intent))
         bell = try Doorbell()
+        self.resolver = resolver
         self.log = log
     }
 
@@ -47,7 +43,7 @@ package final class HostReconciler: Sendable {
     ///
     /// - Parameter cleansUpAfterCrash: whether a child process removes everything if this one is killed.
     package func start(cleansUpAfterCrash: Bool) throws(SystemCallError) -> HostStatus {
-        let intent = shared.withLock { $0.intent }
+        guard let intent = shared.withLock({ $0.intent }) else { return status }
         try? EndGuard.awaitEarlier(lockPath: HostCleanup.lockPath(intent.interface))
         if cleansUpAfterCrash {
             let cleanup = try HostCleanup.startGuard(for: intent)
@@ -72,28 +68,37 @@ package final class HostReconciler: Sendable {
 
     /// Changes the intent without waiting for a pass. New addresses can be bound when it returns.
     package func update(_ edit: (inout HostIntent) -> Void) {
-        let (old, new) = shared.withLock { shared in
-            let old = shared.intent
-            edit(&shared.intent)
-            shared.intent.retiredAddresses.formUnion(
-                Set(old.addresses).subtracting(shared.intent.addresses))
-            return (old, shared.intent)
+        let change = shared.withLock { shared -> (old: HostIntent, new: HostIntent)? in
+            guard let old = shared.intent else { return nil }
+            var new = old
+            edit(&new)
+            new.retiredAddresses.formUnion(Set(old.addresses).subtracting(new.addresses))
+            shared.intent = new
+            return new == old ? nil : (old, new)
         }
-        guard new != old else { return }
-        if new.addresses != old.addresses, let netlink = try? Netlink(),
+        guard let (old, new) = change else { return }
+        let added = new.addresses.filter { !old.addresses.contains($0) }
+        if !added.isEmpty, let netlink = try? Netlink(),
             let index = netlink.index(of: new.interface)
         {
             // The pass reports a failure.
-            for address in new.addresses where !old.addresses.contains(address) {
-                try? netlink.addAddress(address, to: index)
-            }
+            for address in added { try? netlink.addAddress(address, to: index) }
         }
+        bell.ring()
+    }
+
+    /// Points the host's resolver at these addresses, without waiting for a pass.
+    ///
+    /// - Parameter suffixes: domains outside the mesh's zone that the servers resolve as well.
+    package func setDNSServers(_ servers: [IPAddress], suffixes: [String]) {
+        guard let resolver else { return }
+        resolver.setServers(servers, suffixes: suffixes)
         bell.ring()
     }
 
     /// Removes everything but the interface and its addresses.
     ///
-    /// - Parameter keepsKillSwitch: whether traffic stays blocked for the next run, if it is now.
+    /// - Parameter keepsKillSwitch: whether traffic stays blocked until the next run.
     package func stop(keepsKillSwitch: Bool = false) {
         let (intent, cleanup) = shared.withLock { shared in
             defer { shared.cleanup = nil }
@@ -101,6 +106,8 @@ package final class HostReconciler: Sendable {
             return (shared.intent, shared.cleanup)
         }
         bell.ring()
+        resolver?.undo()
+        guard let intent else { return }
         var final = intent.removal
         if keepsKillSwitch, intent.exit?.blocks == true {
             (final.exit, final.addresses) = (intent.exit, intent.addresses)
@@ -114,56 +121,45 @@ package final class HostReconciler: Sendable {
     }
 
     private func loop(_ onChange: () -> Void) throws {
-        let routing = try NetlinkEvents(.routing)
-        // Without nftables in the kernel, there is nothing to watch.
-        let filter = try? NetlinkEvents(.nftables)
-        let poller = try Poller()
-        for descriptor in [bell.descriptor, routing.descriptor, filter?.descriptor] {
-            if let descriptor { try poller.add(descriptor, token: 0) }
-        }
-        var nextPoll = BootInstant.zero
-        var pause = Duration.zero
+        let events = try HostEvents(bell, interface: shared.withLock { $0.intent?.interface } ?? "")
+        var schedule = PassSchedule()
+        var wake = BootInstant.zero
         while true {
-            let began = SystemClock.boot()
-            let isRung = bell.answer()
-            let isRouted = !routing.drain().isEmpty
-            let changedTables = filter.map { $0.drainTables() } ?? []
+            let changes = events.wait(until: wake)
+            let isPoll = schedule.nextPoll <= SystemClock.boot()
             let before = status
-            let wake = convergence.withLock { convergence -> BootInstant? in
-                guard let intent = shared.withLock({ $0.hasStopped ? nil : $0.intent }) else {
-                    return nil
-                }
-                let isPoll = nextPoll <= began
-                let own = Set(NFTable.names(for: intent.interface))
-                let hasOwnChanged = changedTables?.isDisjoint(with: own) != true
-                let hasOtherChanged = changedTables?.isSubset(of: own) != true
-                let hasTables = convergence.desired?.tables.isEmpty == false
-                if hasOwnChanged || isPoll && hasTables { convergence.tables = nil }
-                if hasOtherChanged || isPoll { convergence.firewall = nil }
-                if isRung || isRouted || isPoll || hasOwnChanged
-                    || hasOtherChanged && convergence.usesFirewall || !convergence.sysctlsHold
-                {
-                    pass(&convergence, intent)
-                    let backoff =
-                        convergence.applied.isEmpty ? pause / 2 : pause + .milliseconds(20)
-                    pause = min(max(backoff, SystemClock.boot() - began), Self.pauseLimit)
-                    let isUrgent =
-                        status.findings.contains(where: \.isProblem)
-                        || convergence.usesFirewall && HostFirewall.usesLegacyTables
-                    let due = began + (isUrgent ? Self.quickPollInterval : Self.pollInterval)
-                    nextPoll = isPoll ? due : min(nextPoll, due)
-                }
-                let hasSilentSysctls = convergence.desired.map {
-                    !($0.sysctls + $0.forwardingSysctls).isEmpty
-                }
-                return hasSilentSysctls == true
-                    ? min(nextPoll, began + Self.sysctlInterval) : nextPoll
+            guard let next = convergence.withLock({ handle(changes, &$0, &schedule) }) else {
+                return
             }
-            guard let wake else { return }
             if status != before { onChange() }
-            usleep(UInt32(clamping: Int(pause / .microseconds(1))))
-            _ = poller.wait(until: wake)
+            if changes.network || isPoll, let delay = resolver?.converge() {
+                schedule.poll(by: SystemClock.boot() + delay)
+            }
+            wake = min(next, schedule.nextPoll)
+            usleep(UInt32(clamping: Int(schedule.pause / .microseconds(1))))
         }
+    }
+
+    /// Runs a pass if one is needed. Returns when to wake up next, or `nil` after ``stop``.
+    private func handle(
+        _ changes: HostEvents.Changes, _ convergence: inout Convergence,
+        _ schedule: inout PassSchedule
+    ) -> BootInstant? {
+        let (intent, hasStopped) = shared.withLock { ($0.intent, $0.hasStopped) }
+        guard !hasStopped else { return nil }
+        let start = SystemClock.boot()
+        if changes.otherTables, convergence.usesFirewall { schedule.pollSoon() }
+        let isPoll = schedule.nextPoll <= start
+        if changes.ownTables || isPoll && convergence.hasTables { convergence.tables = nil }
+        if changes.otherTables || isPoll { convergence.firewall = nil }
+        if changes.network || changes.ownTables || isPoll || !convergence.sysctlsHold {
+            if let intent { pass(&convergence, intent) }
+            schedule.recordPass(
+                from: start, to: SystemClock.boot(), madeChanges: !convergence.applied.isEmpty,
+                isUrgent: status.findings.contains(where: \.isProblem)
+                    || intent != nil && convergence.usesFirewall && HostFirewall.usesLegacyTables)
+        }
+        return schedule.nextWake(after: start, checksSysctls: !convergence.sysctls.isEmpty)
     }
 
     private func pass(
@@ -185,12 +181,12 @@ package final class HostReconciler: Sendable {
             case .open(let command):
                 log("opened the firewall: \(command.joined(separator: " "))", false)
             case .loadTables(let tables) where tables == loaded:
-                log("another program changed our firewall rules; restored them", true)
+                log("another program changed the node's firewall rules; restored them", true)
             default: continue
             }
         }
         for finding in after.findings where !before.findings.contains(finding) {
-            log("\(finding.text); \(finding.fix)", finding.isProblem || finding.subject == .exit)
+            log("\(finding.text); \(finding.fix)", true)
         }
     }
 }

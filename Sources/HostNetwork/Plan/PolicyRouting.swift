@@ -113,7 +113,7 @@ struct PolicyRouting {
 
     private func add(_ exit: ExitIntent, to state: inout DesiredState) {
         let table = Self.exitTable
-        state.routes += (localNetworks + topology.meshNetworks).only(family).compacted.map {
+        state.routes += localNetworks.only(family).compacted.map {
             KernelRoute($0, kind: .throw, table: table)
         }
         state.routes += family.defaultRoute.map {
@@ -123,10 +123,10 @@ struct PolicyRouting {
         // route lookup. Without an exit node, the packet threads drop the rest.
         var isCarried = isIPv4
         if case .mesh(let families, _) = exit.path, families.contains(.ipv6) { isCarried = true }
-        if isCarried {
-            let routes = family.defaultRoute.compactMap { state.routeToInterface($0, table: table) }
-            state.routes += routes
-        }
+        // These routes disappear with the interface, so nothing for the mesh leaks after a crash.
+        let intoMesh = isCarried ? family.defaultRoute : topology.meshNetworks.only(family)
+        let routes = intoMesh.compactMap { state.routeToInterface($0, table: table) }
+        state.routes += routes
         for mark in Set(otherMarks.filter(\.isInverted).map(\.mark)).sorted() {
             state.rules.append(
                 KernelRule(
@@ -175,11 +175,18 @@ struct PolicyRouting {
 
     private var killSwitch: [NFTable.Chain] {
         let marks = Set(otherMarks.map { "meta mark & \($0.markMask) == \($0.mark) accept" })
-        let allowed = localNetworks + topology.meshNetworks + AddressRanges.link
+        let allowed = localNetworks + AddressRanges.link
         let block = build.rule(
             "oifname != { \"lo\", \"\(intent.interface)\" }", build.destination(not: allowed),
             "drop")
-        let dhcp = isIPv4 ? "udp sport 68 udp dport 67 accept" : nil
+        let exempt: [String?] = [
+            "meta mark \(ExitIntent.mark) accept",
+            // A redirected DNS query still has the interface of its first destination.
+            "fib daddr type local accept",
+            isIPv4
+                ? "udp sport 68 udp dport 67 accept"
+                : "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept",
+        ]
         // With br_netfilter, traffic within a bridge passes the forward hook too.
         let bridged = topology.bridges.intersection(topology.external).sorted().map {
             build.rule(build.from([$0]), build.to([$0]), "accept")
@@ -187,7 +194,7 @@ struct PolicyRouting {
         return [
             NFTable.Chain(
                 "block_output", "filter hook output priority 0",
-                ["meta mark \(ExitIntent.mark) accept", dhcp] + marks.sorted() + [block]),
+                exempt + marks.sorted() + [block]),
             NFTable.Chain("block_forward", "filter hook forward priority 0", bridged + [block]),
         ]
     }

@@ -2,46 +2,107 @@ import DNS
 import MeshBase
 import NetAddress
 
-/// Names on networks behind machines.
+/// DNS servers on advertised subnets.
 extension Node {
     /// Suffixes that members name at most; each query compares its name with all.
     private static let suffixLimit = 256
 
-    /// Who resolves names on the networks that this machine reaches through members: below the suffixes
-    /// that the machines there name, and the reverse names of each network. Of two networks with one
-    /// suffix the first has it.
+    /// The DNS servers for the subnets that this machine reaches through members: for the suffixes that
+    /// their routers advertise, and for each subnet's reverse zones. If two subnets have the same
+    /// suffix, the first one wins.
     var offeredResolvers: [ResolverRoute] {
-        let speakers = members.keys.sorted().compactMap { members[$0] }
-            .filter { $0.isPresent && $0.facts[.networkResolvers] != nil }
-        guard !speakers.isEmpty else { return [] }
-        var servers: [DNSName: [SocketAddress]] = [:]
+        let routers = presentFacts.filter { $0[.networkResolvers] != nil }.map(SubnetResolvers.init)
+        guard !routers.isEmpty else { return [] }
+        let carried = carriedNetworks
+        var found: [DNSName: ResolverRoute] = [:]
         // A /25 has 128 reverse zones; only so many are made to choose from.
-        for network in carriedNetworks where servers.count < 16 * Self.suffixLimit {
-            let known = NetworkResolver.bySuffix(
-                resolvers(of: network, among: speakers), on: network)
-            servers.merge(known) { first, _ in first }
+        for network in carried where found.count < 16 * Self.suffixLimit {
+            for route in SubnetResolvers.routes(for: network, routers: routers, reachable: carried)
+            where found[route.suffix] == nil {
+                found[route.suffix] = route
+            }
         }
-        return servers.filter { !names.owns($0.key) }.sorted { $0.key < $1.key }
-            .prefix(Self.suffixLimit).map { ResolverRoute(suffix: $0.key, upstreams: $0.value) }
+        let foreign = found.values.filter { !names.owns($0.suffix) }
+        return Array(foreign.sorted { $0.suffix < $1.suffix }.prefix(Self.suffixLimit))
     }
 
-    /// The name servers on a network, as machines that offer it say.
-    private func resolvers(of network: IPPrefix, among machines: [Member]) -> [NetworkResolver] {
-        machines.filter { $0.facts.offeredNetworks.contains(network) }
-            .flatMap(\.facts.networkResolvers).filter { network.contains($0.server.ip) }
-    }
-
-    /// Those of a network behind any machine, this one included.
+    /// The DNS servers on a subnet of any machine, this one included, at their advertised addresses.
     func resolvers(of network: IPPrefix) -> [NetworkResolver] {
-        let own = routes.offered.contains(network) ? configuration.networkResolvers : []
-        let present = members.keys.sorted().compactMap { members[$0] }.filter(\.isPresent)
         var found: [NetworkResolver] = []
-        for resolver in own.filter({ network.contains($0.server.ip) })
-            + resolvers(of: network, among: present) where !found.contains(resolver)
-        {
+        for resolver in routers(of: network).flatMap({ SubnetResolvers($0).servers(on: network) })
+        where !found.contains(resolver) {
             found.append(resolver)
         }
         return found
+    }
+
+    /// The real LAN of a subnet that is advertised under another prefix.
+    func lan(of network: IPPrefix) -> IPPrefix? {
+        routers(of: network).compactMap { $0.mappedNetworks[network] }.first
+    }
+
+    /// The facts of the machines that advertise a subnet; this machine counts while it is detached, too.
+    private func routers(of network: IPPrefix) -> [MachineFacts] {
+        var own = MachineFacts()
+        own.offeredNetworks = routes.offered
+        own.mappedNetworks = configuration.mappedNetworks
+        own.networkResolvers = configuration.networkResolvers
+        return ([own] + presentFacts).filter { $0.offeredNetworks.contains(network) }
+    }
+
+    private var presentFacts: [MachineFacts] {
+        members.keys.sorted().compactMap { members[$0] }.filter(\.isPresent).map(\.facts)
+    }
+}
+
+/// The DNS servers that one router advertises, as members reach them.
+///
+/// A router publishes the real address of each server. For a mapped subnet that address is outside the
+/// advertised prefix, so releases that cannot translate the responses ignore the server.
+package struct SubnetResolvers: Sendable {
+    private let networks: [IPPrefix]
+    private let mappings: [PrefixMapping]
+    private let resolvers: [NetworkResolver]
+
+    package init(_ facts: MachineFacts) {
+        let mappings = facts.prefixMappings
+        self.mappings = mappings
+        networks = facts.offeredNetworks
+        resolvers = facts.networkResolvers.map { resolver in
+            guard let ip = mappings.compactMap({ $0.map(resolver.server.ip) }).first else {
+                return resolver
+            }
+            var mapped = resolver
+            mapped.server = SocketAddress(ip: ip, port: resolver.server.port)
+            return mapped
+        }
+    }
+
+    fileprivate func servers(on network: IPPrefix) -> [NetworkResolver] {
+        networks.contains(network) ? resolvers.filter { network.contains($0.server.ip) } : []
+    }
+
+    /// The routes for a subnet's suffixes and reverse zones, in no particular order.
+    ///
+    /// - Parameter reachable: the subnets that this machine reaches.
+    package static func routes(
+        for network: IPPrefix, routers: [SubnetResolvers], reachable: [IPPrefix]
+    ) -> [ResolverRoute] {
+        let routers = routers.filter { $0.networks.contains(network) }
+        var servers = NetworkResolver.bySuffix(
+            routers.flatMap { $0.servers(on: network) }, on: network)
+        if servers.isEmpty {
+            // No other server knows a mapped prefix. Typically this is the IPv6 prefix of a site whose
+            // DNS server is specified by its IPv4 address.
+            let others = routers.filter { $0.mappings.contains { $0.advertised == network } }
+                .flatMap { router in reachable.flatMap(router.servers(on:)) }
+            servers = NetworkResolver.bySuffix(others, on: network)
+            for other in others { servers[other.suffix] = nil }
+        }
+        let mappings = routers.first { !$0.mappings.isEmpty }?.mappings ?? []
+        return servers.map {
+            ResolverRoute(suffix: $0.key, upstreams: $0.value, mappings: mappings)
+        }
     }
 }
 

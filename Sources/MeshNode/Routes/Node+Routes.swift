@@ -12,6 +12,7 @@ extension Node {
     mutating func publishNetworks() {
         var facts = records.facts
         facts.offeredNetworks = routes.advertised
+        facts.mappedNetworks = configuration.mappedNetworks
         facts.acceptedNetworks = routes.accepted
         facts.podNetworks = routes.pods.local.networks
         facts.networkResolvers = configuration.networkResolvers
@@ -80,7 +81,8 @@ extension Node {
         machines.merge(dead) { present, _ in present }
         return machines.sorted { $0.key < $1.key }.map { network, machines in
             RouteStatus(
-                network: network, offeredBy: machines, acceptedBy: machinesAccepting(network),
+                network: network, lan: lan(of: network), offeredBy: machines,
+                acceptedBy: machinesAccepting(network),
                 resolvers: resolvers(of: network), state: routeState(of: network))
         }
     }
@@ -119,6 +121,8 @@ package struct RouteStatus: Hashable, Sendable {
     }
 
     package var network: IPPrefix
+    /// The real LAN, if ``network`` is another prefix that it is advertised under.
+    package var lan: IPPrefix?
     /// Those that are there, this machine first; those that died where nobody else offers it.
     package var offeredBy: [NodeID]
     /// The other machines that are there and take it, if they can.

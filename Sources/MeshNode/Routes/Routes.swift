@@ -18,6 +18,8 @@ import NetAddress
 struct Routes: Sendable {
     /// Behind this machine, for the others.
     let offered: [IPPrefix]
+    /// The real LAN of each one that is advertised under another prefix.
+    private let mapped: [IPPrefix: IPPrefix]
     /// Networks of pods, which need no choice.
     var pods: PodRoutes
     /// Those to which this machine has had a route of its own.
@@ -50,6 +52,7 @@ struct Routes: Sendable {
 
     init(_ configuration: NodeConfiguration) {
         offered = Set(configuration.offeredNetworks).sorted()
+        mapped = configuration.mappedNetworks
         pods = PodRoutes(configuration.pods)
         accepted = configuration.acceptedNetworks
         outside = configuration.outsideNetworks
@@ -68,7 +71,7 @@ struct Routes: Sendable {
     }
 
     private func reaches(_ network: IPPrefix) -> Bool {
-        outside.contains { $0.isLinked && $0.block.overlaps(network) }
+        outside.contains { $0.isLinked && $0.block.overlaps(mapped[network] ?? network) }
     }
 
     /// What a member carries.

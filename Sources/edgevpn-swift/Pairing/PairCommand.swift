@@ -93,7 +93,7 @@ struct PairWaitCommand: ParsableCommand {
     /// Lets members in while the machine is to be found.
     private func openFirewall() -> HostReconciler? {
         let port = PairingNetwork.port
-        let firewall = try? HostReconciler(HostIntent(openingPort: port)) { _, _ in }
+        let firewall = try? HostReconciler(HostIntent(openingPort: port))
         guard let status = try? firewall?.start(cleansUpAfterCrash: false) else { return nil }
         if let failure = status.failures.first {
             let commands = HostFirewall.read()?.remedies(for: .input(toUDPPort: port)) ?? []

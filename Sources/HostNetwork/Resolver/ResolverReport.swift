@@ -13,15 +13,12 @@ package struct ResolverReport: Hashable, Sendable {
 
     /// `nil` when there is no resolv.conf.
     package init?() {
-        guard let real = SystemFile.realPath(ResolvConf.path),
-            let text = SystemFile.text(ResolvConf.path)
-        else { return nil }
-        let file = ResolvConf(text, realPath: real)
+        guard let file = ResolvConf.current else { return nil }
         owner = file.owner
-        path = real
+        path = file.path
         nameServers = file.nameServers.map { "\($0)" }
         search = file.search
-        hasResolvconf = ResolverIntegration.resolvconfProgram != nil
+        hasResolvconf = ResolvconfRecord.program != nil
         hasMessageBus = (try? SystemBus()) != nil
     }
 }

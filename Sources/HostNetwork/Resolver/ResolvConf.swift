@@ -1,7 +1,9 @@
+import LinuxIO
 import NetAddress
 
 /// A resolv.conf (resolv.conf(5)), and who looks after it.
 package struct ResolvConf: Hashable, Sendable {
+    package let text: String
     /// The addresses of the `nameserver` lines, in their order.
     package var nameServers: [IPAddress] = []
     /// The interfaces behind link-local ones, as in `fe80::1%eth0`.
@@ -26,11 +28,20 @@ package struct ResolvConf: Hashable, Sendable {
     }
 
     package static let path = "/etc/resolv.conf"
+    /// glibc and musl read this many servers.
+    package static let serverLimit = 3
     /// The first words of the first line of files that this program writes.
     static let marker = "# edgevpn-swift"
 
+    /// The file that programs see now; `nil` when there is none.
+    static var current: ResolvConf? {
+        guard let real = SystemFile.realPath(path) else { return nil }
+        return SystemFile.text(real).map { ResolvConf($0, realPath: real) }
+    }
+
     /// - Parameter realPath: the path behind all symbolic links.
     package init(_ text: String, realPath: String) {
+        self.text = text
         owner = ResolvConf.owner(text, realPath)
         path = realPath
         origin = text.split(whereSeparator: \.isNewline).first {
@@ -67,15 +78,25 @@ package struct ResolvConf: Hashable, Sendable {
         return text.contains("nameserver 127.0.0.53") ? .systemdResolved : .nobody
     }
 
-    /// The file that asks `servers` first and keeps what the machine's own one says otherwise.
-    func asking(_ servers: [IPAddress], zone: String, tag: String) -> String {
+    /// The file that points at `servers` and keeps this one's search domains and options.
+    ///
+    /// - Parameter listsUpstreams: keeps this file's servers too, after the three lines that C libraries
+    ///   read. dnsmasq reads all lines but ignores local addresses, and would have no upstream left.
+    func asking(_ servers: [IPAddress], zone: String, header: String, listsUpstreams: Bool)
+        -> String
+    {
         var lines = [
-            "\(ResolvConf.marker) \(tag)",
-            "# It lies over the machine's own file while the node runs.",
+            header, "# This file is mounted over the host's resolv.conf while the node runs.",
+            "search \(([zone] + search.filter { $0 != zone }).joined(separator: " "))",
         ]
-        // glibc reads at most six domains and three servers.
-        lines.append("search \(([zone] + search.filter { $0 != zone }).joined(separator: " "))")
-        lines += servers.prefix(3).map { "nameserver \($0)" }
+        let own = listsUpstreams ? servers + servers + servers : servers
+        lines += own.prefix(Self.serverLimit).map { "nameserver \($0)" }
+        if listsUpstreams {
+            lines.append("# For dnsmasq. The C library reads only the first three servers.")
+            lines += nameServers.map { ip in
+                "nameserver \(ip)" + (scopes[ip].map { "%\($0)" } ?? "")
+            }
+        }
         if !options.isEmpty { lines.append("options \(options.joined(separator: " "))") }
         return lines.joined(separator: "\n") + "\n"
     }

@@ -1,5 +1,5 @@
 import NetAddress
-import Runtime
+import HostNetwork
 import Testing
 
 @Suite("A resolver is joined unasked only where nothing is lost") struct ResolverEnvironmentTests {

@@ -1,5 +1,6 @@
 import Glibc
 import LinuxIO
+import MeshBase
 import NetAddress
 
 /// What a node sees around the machine's resolver. It decides whether the node may join it although
@@ -18,6 +19,8 @@ package struct ResolverEnvironment: Hashable, Sendable {
 
     package var view = View.machine
     package var isRoot = true
+    /// Whether the host booted less than a minute ago, so that ``writers`` may still start.
+    package var isBooting = false
     package var addresses: Set<IPAddress> = []
     /// Running programs that replace resolv.conf when they learn of other name servers.
     package var writers: [String] = []
@@ -55,13 +58,14 @@ package struct ResolverEnvironment: Hashable, Sendable {
 
 extension ResolverEnvironment {
     /// Looks at this process, its machine and the programs that run there.
-    static func observe() -> ResolverEnvironment {
+    package static func observe() -> ResolverEnvironment {
         var found = ResolverEnvironment()
         found.isRoot = geteuid() == 0
         found.view = observeView()
         let interfaces = try? Netlink().interfaces()
         found.addresses = Set((interfaces ?? []).flatMap { $0.addresses.map(\.ip) })
-        found.writers = observeWriters()
+        found.isBooting = SystemClock.boot() < BootInstant(nanoseconds: 60_000_000_000)
+        if !found.isBooting { found.writers = observeWriters() }
         return found
     }
 

@@ -1,5 +1,5 @@
 import NetAddress
-import Runtime
+import HostNetwork
 import Testing
 
 @Test func nameServersOfALinkKeepTheirInterface() throws {

@@ -1,0 +1,81 @@
+import Glibc
+import LinuxIO
+
+/// The node's own resolv.conf, bind-mounted over the host's.
+package struct ResolvConfMount: Sendable {
+    /// A copy of the covered file, where the DNS server finds its upstreams.
+    package static let originalFile = "\(RunDirectory.path)/resolv.conf.original"
+
+    let tag: String
+
+    init(interface: String) {
+        tag = interface.isEmpty ? "-" : interface
+    }
+
+    /// The first line of the node's file.
+    var header: String { "\(ResolvConf.marker) \(tag)" }
+    private var ownFile: String { "\(RunDirectory.path)/resolv.conf.\(tag)" }
+
+    /// The host's file and the mount; the other fields stay empty.
+    func observe() -> ResolverState {
+        var host = ResolverState()
+        host.file = ResolvConf.current
+        guard let visible = host.file, isMounted(on: visible.path) else { return host }
+        host.mounted = visible.text
+        // If the run directory was deleted, the mount cannot be rewritten and has to be replaced.
+        let saved = FileStamp(ownFile) == nil ? nil : SystemFile.text(Self.originalFile)
+        host.file = saved.map { ResolvConf($0, realPath: visible.path) }
+        return host
+    }
+
+    private func isMounted(on path: String) -> Bool {
+        if let own = FileStamp(ownFile), own == FileStamp(path) { return true }
+        return SystemFile.text(path)?.hasPrefix(header + "\n") ?? false
+    }
+
+    func mount(_ text: String, original: String) throws(IntegrationProblem) {
+        try unmount()
+        do throws(SystemCallError) {
+            try SystemFile.write(original, to: Self.originalFile)
+            try SystemFile.write(text, to: ownFile)
+            try SystemFile.write(SystemFile.realPath(ResolvConf.path) ?? "", to: targetFile)
+            try SystemFile.cover(ResolvConf.path, with: ownFile)
+        } catch {
+            throw .system(error)
+        }
+    }
+
+    func rewrite(_ text: String) throws(IntegrationProblem) {
+        do throws(SystemCallError) {
+            try SystemFile.write(text, to: ResolvConf.path)
+        } catch {
+            throw .system(error)
+        }
+    }
+
+    /// Holds the mount point, which resolv.conf no longer leads to after its link is replaced.
+    private var targetFile: String { "\(ownFile).target" }
+
+    /// Unmounts the node's file if it is mounted, and deletes it.
+    ///
+    /// - Parameter replacement: new content for the host's file.
+    func unmount(replacement: String? = nil) throws(IntegrationProblem) {
+        var wasMounted = false
+        do throws(SystemCallError) {
+            for path in [ResolvConf.path, SystemFile.text(targetFile) ?? ""]
+            where isMounted(on: path) {
+                try SystemFile.uncover(path)
+                wasMounted = true
+            }
+            guard wasMounted else { return }
+            for path in [ownFile, targetFile, Self.originalFile] { unlink(path) }
+            if let replacement { try SystemFile.write(replacement, to: ResolvConf.path) }
+        } catch {
+            throw .system(error)
+        }
+        // NetworkManager could not replace its file while the mount was there.
+        if ResolvConf.current?.owner == .networkManager, let program = ChildProgram.find("nmcli") {
+            _ = try? ChildProgram.run([program, "general", "reload", "dns-rc"])
+        }
+    }
+}

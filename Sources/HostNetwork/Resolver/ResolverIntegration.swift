@@ -1,0 +1,196 @@
+import Configuration
+import Glibc
+import LinuxIO
+import NetAddress
+import Synchronization
+
+/// Points the host's resolver at this node, and undoes that.
+///
+///     observe    ResolvConfMount, ResolvconfRecord, ResolvedLink, ResolverEnvironment
+///     decide     ResolverPlan
+///     apply      the first three again
+///
+/// The mount and the record would outlive a killed node, so a child process (the guard) removes them
+/// when the node exits. systemd-resolved forgets a link when the interface is deleted.
+package final class ResolverIntegration: Sendable {
+    /// The guard's first argument; the interface name follows.
+    package static let guardArgument = "internal-resolver-guard"
+
+    private let reverseZones: [String]
+    private let isUnasked: Bool
+    private let mount: ResolvConfMount
+    private let record: ResolvconfRecord
+    private let link: ResolvedLink
+    private let tell: @Sendable (String, _ isProblem: Bool) -> Void
+    /// Has its own lock, because a pass holds the other one while it runs programs.
+    private let desired: Mutex<(goal: ResolverGoal, isSet: Bool)>
+    private let session = Mutex(Session())
+
+    private struct Session {
+        var endGuard: EndGuard?
+        /// Observing it scans /proc, so it is kept until resolv.conf changes.
+        var environment: (value: ResolverEnvironment, file: ResolvConf?)?
+        /// Only keeps the log from repeating itself.
+        var logged: (goal: ResolverGoal, outcome: Result<DNSIntegrationChoice, IntegrationProblem>)?
+        var hasEnded = false
+    }
+
+    /// - Parameters:
+    ///   - isUnasked: integrates only where that breaks nothing.
+    ///   - interface: the TUN device's name; empty without one.
+    ///   - reverseZones: of the overlay, without final dots.
+    ///   - tell: logs one sentence.
+    package init(
+        _ choice: DNSIntegrationChoice, isUnasked: Bool, interface: String, zone: String,
+        reverseZones: [String],
+        tell: @escaping @Sendable (String, _ isProblem: Bool) -> Void
+    ) {
+        let goal = ResolverGoal(
+            choice: choice, interface: interface, zone: zone, domains: [], servers: [])
+        desired = Mutex((goal, false))
+        mount = ResolvConfMount(interface: interface)
+        record = ResolvconfRecord(interface: interface)
+        link = ResolvedLink(interface: interface)
+        self.isUnasked = isUnasked
+        self.reverseZones = reverseZones
+        self.tell = tell
+    }
+
+    /// Stores the desired state for the next ``converge()``. Never blocks.
+    ///
+    /// - Parameters:
+    ///   - servers: the node's overlay addresses that listen on port 53.
+    ///   - suffixes: domains outside the zone that the node resolves as well.
+    func setServers(_ servers: [IPAddress], suffixes: [String]) {
+        desired.withLock { desired in
+            desired.goal.servers = servers
+            desired.goal.domains = reverseZones + suffixes
+            desired.isSet = true
+        }
+    }
+
+    /// Runs one pass. It may run programs, but not on a converged host, and it never sleeps.
+    ///
+    /// - Returns: the delay until the next pass if this one is waiting for something, else `nil`.
+    func converge() -> Duration? {
+        let (goal, isSet) = desired.withLock { $0 }
+        guard isSet, goal.choice != .off else { return nil }
+        return session.withLock { session -> Duration? in
+            guard !session.hasEnded else { return nil }
+            var plan = ResolverPlan(goal, observe(goal, &session))
+            var outcome = apply(plan, &session)
+            if outcome == nil {
+                plan = ResolverPlan(goal, observe(goal, &session))
+                outcome = apply(plan, &session)
+            }
+            guard let outcome else { return .seconds(2) }
+            defer { session.logged = (goal, outcome) }
+            let isNew = session.logged?.outcome != outcome
+            switch outcome {
+            case .success(let method):
+                if isNew {
+                    tell("the machine's names come through \(method.rawValue)", false)
+                } else if !plan.steps.isEmpty, session.logged?.goal == goal {
+                    tell(
+                        "restored the DNS settings (\(method.rawValue)) after an outside change",
+                        false)
+                }
+                return nil
+            case .failure(let problem):
+                if isNew {
+                    tell("the machine's resolver stays as it is: \(problem)", problem.isFault)
+                }
+                return problem.retryDelay
+            }
+        }
+    }
+
+    private func observe(_ goal: ResolverGoal, _ session: inout Session) -> ResolverState {
+        var host = mount.observe()
+        host.hasDnsmasq = ChildProgram.find("dnsmasq") != nil
+        host.record = record.observe(host.file)
+        if goal.method(for: host.file) == .resolved { host.link = link.observe() }
+        guard isUnasked else { return host }
+        if let known = session.environment, known.file == host.file, !known.value.isBooting {
+            host.environment = known.value
+        } else {
+            host.environment = ResolverEnvironment.observe()
+            session.environment = host.environment.map { ($0, host.file) }
+        }
+        return host
+    }
+
+    private func apply(
+        _ plan: ResolverPlan, _ session: inout Session
+    ) -> Result<DNSIntegrationChoice, IntegrationProblem>? {
+        let needsGuard = [.success(.file), .success(.resolvconf)].contains(plan.outcome)
+        let removes = plan.outcome != .success(.resolved) && !plan.steps.isEmpty
+        do throws(IntegrationProblem) {
+            // The lock comes first: a node in another network namespace may use the same files.
+            if needsGuard || removes, session.endGuard == nil {
+                session.endGuard = try startGuard()
+            }
+            for step in plan.steps {
+                switch step {
+                case .mount(let text, let original): try mount.mount(text, original: original)
+                case .rewriteMounted(let text): try mount.rewrite(text)
+                case .unmount(let replacement): try mount.unmount(replacement: replacement)
+                case .addRecord(let text): try record.add(text)
+                case .deleteRecord: try record.delete()
+                case .setLink(let settings): try link.set(settings)
+                case .revertLink: try link.revert()
+                }
+            }
+            return plan.outcome
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    private func startGuard() throws(IntegrationProblem) -> EndGuard {
+        do throws(SystemCallError) {
+            try SystemFile.makeDirectory(RunDirectory.path)
+            return try EndGuard(
+                ["/proc/self/exe", Self.guardArgument, link.interface],
+                lockPath: "\(RunDirectory.path)/resolver.\(mount.tag).lock", timeout: 0)
+        } catch {
+            throw error.code == EWOULDBLOCK ? .locked : .system(error)
+        }
+    }
+
+    /// Removes everything; later passes do nothing.
+    func undo() {
+        let goal = desired.withLock { $0.goal }
+        session.withLock { session in
+            session.hasEnded = true
+            if session.logged?.outcome == .success(.resolved) { try? link.revert() }
+            guard let endGuard = session.endGuard else { return }
+            session.endGuard = nil
+            if let text = mount.observe().overwrite(ownServers: goal.servers) {
+                try? mount.unmount(replacement: text)
+            }
+            if !endGuard.release() { _ = Self.removeFiles(interface: goal.interface) }
+        }
+    }
+
+    /// Removes what a node left behind when its guard was killed too. The node must not be running.
+    static func removeLeftovers(interface: String) {
+        _ = removeFiles(interface: interface)
+        try? ResolvedLink(interface: interface).revert()
+    }
+
+    /// Returns whether it succeeded.
+    private static func removeFiles(interface: String) -> Bool {
+        let isUnmounted = (try? ResolvConfMount(interface: interface).unmount()) != nil
+        let record = ResolvconfRecord(interface: interface)
+        guard record.observe(ResolvConf.current) != nil else { return isUnmounted }
+        return (try? record.delete()) != nil && isUnmounted
+    }
+
+    /// The guard's main function: waits for the node to exit, cleans up, and returns an exit code.
+    package static func runGuard(_ arguments: [String]) -> Int32 {
+        guard arguments.count == 1 else { return 2 }
+        EndGuard.awaitEnd()
+        return removeFiles(interface: arguments[0]) ? 0 : 1
+    }
+}

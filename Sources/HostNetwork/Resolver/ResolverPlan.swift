@@ -1,0 +1,143 @@
+import Configuration
+import NetAddress
+
+/// What the host's resolver should do.
+package struct ResolverGoal: Hashable, Sendable {
+    package var choice: DNSIntegrationChoice
+    /// The mesh interface; empty without one.
+    package var interface: String
+    package var zone: String
+    /// Other domains that the node resolves: reverse zones, and suffixes of accepted subnets.
+    package var domains: [String]
+    /// The node's addresses that listen on port 53.
+    package var servers: [IPAddress]
+
+    package init(
+        choice: DNSIntegrationChoice, interface: String, zone: String, domains: [String],
+        servers: [IPAddress]
+    ) {
+        self.choice = choice
+        self.interface = interface
+        self.zone = zone
+        self.domains = domains
+        self.servers = servers
+    }
+
+    /// The method for a host with this resolv.conf; never `auto`.
+    func method(for file: ResolvConf?) -> DNSIntegrationChoice {
+        guard choice == .auto else { return choice }
+        return switch file?.owner {
+        case .systemdResolved where !interface.isEmpty: .resolved
+        case .resolvconf: .resolvconf
+        default: .file
+        }
+    }
+}
+
+/// The observed state of the host's resolver.
+package struct ResolverState: Sendable {
+    /// The host's own resolv.conf. While this node's file is mounted over it, this is the saved copy.
+    package var file: ResolvConf?
+    /// The content of this node's file, if it is mounted.
+    package var mounted: String?
+    /// This node's resolvconf record.
+    package var record: ResolvConf?
+    /// The mesh interface's settings in systemd-resolved; observed only where that is the method.
+    package var link: Result<ResolvedLink.Settings, IntegrationProblem>?
+    /// Whether dnsmasq is installed, so that it may start and read the mounted file.
+    package var hasDnsmasq = false
+    /// Observed only when the operator did not request the integration.
+    package var environment: ResolverEnvironment?
+
+    package init() {}
+}
+
+/// The changes that take the host from a ``ResolverState`` to a ``ResolverGoal``.
+package struct ResolverPlan: Hashable, Sendable {
+    package enum Step: Hashable, Sendable {
+        /// Saves the host's file, and mounts a file with `text` over it.
+        case mount(text: String, original: String)
+        case rewriteMounted(String)
+        /// Unmounts the node's file, then writes `replacement` to the host's file.
+        case unmount(replacement: String?)
+        case addRecord(String)
+        case deleteRecord
+        case setLink(ResolvedLink.Settings)
+        case revertLink
+    }
+
+    package private(set) var steps: [Step] = []
+    /// The method in use after the steps, or why there is none. `nil` when the steps uncover a file
+    /// that must be observed first.
+    package private(set) var outcome: Result<DNSIntegrationChoice, IntegrationProblem>?
+
+    package init(_ goal: ResolverGoal, _ host: ResolverState) {
+        let replacement = host.overwrite(ownServers: goal.servers)
+        if host.mounted != nil, host.file == nil || replacement != nil {
+            steps = [.unmount(replacement: replacement)]
+            return
+        }
+        var method: DNSIntegrationChoice? = goal.method(for: host.file)
+        do throws(IntegrationProblem) {
+            steps = try Self.steps(goal, host)
+            outcome = method.map { .success($0) }
+        } catch {
+            outcome = .failure(error)
+            method = nil
+        }
+        // Whatever is not in use must go: it may point at an address that no longer responds.
+        if method != .file, host.mounted != nil { steps.append(.unmount(replacement: nil)) }
+        if method != .resolvconf, host.record != nil { steps.append(.deleteRecord) }
+        if method == nil, case .success(let link) = host.link, !link.servers.isEmpty {
+            steps.append(.revertLink)
+        }
+    }
+
+    private static func steps(
+        _ goal: ResolverGoal, _ host: ResolverState
+    ) throws(IntegrationProblem) -> [Step] {
+        guard let first = goal.servers.first else { throw .answersNothing }
+        if let environment = host.environment {
+            guard let file = host.file else { throw .noUpstreams }
+            if environment.isBooting, file.owner == .nobody { throw .booting }
+            if let objection = environment.objection(to: file) { throw .unasked(objection) }
+        }
+        let hasUpstreams = host.file?.nameServers.contains { !goal.servers.contains($0) } ?? false
+        switch goal.method(for: host.file) {
+        case .resolved:
+            let wanted = ResolvedLink.Settings(
+                servers: Set(goal.servers), searchDomains: [goal.zone],
+                routingDomains: Set(goal.domains).subtracting([goal.zone]), isDefaultRoute: false)
+            return try host.link?.get() == wanted ? [] : [.setLink(wanted)]
+        case .resolvconf:
+            guard hasUpstreams || host.record != nil else { throw .noUpstreams }
+            if host.record?.nameServers == [first], host.record?.search == [goal.zone] { return [] }
+            // One server only: glibc and Debian's resolvconf keep three, and the node finds its
+            // upstreams among the others.
+            return [.addRecord("search \(goal.zone)\nnameserver \(first)\n")]
+        case .file:
+            guard let file = host.file, hasUpstreams else { throw .noUpstreams }
+            guard file.owner != .edgevpn else {
+                throw .refused(ResolvConf.path, "another node manages it")
+            }
+            let header = ResolvConfMount(interface: goal.interface).header
+            let text = file.asking(
+                goal.servers, zone: goal.zone, header: header, listsUpstreams: host.hasDnsmasq)
+            if host.mounted == nil { return [.mount(text: text, original: file.text)] }
+            return host.mounted == text ? [] : [.rewriteMounted(text)]
+        case .auto, .off: return []
+        }
+    }
+}
+
+extension ResolverState {
+    /// A new resolv.conf that another program wrote into the node's mounted file. The program meant to
+    /// write the host's file. An edited copy of the node's file does not count.
+    func overwrite(ownServers: [IPAddress]) -> String? {
+        guard let mounted else { return nil }
+        let written = ResolvConf(mounted, realPath: ResolvConf.path)
+        let isForeign =
+            written.owner != .edgevpn && !written.nameServers.contains(where: ownServers.contains)
+        return isForeign && !written.nameServers.isEmpty ? mounted : nil
+    }
+}
