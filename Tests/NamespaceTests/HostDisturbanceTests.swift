@@ -28,6 +28,8 @@ extension MeshTests {
 
         private static let targets: [String] = InternetLab.servers + ["192.168.7.9", "fd07::9"]
 
+        private static let limit: Duration = .seconds(setting("RECOVERY_SECONDS", default: 20))
+
         /// Counts what anna sends to the servers or to the mesh past the tunnel.
         private static let capture: String = """
             table inet capture {
@@ -73,6 +75,10 @@ extension MeshTests {
                     try await Self.apply(disturbance, to: &sites[index], lab)
                     let story = "\(disturbance) on \(sites[index].machine.name)"
                     times.append(try await Self.recovers(sites, story))
+                    try await eventually("the tables are back after \(story)", within: Self.limit) {
+                        try await sites[index].machine.host.shell("nft list tables").contains(
+                            "edgevpn")
+                    }
                     #expect(try await Self.leaked(lab).contains("packets 0 "), "\(story)")
                 }
                 report("traffic flows again after a disturbance", times)
@@ -160,7 +166,6 @@ extension MeshTests {
         /// Returns how long it took until all traffic flowed.
         private static func recovers(_ sites: [Site], _ story: String) async throws -> Duration {
             let began = ContinuousClock.now
-            let limit = Duration.seconds(setting("RECOVERY_SECONDS", default: 20))
             do {
                 try await eventually(story, within: limit) {
                     try await sites[0].machine.host.pings(all: targets)

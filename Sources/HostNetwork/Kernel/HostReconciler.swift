@@ -126,13 +126,14 @@ package final class HostReconciler: Sendable {
         var wake = BootInstant.zero
         while true {
             let changes = events.wait(until: wake)
-            let isPoll = schedule.nextPoll <= SystemClock.boot()
+            let duePoll = schedule.nextPoll
             let before = status
             guard let next = convergence.withLock({ handle(changes, &$0, &schedule) }) else {
                 return
             }
             if status != before { onChange() }
-            if changes.network || isPoll, let delay = resolver?.converge() {
+            let hasPolled = duePoll <= SystemClock.boot()
+            if changes.network || hasPolled, let delay = resolver?.converge() {
                 schedule.poll(by: SystemClock.boot() + delay)
             }
             wake = min(next, schedule.nextPoll)
