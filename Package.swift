@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// The layers, lowest first: docs/architecture.md draws them, and Tests/LayeringTests
+// The layers, lowest first: docs/development/architecture.md draws them, and Tests/LayeringTests
 // enforces that dependencies go down only.
 
 /// Warnings are errors where the project is verified, and warnings where it is being changed.

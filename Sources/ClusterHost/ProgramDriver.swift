@@ -30,7 +30,7 @@ extension DatastoreRunner {
 /// It is called as `PATH VERB NAME=VALUE ...` with nothing to read, no secret in its arguments, an
 /// environment of PATH alone, and a minute each (`run` aside). It answers with its exit code, with
 /// what it prints and, when it fails, with the last line of its error output.
-/// docs/how-to/bring-your-own-datastore.md lists the verbs.
+/// docs/reference/datastore-drivers.md lists the verbs.
 package final class ProgramDriver: DatastoreDriver {
     private let path: String
     private let interface: String

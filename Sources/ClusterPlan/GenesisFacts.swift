@@ -2,7 +2,7 @@ import Cryptography
 import MeshBase
 
 /// What is certified together with READY, besides the authority: the facts of the outcome
-/// (docs/protocols/founding.md).
+/// (docs/development/protocols/founding.md).
 ///
 ///     each    tag (1), length (1), value; each tag once, ascending
 ///     tag 1   hash (32) of the settings that all servers share

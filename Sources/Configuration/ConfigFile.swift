@@ -2,7 +2,7 @@
 // indented `- value` list below it; plain and quoted scalars on one line, and comments. Every text
 // that this reader accepts means the same to any YAML parser with string scalars. What else YAML
 // has (nesting, anchors, tags, block scalars) no option needs, and is refused with its line. A
-// general parser would bring all of Foundation along; docs/decisions/0002-what-the-daemon-links.md
+// general parser would bring all of Foundation along; docs/development/decisions/0002-what-the-daemon-links.md
 // has the figures.
 
 /// One `key: value` of a configuration file; a list has several values.

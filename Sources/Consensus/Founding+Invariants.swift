@@ -1,7 +1,7 @@
 import MeshBase
 
 /// What must be true of one node after every step, whatever it was told (the invariants of
-/// docs/protocols/founding.md, as far as one node can see them). A node that finds one broken
+/// docs/development/protocols/founding.md, as far as one node can see them). A node that finds one broken
 /// stops: going on could found a second cluster.
 extension Founding {
     /// The one that is broken, in words.

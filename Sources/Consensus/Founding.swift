@@ -11,7 +11,7 @@ import MeshBase
 ///
 /// Any two quorums share a voter that remembers, so a register has one value; a granter of a hold
 /// keeps `abandoned` out for longer than the owner's datastore runs. The rules and their limits
-/// are in docs/protocols/founding.md.
+/// are in docs/development/protocols/founding.md.
 package struct Founding: Sendable {
     package internal(set) var configuration: FoundingConfiguration
     let policy: GenesisPolicy?

@@ -1,6 +1,6 @@
 import MeshBase
 
-/// What founding cores say to each other. The byte tables are in docs/protocols/founding.md.
+/// What founding cores say to each other. The byte tables are in docs/development/protocols/founding.md.
 ///
 ///     size  field
 ///     1     layout version, 1

@@ -10,7 +10,7 @@ import MeshBase
 /// 4. Vote: keep later numbers out while a hold lasts (LeaseBoard+Voting).
 ///
 /// A number is given to one session only, numbers grow, and a later number is chosen only when
-/// every hold of an earlier one has passed. The rules are in docs/protocols/leases.md.
+/// every hold of an earlier one has passed. The rules are in docs/development/protocols/leases.md.
 package struct LeaseBoard: Sendable {
     package let configuration: LeaseConfiguration
     let signer: any FoundingSigner

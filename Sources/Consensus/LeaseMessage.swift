@@ -1,7 +1,7 @@
 import MeshBase
 
 /// What lease boards say to each other inside tunnels. The byte table is in
-/// docs/protocols/leases.md.
+/// docs/development/protocols/leases.md.
 ///
 ///     size  field
 ///     1     layout version, 1

@@ -62,7 +62,7 @@ package struct Arguments: Hashable, Sendable {
         } catch {
             throw ControlFailure(
                 .invalid, "the body is not the JSON object that \(target) takes",
-                fix: "see docs/how-to/use-the-api.md for its fields")
+                fix: "see docs/reference/api.md for its fields")
         }
     }
 

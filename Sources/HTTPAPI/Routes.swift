@@ -107,7 +107,7 @@ package struct Routes: Sendable {
         guard path.hasPrefix("/"), !found.isEmpty else {
             throw ControlFailure(
                 .notFound, "there is no \(request.target.prefix(100))",
-                fix: "the paths are in docs/how-to/use-the-api.md")
+                fix: "the paths are in docs/reference/api.md")
         }
         guard let match = found.first(where: { $0.endpoint.route.method == request.method }) else {
             throw ControlFailure(

@@ -103,7 +103,7 @@ extension ControlFailure {
             case .policy:
                 ControlFailure(
                     .invalid, "the value is larger than its bucket allows",
-                    fix: "docs/protocols/ledger.md has the sizes; write less")
+                    fix: "docs/development/protocols/ledger.md has the sizes; write less")
             case .ownerFull:
                 ControlFailure(
                     .unavailable, "this node has 64 entries or 64 KiB already",

@@ -1,6 +1,6 @@
 import MeshBase
 
-/// What travels between the two sides (docs/protocols/pairing.md).
+/// What travels between the two sides (docs/development/protocols/pairing.md).
 enum PairingMessage: Hashable, Sendable {
     /// From the member: is there a machine whose code begins like this?
     case find(locator: [UInt8])

@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// Seals and opens the messages between members (docs/protocols/envelope.md), and tells fresh ones
+/// Seals and opens the messages between members (docs/development/protocols/envelope.md), and tells fresh ones
 /// from recordings.
 ///
 /// A member that started anew and a recording of what it said before look the same. So a message of

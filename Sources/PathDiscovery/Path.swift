@@ -1,6 +1,6 @@
 import MeshBase
 
-/// What is known of a path; docs/protocols/paths.md has the events that lead from one state to the next.
+/// What is known of a path; docs/development/protocols/paths.md has the events that lead from one state to the next.
 package enum PathState: Hashable, Sendable {
     /// No probe was ever answered.
     case unvalidated

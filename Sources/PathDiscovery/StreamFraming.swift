@@ -1,4 +1,4 @@
-/// Datagrams in a stream: two bytes of length, then the datagram (docs/protocols/paths.md).
+/// Datagrams in a stream: two bytes of length, then the datagram (docs/development/protocols/paths.md).
 package struct StreamFraming {
     private var input: [UInt8] = []
     /// Where in `input` the next frame begins.
@@ -6,7 +6,7 @@ package struct StreamFraming {
     /// The longest datagram that is taken.
     package var limit: Int
 
-    /// What somebody may send before this node has answered: a hello (docs/protocols/envelope.md).
+    /// What somebody may send before this node has answered: a hello (docs/development/protocols/envelope.md).
     package static let strangerLimit = 1_232
     /// What UDP carries (RFC 768), so that nothing depends on the way.
     package static let memberLimit = 65_507

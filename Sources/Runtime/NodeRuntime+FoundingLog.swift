@@ -1,7 +1,7 @@
 import LinuxIO
 import MeshNode
 
-/// The file that a founding log goes to (docs/protocols/founding-log.md).
+/// The file that a founding log goes to (docs/development/protocols/founding-log.md).
 ///
 /// It belongs to one life of the node, since a replay needs the beginning. A full disk or a full
 /// log ends it and nothing else.

@@ -5,7 +5,7 @@ import MeshNode
 import NetAddress
 
 /// What must hold in every world at every time, told as sentences when it does not. The names I1
-/// to I7 are those of docs/protocols/founding.md.
+/// to I7 are those of docs/development/protocols/founding.md.
 extension Simulation {
     /// Every rule that was broken so far; empty in a good world.
     package var safetyViolations: [String] {

@@ -4,7 +4,7 @@ import Configuration
 /// What libyaml finds in a text, piece by piece.
 ///
 /// libyaml comes with the package Yams, whose Swift half is not used: it needs all of Foundation
-/// (docs/decisions/0002-what-the-daemon-links.md).
+/// (docs/development/decisions/0002-what-the-daemon-links.md).
 struct YAMLEvents: ~Copyable {
     struct Event {
         enum Kind {

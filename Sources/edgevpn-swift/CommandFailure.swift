@@ -2,7 +2,7 @@ import Configuration
 import Glibc
 import HTTPAPI
 
-/// What the exit code says (docs/how-to/exit-codes.md).
+/// What the exit code says (docs/reference/exit-codes.md).
 enum ExitStatus: Int32 {
     case done = 0
     case operatingFailure = 1

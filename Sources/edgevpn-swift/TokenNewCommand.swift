@@ -298,7 +298,7 @@ struct TokenNewCommand: ParsableCommand {
             problems.append(
                 ConfigProblem(
                     path: problem.option, message: problem.text,
-                    fix: "see docs/how-to/choose-a-policy.md"))
+                    fix: "see docs/guides/bootstrap-policy.md"))
         }
         return policy
     }
@@ -355,7 +355,7 @@ struct TokenNewCommand: ParsableCommand {
     }
 }
 
-/// The file that `--admin-key` makes; docs/protocols/token.md has its layout.
+/// The file that `--admin-key` makes; docs/development/protocols/token.md has its layout.
 enum AdminKeyFile {
     private static let prefix = "evpnadmin1"
 

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The numbers in docs/protocols/bounds.md are those of the code.
+/// The numbers in docs/development/protocols/bounds.md are those of the code.
 @Suite struct BoundsTests {
     private struct Row: CustomTestStringConvertible {
         let what: String
@@ -14,16 +14,17 @@ import Testing
 
     private static var rows: [Row] {
         get throws {
-            try SourceTree.text("docs/protocols/bounds.md").split(separator: "\n").compactMap {
-                line in
-                let cells = line.split(separator: "|").map {
-                    $0.trimmingCharacters(in: .whitespaces)
+            try SourceTree.text("docs/development/protocols/bounds.md").split(separator: "\n")
+                .compactMap {
+                    line in
+                    let cells = line.split(separator: "|").map {
+                        $0.trimmingCharacters(in: .whitespaces)
+                    }
+                    guard cells.count == 4, let bound = Int(cells[1]) else { return nil }
+                    let place = cells[2].trimmingCharacters(in: ["`"]).components(separatedBy: ": ")
+                    try #require(place.count == 2, "\(line)")
+                    return Row(what: cells[0], bound: bound, file: place[0], constant: place[1])
                 }
-                guard cells.count == 4, let bound = Int(cells[1]) else { return nil }
-                let place = cells[2].trimmingCharacters(in: ["`"]).components(separatedBy: ": ")
-                try #require(place.count == 2, "\(line)")
-                return Row(what: cells[0], bound: bound, file: place[0], constant: place[1])
-            }
         }
     }
 

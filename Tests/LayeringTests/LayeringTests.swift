@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The layers of docs/architecture.md. A new target gets its line here and there.
+/// The layers of docs/development/architecture.md. A new target gets its line here and there.
 private let layers: [String: Int] = [
     "MeshBase": 0, "CSodium": 0, "CLinux": 0, "CNetlink": 0, "CPacketCipher": 0,
     "CFileSystem": 0, "CProcess": 0, "COpenSSL": 0, "CChecksum": 0,
@@ -66,7 +66,8 @@ struct LayeringTests {
         for target in SourceTree.targets {
             #expect(
                 layers[target] != nil,
-                "Sources/\(target) has no layer: add it to docs/architecture.md and to this test")
+                "Sources/\(target) has no layer: add it to docs/development/architecture.md and to this test"
+            )
         }
     }
 

@@ -6,7 +6,7 @@ import NetAddress
 import Simulator
 import Testing
 
-/// What a later release says, as this one reads it: docs/protocols/evolution.md.
+/// What a later release says, as this one reads it: docs/development/protocols/evolution.md.
 @Suite("Room for later releases")
 struct EvolutionTests {
     private static let address = SocketAddress(ip: .v4(0xC0A8_0001), port: 41_641)

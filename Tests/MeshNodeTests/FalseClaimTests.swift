@@ -53,7 +53,7 @@ private struct Liar {
         ]
     }
 
-    /// Lets a guest in; the layout is in docs/protocols/ledger.md.
+    /// Lets a guest in; the layout is in docs/development/protocols/ledger.md.
     mutating func guest(_ key: StaticPublicKey, ipv4: IPAddress? = nil) throws -> LedgerEntry {
         let address = ipv4.map { [4] + $0.bytes } ?? [0]
         return try write("guest", key.bytes.bytes.hex, [1, 1, 1, 103] + address)

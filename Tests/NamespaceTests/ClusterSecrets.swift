@@ -11,7 +11,7 @@ struct ClusterSecrets {
         try addMesh(cluster)
         for node in cluster.nodes {
             let identity = try Data(contentsOf: URL(filePath: "\(node.state)/identity"))
-            // docs/protocols: a frame of 52 bytes, then the seed and the tunnel secret.
+            // docs/development/protocols: a frame of 52 bytes, then the seed and the tunnel secret.
             try #require(identity.count == 52 + 64)
             add("\(node.name)'s signing seed", identity[52..<84])
             add("\(node.name)'s tunnel secret", identity[84..<116])
@@ -95,7 +95,7 @@ struct ClusterSecrets {
         }
     }
 
-    /// What the mesh rests on; docs/protocols/token.md has the layout of both.
+    /// What the mesh rests on; docs/development/protocols/token.md has the layout of both.
     private mutating func addMesh(_ cluster: ClusterLab) throws {
         try addToken(cluster.token)
         let line = try String(contentsOfFile: cluster.adminKey, encoding: .utf8)

@@ -55,7 +55,7 @@ struct FoundingTimes {
     }
 }
 
-/// One node's part: docs/protocols/founding-log.md has the lines.
+/// One node's part: docs/development/protocols/founding-log.md has the lines.
 private struct NodeTimes {
     private(set) var decided: UInt64?
     private(set) var work: [ClosedRange<UInt64>] = []

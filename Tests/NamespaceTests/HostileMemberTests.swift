@@ -169,7 +169,7 @@ extension ClusterNode {
         #expect(honest.allSatisfy { $0.version < 1 << 40 })
         let notes = honest.filter { $0.bucket == "notes" }
         #expect(notes.map(\.value) == ["mine"])
-        // docs/protocols/ledger.md
+        // docs/development/protocols/ledger.md
         let others = entries.count - honest.count
         #expect(others > 0 && others <= 65, "\(others) entries of the liar")
     }

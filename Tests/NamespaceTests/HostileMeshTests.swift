@@ -3,7 +3,7 @@ import Glibc
 import Testing
 
 /// Honest machines on one LAN with somebody who means harm. HOSTILE_MACHINES, HOSTILE_SECONDS and
-/// HOSTILE_IDENTITIES make a campaign of it (docs/campaigns.md), and HOSTILE_HARMS=lies,answers part of one.
+/// HOSTILE_IDENTITIES make a campaign of it (docs/development/campaigns.md), and HOSTILE_HARMS=lies,answers part of one.
 ///
 ///     n1    n2    ...    nN     harm      192.168.60.1 ... .N, .N+1
 ///      \     \     |     /      /

@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// The Dockerfile of docs/how-to/kairos.md, carried out in a copy of this machine's files that has what an
+/// The Dockerfile of docs/guides/kairos.md, carried out in a copy of this machine's files that has what an
 /// image of Kairos has.
 @Suite struct KairosImageTests {
     private static let page = URL(filePath: #filePath).deletingLastPathComponent()
         .deletingLastPathComponent().deletingLastPathComponent()
-        .appending(path: "docs/how-to/kairos.md")
+        .appending(path: "docs/guides/kairos.md")
 
     /// The instructions called `name`, with the lines that continue them.
     private func steps(_ name: String) throws -> [String] {

@@ -39,7 +39,7 @@ extension MeshTests {
                 for machine in machines {
                     let identity = try #require(
                         FileManager.default.contents(atPath: "\(machine.state)/identity"))
-                    // docs/protocols: a frame of 52 bytes, the signing seed, the tunnel's secret.
+                    // docs/development/protocols: a frame of 52 bytes, the signing seed, the tunnel's secret.
                     #expect(identity.count == 116)
                     secrets["\(machine.name)'s signing seed"] = identity[52..<84]
                     secrets["\(machine.name)'s tunnel secret"] = identity[84..<116]
@@ -135,7 +135,7 @@ private struct TCPMachine {
     }
 }
 
-/// The secrets of a token, by the layout in docs/protocols/token.md.
+/// The secrets of a token, by the layout in docs/development/protocols/token.md.
 private func tokenSecrets(_ token: String) throws -> [String: Data] {
     var text = token.dropFirst("evpn1".count).replacing("-", with: "+").replacing("_", with: "/")
     text += String(repeating: "=", count: (4 - text.count % 4) % 4)

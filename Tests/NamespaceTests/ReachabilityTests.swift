@@ -20,10 +20,10 @@ extension MeshTests {
             ("`--offer-exit`", ["--offer-exit"]), ("`--exit-node`", ["--exit-node", "bert"]),
         ]
 
-        @Test("docs/reachability.md has the table that the lab produces")
+        @Test("docs/reference/reachability.md has the table that the lab produces")
         func table() async throws {
             let path = URL(filePath: #filePath).deletingLastPathComponent()
-                .appending(path: "../../docs/reachability.md")
+                .appending(path: "../../docs/reference/reachability.md")
             let documented = try String(contentsOf: path, encoding: .utf8)
             try await withMesh { mesh in
                 let lab = try await InternetLab(mesh)

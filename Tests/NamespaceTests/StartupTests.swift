@@ -1,5 +1,5 @@
 // What stands in the way of a start, on one machine without a network: one clear message, the
-// documented exit code (docs/how-to/exit-codes.md), and nothing changed on disk.
+// documented exit code (docs/reference/exit-codes.md), and nothing changed on disk.
 
 import Foundation
 import Testing

@@ -2,7 +2,7 @@ import MeshBase
 import PathDiscovery
 import Testing
 
-// The table of docs/protocols/paths.md, on the direct path between two members.
+// The table of docs/development/protocols/paths.md, on the direct path between two members.
 
 /// Both ends need each other, and the path was just validated.
 private func liveNetwork() -> TestNetwork {

@@ -1,6 +1,6 @@
 import Foundation
 
-/// The first table of docs/benchmarks.md: a column for each page that a run has written.
+/// The first table of docs/reference/benchmarks.md: a column for each page that a run has written.
 enum Overview {
     private static let mark = "<!-- written by the benchmark -->\n"
 

@@ -6,7 +6,7 @@ import Foundation
 ///     sudo swift run -c release --package-path Benchmarks run
 ///         [--binary .build/release/edgevpn-swift] [--wireguard-go wireguard-go]
 ///         [--edgevpn FILE] [--rounds 5] [--seconds 2] [--all-cpus] [--without-avx]
-///         [--write docs/benchmarks.md]
+///         [--write docs/reference/benchmarks.md]
 ///
 /// The programs benchmark-tools and packet-benchmarks must be beside the binary. Candidates take
 /// turns inside each round, so that a noisy minute falls on all of them. A sample during which the

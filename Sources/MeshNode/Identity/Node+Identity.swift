@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-// What a node does about copies of its identity (docs/decisions/0014-copies-of-an-identity.md):
+// What a node does about copies of its identity (docs/development/decisions/0014-copies-of-an-identity.md):
 //   1. with stored keys it starts quiet, sends claims, and holds back its votes and its datastore
 //   2. on the same hardware and address it contacts members at once; otherwise a second later
 //   3. if no twin outranks it, the check ends and the cluster part goes on

@@ -7,7 +7,7 @@ import MeshBase
 ///     each    tag (1), length (2), value; each tag once, ascending
 ///
 /// A new fact needs a ``Tag``, and whoever reads it says what its absence means. The rules are in
-/// docs/protocols/evolution.md.
+/// docs/development/protocols/evolution.md.
 package struct MachineFacts: Hashable, Sendable {
     package enum Tag: UInt8, Sendable, CaseIterable {
         /// A ``ProtocolRelease``, in two bytes.

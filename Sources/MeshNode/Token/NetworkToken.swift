@@ -8,7 +8,7 @@ import NetAddress
 ///
 ///     evpn1 + base64url( layout | first 4 bytes of SHA-256(layout) )
 ///
-/// The layout is in docs/protocols/token.md. The text is a secret; ``description`` is not.
+/// The layout is in docs/development/protocols/token.md. The text is a secret; ``description`` is not.
 package struct NetworkToken: Sendable {
     /// 16 bytes that name the mesh.
     package var meshID: [UInt8]

@@ -3,7 +3,7 @@ import Consensus
 import MeshBase
 
 /// Watches a world of foundings from outside and knows everything. The numbers of the rules are
-/// those of docs/protocols/founding.md.
+/// those of docs/development/protocols/founding.md.
 final class FoundingChecker {
     let course: FoundingScenario
     /// Numbers of identities with a voter's certificate.

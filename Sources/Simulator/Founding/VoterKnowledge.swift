@@ -2,7 +2,7 @@ import Consensus
 import MeshBase
 
 /// Of which voters each voter had heard when it promised and when it accepted. That tells two decisions
-/// which no rule could prevent from those that break one (docs/protocols/founding.md, "More machines
+/// which no rule could prevent from those that break one (docs/development/protocols/founding.md, "More machines
 /// than T").
 struct VoterKnowledge {
     private struct Round: Hashable {

@@ -84,7 +84,7 @@ private struct ClusterHistory {
         send(frame.kind, body, as: sender)
     }
 
-    /// Has `sender` publish what anybody did; the layouts are in docs/protocols/ledger.md.
+    /// Has `sender` publish what anybody did; the layouts are in docs/development/protocols/ledger.md.
     private mutating func write(_ entry: LedgerEntry, editedBy step: Step, as sender: NodeIdentity)
     {
         version += 1

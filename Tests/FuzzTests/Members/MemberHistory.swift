@@ -90,7 +90,7 @@ struct MemberHistory {
             write(
                 MachineFacts.bucket, MachineFacts.key, text, by: member < 8 ? Scene.crowd : member)
         case 9:
-            // docs/protocols/ledger.md: four guests, or where they are.
+            // docs/development/protocols/ledger.md: four guests, or where they are.
             let number = (text.first ?? 0) % 5
             let key = number == 0 ? "served" : String(repeating: "0\(number)", count: 32)
             write("guest", key, Array(text.dropFirst()), by: member < 8 ? Scene.crowd : member)
@@ -211,7 +211,7 @@ struct MemberHistory {
         return actions.compactMap { action in
             guard case .persist(let entry) = action else { return nil }
             var writer = ByteWriter()
-            // docs/protocols/ledger.md
+            // docs/development/protocols/ledger.md
             writer.write(UInt8(6))
             writer.write(long: entry.encode())
             return ControlFrame(kind: .ledger, body: writer.bytes).encode()

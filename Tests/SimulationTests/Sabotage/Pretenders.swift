@@ -90,7 +90,7 @@ package struct Pretenders {
         return actions.compactMap { action in
             guard case .persist(let entry) = action else { return nil }
             var writer = ByteWriter()
-            // docs/protocols/ledger.md
+            // docs/development/protocols/ledger.md
             writer.write(UInt8(6))
             writer.write(long: entry.encode())
             return ControlFrame(kind: .ledger, body: writer.bytes)

@@ -134,7 +134,7 @@ package struct Saboteur {
         let others = entries.filter { $0.owner != id }
         guard let entry = others.randomElement(using: &random) else { return }
         var bytes = entry.encode()
-        // Behind layout, flags, the two names and the owner (docs/protocols/ledger.md).
+        // Behind layout, flags, the two names and the owner (docs/development/protocols/ledger.md).
         let place = 4 + entry.bucket.utf8.count + entry.key.utf8.count + 32
         for (index, shift) in stride(from: UInt64(56), through: 0, by: -8).enumerated() {
             bytes[place + index] = UInt8(truncatingIfNeeded: Self.forgedVersion >> shift)
@@ -168,7 +168,7 @@ package struct Saboteur {
 
     private func rumor(_ entry: [UInt8]) -> ControlFrame {
         var writer = ByteWriter()
-        // docs/protocols/ledger.md
+        // docs/development/protocols/ledger.md
         writer.write(UInt8(6))
         writer.write(long: entry)
         return frame(.ledger, writer.bytes)

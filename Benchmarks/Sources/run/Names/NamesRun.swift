@@ -4,7 +4,7 @@ import Foundation
 ///
 ///     sudo swift run -c release --package-path Benchmarks run names
 ///         [--binary .build/release/edgevpn-swift] [--rounds 3] [--seconds 3]
-///         [--write docs/benchmarks-dns.md]
+///         [--write docs/reference/benchmarks-dns.md]
 ///
 /// All three have the same records and ask the same upstream. They take turns inside each round, so
 /// that a noisy minute falls on all of them.
