@@ -4,18 +4,18 @@ import NetAddress
 
 extension Netlink {
     /// The routes of all tables, except the table of this machine's own addresses.
+    ///
+    /// libnl's cache is of no use here: it keeps only one of several routes that differ in nothing
+    /// but their interface.
     package func routes() throws(NetlinkError) -> [KernelRoute] {
-        var cache: OpaquePointer?
-        let status = rtnl_route_alloc_cache(socket, AF_UNSPEC, 0, &cache)
-        guard status == 0, let cache else { throw NetlinkError("list routes", status) }
-        defer { nl_cache_free(cache) }
-        var found: [KernelRoute] = []
-        var object = nl_cache_get_first(cache)
-        while let current = object {
-            if let route = KernelRoute(nl: current) { found.append(route) }
-            object = nl_cache_get_next(current)
-        }
-        return found
+        var routes: [KernelRoute] = []
+        let header = [UInt8](repeating: 0, count: MemoryLayout<rtmsg>.size)
+        let code = NetlinkRequest(type: UInt16(RTM_GETROUTE), flags: NLM_F_DUMP, payload: header)
+            .send(to: NETLINK_ROUTE) {
+                if let route = KernelRoute(message: $0) { routes.append(route) }
+            }
+        guard code == 0 else { throw NetlinkError("list routes", nl_syserr2nlerr(code)) }
+        return routes
     }
 
     /// Adds a route. It fails rather than replace a route with the same destination and metric.
@@ -80,26 +80,47 @@ extension Netlink {
 }
 
 extension KernelRoute {
-    fileprivate init?(nl route: OpaquePointer) {
-        let family = Int32(rtnl_route_get_family(route))
-        guard family == AF_INET || family == AF_INET6,
-            let kind = Kind(rawValue: rtnl_route_get_type(route)),
-            rtnl_route_get_table(route) != UInt32(RT_TABLE_LOCAL.rawValue),
-            let target = rtnl_route_get_dst(route),
+    /// Parses an `rtmsg` and its attributes (rtnetlink(7)).
+    fileprivate init?(message: ArraySlice<UInt8>) {
+        guard message.count >= MemoryLayout<rtmsg>.size else { return nil }
+        let header = message.withUnsafeBytes { $0.loadUnaligned(as: rtmsg.self) }
+        let attributes = Self.attributes(message.dropFirst(MemoryLayout<rtmsg>.size))
+        let family = Int32(header.rtm_family)
+        let table = attributes[RTA_TABLE.rawValue]?.hostNumber(at: 0, UInt32.self)
+        let address = attributes[RTA_DST.rawValue].flatMap { IPAddress(bytes: $0) }
+        // A cloned route is an entry of the kernel's cache, for example for a path MTU.
+        guard family == AF_INET || family == AF_INET6, header.rtm_flags & UInt32(RTM_F_CLONED) == 0,
+            let kind = Kind(rawValue: header.rtm_type), let table, table != RT_TABLE_LOCAL.rawValue,
             let prefix = IPPrefix(
-                IPAddress(nl: target) ?? (family == AF_INET ? .v4(0) : .v6(0, 0)),
-                length: Int(nl_addr_get_prefixlen(target)))
+                address ?? (family == AF_INET ? .v4(0) : .v6(0, 0)), length: Int(header.rtm_dst_len)
+            )
         else { return nil }
         // IPv6 reports the loopback as the hop of routes that lead nowhere.
-        let count = kind == .unicast ? rtnl_route_get_nnexthops(route) : 0
-        let hops = (0..<count).compactMap { rtnl_route_nexthop_n(route, $0) }.map { hop in
-            Hop(
-                interface: UInt32(bitPattern: rtnl_route_nh_get_ifindex(hop)),
-                gateway: rtnl_route_nh_get_gateway(hop).flatMap { IPAddress(nl: $0) })
-        }
         self.init(
-            prefix, hops: hops, kind: kind, table: rtnl_route_get_table(route),
-            metric: rtnl_route_get_priority(route),
-            origin: Origin(number: rtnl_route_get_protocol(route)))
+            prefix, hops: kind == .unicast ? Self.hops(attributes) : [], kind: kind, table: table,
+            metric: attributes[RTA_PRIORITY.rawValue]?.hostNumber(at: 0, UInt32.self) ?? 0,
+            origin: Origin(number: header.rtm_protocol))
+    }
+
+    private static func attributes(_ bytes: ArraySlice<UInt8>) -> [UInt32: ArraySlice<UInt8>] {
+        Dictionary(NetlinkAttributes(bytes).map { (UInt32($0.type), $0.value) }) { $1 }
+    }
+
+    private static func hops(_ route: [UInt32: ArraySlice<UInt8>]) -> [Hop] {
+        func hop(_ interface: ArraySlice<UInt8>?, _ attributes: [UInt32: ArraySlice<UInt8>]) -> Hop?
+        {
+            interface?.hostNumber(at: 0, UInt32.self).map {
+                Hop(
+                    interface: $0,
+                    gateway: attributes[RTA_GATEWAY.rawValue].flatMap { IPAddress(bytes: $0) })
+            }
+        }
+        guard let paths = route[RTA_MULTIPATH.rawValue] else {
+            return [hop(route[RTA_OIF.rawValue], route)].compactMap { $0 }
+        }
+        // An `rtnexthop` is framed like an attribute. Its interface comes first, then its attributes.
+        return NetlinkAttributes(paths).compactMap {
+            hop($0.value, attributes($0.value.dropFirst(4)))
+        }
     }
 }

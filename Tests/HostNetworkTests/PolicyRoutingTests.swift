@@ -43,6 +43,10 @@ import Testing
         var intent = try user(.nowhere)
         try host.converge(to: intent)
         #expect(host.routes.count { $0.kind == .unreachable } == 2)
+        let intoMesh = host.routes.filter {
+            $0.table != KernelRoute.mainTable && $0.kind == .unicast
+        }
+        #expect(intoMesh.map(\.destination.description) == ["0.0.0.0/0", "fd01::/48"])
         for family in ["ip", "ip6"] {
             for chain in ["block_output", "block_forward"] {
                 let rule = try #require(host.rules(chain, family, for: intent).last)

@@ -26,6 +26,7 @@ extension HostState {
                 0.0.0.0/0 via 192.168.1.1 dev eth0 proto dhcp
                 ::/0 via fe80::1 dev eth0 proto ra
                 fe80::/64 dev eth0 proto kernel
+                fe80::/64 dev evpn proto kernel
                 \(extra)
                 """)
     }

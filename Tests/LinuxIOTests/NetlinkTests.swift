@@ -121,6 +121,28 @@ struct NetlinkTests {
         }
     }
 
+    @Test("Routes that differ only in their interface are all listed, and so is each hop")
+    func parallelRoutes() throws {
+        try inNewNamespace {
+            try ip("link add left type veth peer name right")
+            for (name, last) in [("left", 2), ("right", 3)] {
+                try ip("link set \(name) up")
+                try ip("addr add 10.1.0.\(last)/24 dev \(name)")
+            }
+            try ip("route add default nexthop via 10.1.0.1 dev left nexthop via 10.1.0.9 dev right")
+            let netlink = try Netlink()
+            let both = try ["left", "right"].map { try #require(netlink.index(of: $0)) }
+            func hops(to text: String) throws -> [KernelRoute.Hop] {
+                try netlink.routes().filter { "\($0.destination)" == text }.flatMap(\.hops)
+            }
+            #expect(try hops(to: "10.1.0.0/24").map(\.interface) == both)
+            #expect(try hops(to: "0.0.0.0/0").map(\.interface) == both)
+            #expect(
+                try hops(to: "0.0.0.0/0").map(\.gateway)
+                    == ["10.1.0.1", "10.1.0.9"].map { IPAddress($0) })
+        }
+    }
+
     @Test("Policy rules are read back as they were added, and can be removed twice")
     func ruleRoundTrip() throws {
         try inNewNamespace {

@@ -228,7 +228,9 @@ struct TunnelTests {
             let rival = try await left.host.attempt(
                 [program, "tunnel", "--config", free, "--interface", "other"])
             #expect(rival.status == 1)
-            #expect(rival.output.contains("cannot add route 10.9.0.2/32"), "\(rival.output)")
+            #expect(
+                rival.output.contains("10.9.0.2/32: \(left.interface) already has a route"),
+                "\(rival.output)")
             #expect(try await left.host.ip("-o link").contains("other") == false)
             try await tunnel.expectPing(from: .left)
         }

@@ -156,9 +156,12 @@ package final class HostReconciler: Sendable {
         if changes.network || changes.ownTables || isPoll || !convergence.sysctlsHold {
             if let intent { pass(&convergence, intent) }
             schedule.recordPass(
-                from: start, to: SystemClock.boot(), madeChanges: !convergence.applied.isEmpty,
-                isUrgent: status.findings.contains(where: \.isProblem)
-                    || intent != nil && convergence.usesFirewall && HostFirewall.usesLegacyTables)
+                from: start, to: SystemClock.boot(), madeChanges: !convergence.applied.isEmpty)
+        }
+        if status.findings.contains(where: \.isProblem)
+            || intent != nil && convergence.usesFirewall && HostFirewall.usesLegacyTables
+        {
+            schedule.pollQuickly(from: start)
         }
         return schedule.nextWake(after: start, checksSysctls: !convergence.sysctls.isEmpty)
     }

@@ -24,16 +24,17 @@ struct PassSchedule {
 
     mutating func poll(by deadline: BootInstant) { nextPoll = min(nextPoll, deadline) }
 
-    mutating func recordPass(
-        from start: BootInstant, to end: BootInstant, madeChanges: Bool, isUrgent: Bool
-    ) {
+    mutating func pollQuickly(from now: BootInstant) {
+        poll(by: max(now + Self.quickPollInterval, earliestPoll))
+    }
+
+    mutating func recordPass(from start: BootInstant, to end: BootInstant, madeChanges: Bool) {
         let backoff = madeChanges ? pause + .milliseconds(20) : pause / 2
         pause = min(max(backoff, (end - start) / 2), Self.pauseLimit)
         if nextPoll <= start {
             nextPoll = end + Self.pollInterval
             earliestPoll = end + (end - start) * 4
         }
-        if isUrgent { poll(by: max(start + Self.quickPollInterval, earliestPoll)) }
     }
 
     func nextWake(after now: BootInstant, checksSysctls: Bool) -> BootInstant {

@@ -21,7 +21,7 @@ struct HostTopology {
         let all = host.routes.filter { $0.table != PolicyRouting.exitTable && $0.kind != .throw }
         let routes = all.filter { !$0.uses(mesh) }
         let routed = all.filter { $0.uses(mesh) && $0.origin != .node }.map(\.destination)
-            .filter { !$0.isPartOfDefaultRoute }
+            .filter { !$0.isPartOfDefaultRoute && !AddressRanges.link.cover($0) }
         self.mesh = mesh
         self.routes = routes
         meshNetworks = (intent.addresses.map(\.prefix) + intent.routes + routed).compacted

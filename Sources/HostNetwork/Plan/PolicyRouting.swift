@@ -113,7 +113,8 @@ struct PolicyRouting {
 
     private func add(_ exit: ExitIntent, to state: inout DesiredState) {
         let table = Self.exitTable
-        state.routes += localNetworks.only(family).compacted.map {
+        let local = localNetworks.only(family).compacted
+        state.routes += local.map {
             KernelRoute($0, kind: .throw, table: table)
         }
         state.routes += family.defaultRoute.map {
@@ -124,7 +125,9 @@ struct PolicyRouting {
         var isCarried = isIPv4
         if case .mesh(let families, _) = exit.path, families.contains(.ipv6) { isCarried = true }
         // These routes disappear with the interface, so nothing for the mesh leaks after a crash.
-        let intoMesh = isCarried ? family.defaultRoute : topology.meshNetworks.only(family)
+        let intoMesh =
+            isCarried
+            ? family.defaultRoute : topology.meshNetworks.only(family).filter { !local.cover($0) }
         let routes = intoMesh.compactMap { state.routeToInterface($0, table: table) }
         state.routes += routes
         for mark in Set(otherMarks.filter(\.isInverted).map(\.mark)).sorted() {
