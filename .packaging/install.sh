@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the program beside this file as a service. Takes the options of `edgevpn-swift install`, such as
-# --token-file FILE; `edgevpn-swift uninstall` removes it again.
+# Installs the binary in this directory as a service. Accepts the options of `edgevpn-swift install`, such as
+# --token-file FILE. To remove the service, run `edgevpn-swift uninstall`.
 set -eu
 exec "$(dirname "$0")/edgevpn-swift" install "$@"

@@ -18,7 +18,7 @@ struct CertificateAuthority {
     init(name: String) throws(HostFailure) {
         key = P256.Signing.PrivateKey()
         let issuer = Certificate.PrivateKey(key)
-        certificate = try wrapped("creating the authority") {
+        certificate = try wrapped("creating the CA") {
             let subject = try DistinguishedName { CommonName(name) }
             return try Certificate(
                 version: .v3, serialNumber: Certificate.SerialNumber(),
@@ -36,11 +36,11 @@ struct CertificateAuthority {
 
     /// The authority of a certificate and a 32-byte key that belong together.
     init(certificate der: [UInt8], key raw: [UInt8]) throws(HostFailure) {
-        let parsed = try wrapped("reading the authority") {
+        let parsed = try wrapped("reading the CA") {
             (try Certificate(derEncoded: der), try P256.Signing.PrivateKey(rawRepresentation: raw))
         }
         guard parsed.0.publicKey == Certificate.PublicKey(parsed.1.publicKey) else {
-            throw HostFailure("the authority's key does not fit its certificate")
+            throw HostFailure("the CA key does not match the CA certificate")
         }
         (certificate, key) = parsed
     }
@@ -110,7 +110,7 @@ struct HostKey {
 
     /// A DER certificate signing request that names the machine's mesh addresses.
     func request(for identity: HostIdentity) throws(HostFailure) -> [UInt8] {
-        try wrapped("making a certificate request") {
+        try wrapped("creating a certificate request") {
             let names = try Certificate.Extensions {
                 SubjectAlternativeNames(identity.alternativeNames)
             }
@@ -131,21 +131,21 @@ struct HostKey {
     func check(
         certificate der: [UInt8], authority: [UInt8], identity: HostIdentity
     ) throws(HostFailure) {
-        let pair = try wrapped("reading the granted certificate") {
+        let pair = try wrapped("reading the issued certificate") {
             (try Certificate(derEncoded: der), try Certificate(derEncoded: authority))
         }
-        let names = try wrapped("reading the granted names") {
+        let names = try wrapped("reading the issued certificate's names") {
             try pair.0.extensions.subjectAlternativeNames
         }
         guard pair.1.publicKey.isValidSignature(pair.0.signature, for: pair.0) else {
-            throw HostFailure("the granted certificate is not signed by the authority")
+            throw HostFailure("the issued certificate is not signed by the cluster CA")
         }
         guard pair.0.publicKey == Certificate.PublicKey(key.publicKey) else {
-            throw HostFailure("the granted certificate is for another key")
+            throw HostFailure("the issued certificate is for a different key")
         }
         let expected = Set(identity.alternativeNames)
         guard let names, expected.isSubset(of: names) else {
-            throw HostFailure("the granted certificate does not name this machine's addresses")
+            throw HostFailure("the issued certificate does not include this machine's addresses")
         }
     }
 }

@@ -19,9 +19,9 @@ struct CommandOutput: Sendable {
     /// The last line of the error text, without the structured log lines that etcdctl prints.
     var problem: String {
         if wasInterrupted { return "interrupted" }
-        if timedOut { return "no answer in time" }
+        if timedOut { return "timed out" }
         let lines = errors.split(separator: "\n").filter { !$0.hasPrefix("{") }
-        return lines.last.map { String($0.prefix(200)) } ?? "ended with status \(status)"
+        return lines.last.map { String($0.prefix(200)) } ?? "exited with status \(status)"
     }
 }
 

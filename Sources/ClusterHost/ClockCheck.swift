@@ -16,7 +16,7 @@ package func clockProblem(now: Int64, built: Int64) -> String? {
         Date(timeIntervalSince1970: Double(seconds)).formatted(.iso8601.year().month().day())
     }
     return
-        "the clock says \(days[0]), but this program was built on \(days[1]): certificates would "
-        + "have expired once it is set; set it: `timedatectl set-ntp true`, or by hand "
-        + "`date --set 'YYYY-MM-DD HH:MM'`"
+        "the system clock shows \(days[0]), but this binary was built on \(days[1]), so new "
+        + "certificates would expire once the clock is corrected; run `timedatectl set-ntp "
+        + "true` or `date --set 'YYYY-MM-DD HH:MM'`"
 }

@@ -141,7 +141,7 @@ final class CommandMailbox: Sendable {
         arrivals = eventfd(0, Int32(EFD_CLOEXEC) | Int32(EFD_SEMAPHORE))
         interrupt = eventfd(0, Int32(EFD_CLOEXEC) | Int32(EFD_NONBLOCK))
         end = eventfd(0, Int32(EFD_CLOEXEC))
-        precondition(arrivals >= 0 && interrupt >= 0 && end >= 0, "no descriptors are left")
+        precondition(arrivals >= 0 && interrupt >= 0 && end >= 0, "out of file descriptors")
     }
 
     deinit {

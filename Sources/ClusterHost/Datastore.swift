@@ -78,7 +78,7 @@ package struct DatastoreObstacle: Error, Hashable, Sendable {
         try checkMode(of: [program], for: kind)
         throw DatastoreObstacle(
             message: "--cluster \(kind.choice): \(program) not found",
-            fix: "install it, name it (--k3s-binary, exec:PATH), or say --role none")
+            fix: "install it, specify its path (--k3s-binary, exec:PATH), or pass --role none")
     }
 
     /// Names a program that is there and may not be executed.
@@ -87,8 +87,8 @@ package struct DatastoreObstacle: Error, Hashable, Sendable {
     ) throws(DatastoreObstacle) {
         guard let file = programs.lazy.compactMap(locateUnexecutable).first else { return }
         throw DatastoreObstacle(
-            message: "--cluster \(kind.choice): \(file) may not be executed",
-            fix: "say `chmod +x \(file)`")
+            message: "--cluster \(kind.choice): \(file) is not executable",
+            fix: "run `chmod +x \(file)`")
     }
 }
 

@@ -119,7 +119,7 @@ extension DatastoreDriver {
     func service(child: SupervisedService) -> any InitSystem { child }
 
     func lossOfMember(_ record: HostRecord) throws(HostFailure) -> String? {
-        try holdsData() ? nil : "the datastore's data on this machine is lost"
+        try holdsData() ? nil : "the datastore's data is missing on this machine"
     }
 
     func lossOfAgent(_ record: HostRecord) -> String? { nil }

@@ -59,11 +59,11 @@ struct DatastoreGrant {
         }
         guard grant.role == role, grant.nonce == delivery.nonce,
             grant.node == delivery.identity.node
-        else { throw HostFailure("the grant answers another request") }
+        else { throw HostFailure("the join grant is for a different request") }
         guard grant.cluster == delivery.cluster else {
-            throw HostFailure("the grant's cluster is not the certified one")
+            throw HostFailure("the join grant is not for the certified cluster")
         }
-        guard !grant.endpoints.isEmpty else { throw HostFailure("the grant names no server") }
+        guard !grant.endpoints.isEmpty else { throw HostFailure("the join grant lists no server") }
         return grant
     }
 
@@ -93,13 +93,13 @@ extension GrantDelivery {
         with key: StaticPrivateKey, _ decode: ([UInt8]) throws(DecodingFailure) -> Grant
     ) throws(HostFailure) -> Grant {
         guard var bytes = SealedBox.open(sealed, with: key) else {
-            throw HostFailure("the grant is not sealed to this machine")
+            throw HostFailure("the join grant is not encrypted for this machine")
         }
         defer { zeroize(&bytes) }
         do throws(DecodingFailure) {
             return try decode(bytes)
         } catch {
-            throw HostFailure("the grant is malformed")
+            throw HostFailure("the join grant is malformed")
         }
     }
 }

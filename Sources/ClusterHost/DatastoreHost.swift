@@ -111,7 +111,7 @@ extension DatastoreHost {
         service.forget()
         guard isExpectedToRun else { return }
         isExpectedToRun = false
-        report(.exited(reason: "\(serviceName) ended: \(lastLogLine())"))
+        report(.exited(reason: "\(serviceName) exited: \(lastLogLine())"))
     }
 
     /// Stops the datastore, renames its data, and logs the new location.
@@ -126,8 +126,8 @@ extension DatastoreHost {
             })
         else { return }
         log(
-            "moved this machine's \(serviceName) data aside (\(parent)/\(name), and anything "
-                + "else named *fenced-g\(generation)): \(reason)")
+            "moved this machine's \(serviceName) data to a backup location (\(parent)/\(name), "
+                + "and anything else named *fenced-g\(generation)): \(reason)")
     }
 
     // MARK: - Parts

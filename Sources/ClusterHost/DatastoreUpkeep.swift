@@ -131,7 +131,8 @@ package struct DatastoreUpkeep: Sendable {
             return
         }
         guard free / 4 > size else {
-            throw HostFailure("no snapshot: the disk has less than four times the room for one")
+            throw HostFailure(
+                "skipped the snapshot: it needs free disk space of four times the database size")
         }
     }
 

@@ -96,7 +96,7 @@ extension DrivenHost {
             endpoints: Array(([record.address] + others).prefix(EtcdPlan.memberLimit)),
             secret: secret)
         guard let sealed = grant.sealed(to: admission.joinerKey) else {
-            throw HostFailure("the joiner's key cannot be sealed to")
+            throw HostFailure("cannot encrypt the join grant for the joining node's key")
         }
         return .admitted(
             joiner: admission.joiner.node, nonce: admission.nonce, role: role, sealed: sealed)

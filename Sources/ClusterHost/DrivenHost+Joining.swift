@@ -25,7 +25,7 @@ extension DrivenHost {
             var grant = try DatastoreGrant.open(delivery, role: role, with: settings.privateKey)
             defer { zeroize(&grant.secret) }
             guard try !driver.holdsData(), !isForeign else {
-                throw HostFailure("there is data of \(driver.name) that is not this mesh's")
+                throw HostFailure("found \(driver.name) data that does not belong to this mesh")
             }
             try makeDirectory(paths.directory)
             let record = HostRecord(
@@ -46,7 +46,7 @@ extension DrivenHost {
         do throws(HostFailure) {
             let record = try loadRecord()
             switch record.phase {
-            case .founding: throw HostFailure("READY of this datastore is not certified")
+            case .founding: throw HostFailure("the bootstrap of this datastore is not certified")
             case .joining: try run(record, isNew: true, servers: servers)
             case .server:
                 if let loss = try driver.lossOfMember(record) {
@@ -145,11 +145,11 @@ extension DrivenHost {
             if let loss = driver.removal(record) { return end(because: loss) }
             try driver.checkHealth(record)
             if record.role == .server, try authorityHash(record) != record.cluster.caHash {
-                throw HostFailure("the authority on this machine is not the certified one")
+                throw HostFailure("the CA on this machine does not match the certified CA")
             }
             let nodes = try driver.nodes(record).filter { !$0.isLeaving }
             if record.role == .agent, !nodes.contains(where: { driver.isOwn($0, record) }) {
-                throw HostFailure("this machine is not listed")
+                throw HostFailure("the datastore does not list this machine")
             }
             try storePodNetworks(of: nodes.first { driver.isOwn($0, record) })
             try driver.connectPods(of: nodes, record)

@@ -45,7 +45,7 @@ final class DrivenHost: DatastoreHost {
     var isForeign: Bool { !fileExists(paths.record) && driver.isForeign }
 
     /// The message for a service that has exited.
-    var exitMessage: String { "\(driver.name) ended: \(service.exitCause(logFile: paths.log))" }
+    var exitMessage: String { "\(driver.name) exited: \(service.exitCause(logFile: paths.log))" }
 
     func recentOutput() -> String {
         (try? loadRecord()).flatMap(driver.etcdOutput) ?? readLogLines(paths.log)
@@ -77,7 +77,7 @@ final class DrivenHost: DatastoreHost {
 
     func authorityHash(_ record: HostRecord?) throws(HostFailure) -> Bytes32 {
         let authority = try driver.authority(record)
-        guard !authority.isEmpty else { throw HostFailure("\(driver.name) has no authority") }
+        guard !authority.isEmpty else { throw HostFailure("\(driver.name) has no CA certificate") }
         return driver.hash(of: authority, record)
     }
 
@@ -143,11 +143,11 @@ final class DrivenHost: DatastoreHost {
             let record = try loadRecord()
             guard record.phase == .founding, record.cluster.generation == generation,
                 record.address == identity.ipv4, record.name == identity.name
-            else { throw HostFailure("other datastore data is on this machine") }
+            else { throw HostFailure("this machine has data from another datastore") }
             return record
         }
         guard try !driver.holdsData(), !isForeign else {
-            throw HostFailure("there is data of \(driver.name), but its record is missing")
+            throw HostFailure("found \(driver.name) data, but its cluster record is missing")
         }
         let record = HostRecord(
             phase: .founding, cluster: ClusterIdentity(generation: generation, caHash: .zero),
@@ -160,7 +160,7 @@ final class DrivenHost: DatastoreHost {
         do throws(HostFailure) {
             var record = try loadRecord()
             guard record.cluster == cluster else {
-                throw HostFailure("the certified cluster is not the one on this machine")
+                throw HostFailure("the cluster on this machine is not the certified cluster")
             }
             record.phase = .server
             try driver.settle(record)
@@ -207,7 +207,7 @@ final class DrivenHost: DatastoreHost {
     /// - Throws: when the datastore ends, `deadline` passes or something urgent arrives.
     func waitUntilReady(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
         var deadline = deadline
-        var problem = "no answer"
+        var problem = "no response"
         while true {
             deadline = takeRenewals(deadline)
             guard service.isRunning else { throw HostFailure(exitMessage) }
@@ -220,7 +220,10 @@ final class DrivenHost: DatastoreHost {
                     driver.isOwn($0, record) && !$0.isLeaving
                 }
                 if let own, record.role == .agent || own.isVoter { return }
-                problem = own == nil ? "this machine is not listed" : "its member does not vote"
+                problem =
+                    own == nil
+                    ? "the datastore does not list this machine"
+                    : "this machine is not a voting member"
             } catch {
                 problem = error.description
             }

@@ -26,8 +26,8 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastoreObstacle) {
         try DatastoreObstacle.checkMode(of: missing, for: .etcd)
         throw DatastoreObstacle(
             message: "--cluster etcd: \(missing.joined(separator: " and ")) not found",
-            fix: "install them (Debian: `apt-get install etcd-server etcd-client`), or say "
-                + "--role none")
+            fix: "install them (Debian: `apt-get install etcd-server etcd-client`), or pass --role "
+                + "none")
     }
     // Asked before the first start only: it takes a restart's time.
     guard let state = setup.stateDirectory, !fileExists(state + "/cluster/record") else { return }
@@ -38,7 +38,7 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastoreObstacle) {
             !version.hasLearners
         else { continue }
         throw DatastoreObstacle(
-            message: "--cluster etcd: \(program) is \(version.text), and machines can join from "
-                + "3.4 on", fix: "install a newer etcd and etcdctl, or say --role none")
+            message: "--cluster etcd: \(program) is version \(version.text), but 3.4 or later is "
+                + "required", fix: "install a newer etcd and etcdctl, or pass --role none")
     }
 }

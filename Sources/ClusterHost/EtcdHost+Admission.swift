@@ -87,7 +87,7 @@ extension EtcdHost {
         guard addition.initialCluster.utf8.count <= JoinGrant.Server.initialClusterLimit else {
             try remove(
                 addition.id, named: joiner.name, at: endpoint,
-                reason: "it was just added, but the member list is too long for a grant")
+                reason: "it was just added, but the member list is too long for a join grant")
             return postponed(.unhealthy)
         }
         var authorityKey = try readFile(paths.authorityKey)
@@ -111,7 +111,7 @@ extension EtcdHost {
             role: role, admission: admission, authority: try derBytes(of: authority),
             certificate: certificate, endpoints: endpoints, server: server)
         guard let sealed = grant.sealed(to: admission.joinerKey) else {
-            throw HostFailure("the joiner's key cannot be sealed to")
+            throw HostFailure("cannot encrypt the join grant for the joining node's key")
         }
         return .admitted(
             joiner: admission.joiner.node, nonce: admission.nonce, role: role, sealed: sealed)

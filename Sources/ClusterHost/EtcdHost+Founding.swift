@@ -31,11 +31,11 @@ extension EtcdHost {
             let record = try loadRecord()
             guard record.phase == .founding, record.cluster.generation == generation,
                 record.address == identity.ipv4, record.node == identity.node
-            else { throw HostFailure("other datastore data is on this machine") }
+            else { throw HostFailure("this machine has data from another datastore") }
             return record.cluster
         }
         guard !fileExists(paths.writeAheadLog) else {
-            throw HostFailure("\(paths.data) holds data, but its record is missing")
+            throw HostFailure("\(paths.data) contains data, but its cluster record is missing")
         }
         let authority = try CertificateAuthority(
             name: "\(settings.clusterToken) cluster g\(generation)")
@@ -65,7 +65,7 @@ extension EtcdHost {
 
     func derBytes(of authority: CertificateAuthority) throws(HostFailure) -> [UInt8] {
         guard let bytes = try? authority.certificate.derBytes else {
-            throw HostFailure("the authority's certificate cannot be written")
+            throw HostFailure("cannot write the CA certificate")
         }
         return bytes
     }
@@ -76,7 +76,7 @@ extension EtcdHost {
         do throws(HostFailure) {
             var record = try loadRecord()
             guard record.cluster == cluster else {
-                throw HostFailure("the certified cluster is not the one on this machine")
+                throw HostFailure("the cluster on this machine is not the certified cluster")
             }
             record.phase = .server
             // From here on an empty data directory must never found anything again.

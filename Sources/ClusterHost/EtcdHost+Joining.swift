@@ -21,11 +21,13 @@ extension EtcdHost {
         }
         do throws(HostFailure) {
             let grant = try open(delivery, role: .server)
-            guard let server = grant.server else { throw HostFailure("the grant is malformed") }
+            guard let server = grant.server else {
+                throw HostFailure("the join grant is malformed")
+            }
             let authority = try CertificateAuthority(
                 certificate: grant.authority, key: server.authorityKey)
             if let aside = try moveAside(paths.data, suffix: ".old") {
-                log("moved the data of an unfinished join aside to \(aside)")
+                log("moved the data of an unfinished join to \(aside)")
             }
             try storeAuthority(grant.authority, key: authority.rawKey)
             try writeFile(paths.certificate, Array(certificatePEM(grant.certificate).utf8))
@@ -70,7 +72,7 @@ extension EtcdHost {
         throws(HostFailure) -> JoinGrant
     {
         let grant = try JoinGrant.open(delivery, role: role, with: settings.privateKey)
-        guard !grant.endpoints.isEmpty else { throw HostFailure("the grant names no member") }
+        guard !grant.endpoints.isEmpty else { throw HostFailure("the join grant lists no member") }
         try hostKey().check(
             certificate: grant.certificate, authority: grant.authority,
             identity: delivery.identity)
@@ -95,7 +97,7 @@ extension EtcdHost {
                 report(.running(record.cluster, .agent))
             case .joining: try runMember(record, isNew: true)
             case .server: try runMember(record, isNew: false)
-            case .founding: throw HostFailure("READY of this datastore is not certified")
+            case .founding: throw HostFailure("the bootstrap of this datastore is not certified")
             }
         } catch {
             report(.startFailed(.transient, reason: error.description))
@@ -104,7 +106,8 @@ extension EtcdHost {
 
     private func runMember(_ record: HostRecord, isNew: Bool) throws(HostFailure) {
         guard isNew || fileExists(paths.writeAheadLog) else {
-            report(.startFailed(.dataLost, reason: "the datastore's data on this machine is lost"))
+            report(
+                .startFailed(.dataLost, reason: "the datastore's data is missing on this machine"))
             return
         }
         if !service.adopt(unit: unitName) {
@@ -153,7 +156,7 @@ extension EtcdHost {
         let end = bootTime + EtcdHost.joinLimit
         let others = record.endpoints.filter { $0 != record.address }
         while true {
-            guard service.isRunning else { throw HostFailure("etcd ended: \(lastLogLine())") }
+            guard service.isRunning else { throw HostFailure("etcd exited: \(lastLogLine())") }
             let result = control.promote(record.memberID, at: others)
             if result.succeeded { return }
             if result.errors.contains("can only promote a learner member"),
@@ -162,7 +165,7 @@ extension EtcdHost {
                 return
             }
             if result.errors.contains("member not found") {
-                throw HostFailure("the cluster does not know this member")
+                throw HostFailure("the cluster does not list this member")
             }
             guard bootTime < end else {
                 throw HostFailure("not promoted in time: \(result.problem)")

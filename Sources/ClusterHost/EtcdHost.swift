@@ -46,7 +46,7 @@ final class EtcdHost: DatastoreHost {
     func inspect() throws(HostFailure) -> LocalDatastore {
         guard fileExists(paths.record) else {
             guard !fileExists(paths.writeAheadLog) else {
-                throw HostFailure("\(paths.data) holds data, but its record is missing")
+                throw HostFailure("\(paths.data) contains data, but its cluster record is missing")
             }
             return .none
         }
@@ -106,10 +106,10 @@ final class EtcdHost: DatastoreHost {
     /// - Throws: when etcd ends, `deadline` passes or something urgent arrives.
     func waitForHealth(at address: IPAddress, until deadline: BootInstant) throws(HostFailure) {
         var deadline = deadline
-        var problem = "no answer"
+        var problem = "no response"
         while true {
             deadline = takeRenewals(deadline)
-            guard service.isRunning else { throw HostFailure("etcd ended: \(lastLogLine())") }
+            guard service.isRunning else { throw HostFailure("etcd exited: \(lastLogLine())") }
             guard bootTime < deadline else { throw HostFailure("etcd is not healthy: \(problem)") }
             do throws(HostFailure) {
                 _ = try control.agents(at: [address])

@@ -196,6 +196,6 @@ func startThread(named name: String, _ body: @escaping @Sendable () -> Void) {
             body.run()
             return nil
         }, box.toOpaque())
-    precondition(status == 0, "a thread cannot be started")
+    precondition(status == 0, "cannot start a thread")
     pthread_detach(thread)
 }

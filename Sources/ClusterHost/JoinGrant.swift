@@ -66,9 +66,9 @@ struct JoinGrant {
         guard grant.role == role, grant.nonce == delivery.nonce,
             grant.node == delivery.identity.node,
             grant.generation == delivery.cluster.generation
-        else { throw HostFailure("the grant answers another request") }
+        else { throw HostFailure("the join grant is for a different request") }
         guard sha256(grant.authority) == delivery.cluster.caHash else {
-            throw HostFailure("the grant's authority is not the certified one")
+            throw HostFailure("the CA in the join grant does not match the certified CA")
         }
         return grant
     }

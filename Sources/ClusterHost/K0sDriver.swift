@@ -204,7 +204,7 @@ final class K0sDriver: DatastoreDriver {
         guard result.succeeded else { throw HostFailure("token create: \(result.problem)") }
         let token = result.output.split(whereSeparator: \.isNewline).last.map { Array($0.utf8) }
         guard let token, token.count <= DatastoreGrant.secretLimit else {
-            throw HostFailure("token create: no token, or a longer one than fits")
+            throw HostFailure("token create: the token is empty or too long")
         }
         return token
     }

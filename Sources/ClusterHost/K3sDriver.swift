@@ -88,7 +88,7 @@ final class K3sDriver: DatastoreDriver {
     func lossOfMember(_ record: HostRecord) throws(HostFailure) -> String? {
         if let removal = removal(record) { return removal }
         return fileExists(k3s.writeAheadLog)
-            ? nil : "the datastore's data on this machine is lost"
+            ? nil : "the datastore's data is missing on this machine"
     }
 
     /// Its token is deleted when its machine is taken out of the cluster.
@@ -102,7 +102,7 @@ final class K3sDriver: DatastoreDriver {
         else { return nil }
         let isRefused = control(.agent).isRefused(
             token, by: server, authority: k3s.agentAuthority, file: directory + "/token-check")
-        return isRefused ? "this machine was taken out of the cluster" : nil
+        return isRefused ? "this machine was removed from the cluster" : nil
     }
 
     func hasJoined(_ record: HostRecord) -> Bool {
@@ -164,14 +164,14 @@ final class K3sDriver: DatastoreDriver {
         do throws(DecodingFailure) {
             secrets = try K3sSecrets(decoding: secret, role: record.role)
         } catch {
-            throw HostFailure("the grant is malformed")
+            throw HostFailure("the join grant is malformed")
         }
         if let certified = record.settings, let server = secrets.server,
             K3sPlan.hash(ofSettings: server.settings) != certified
         {
             throw HostFailure(
-                "the grant's settings are not those of the genesis record; see "
-                    + "\(genesis.file) on the server that made it")
+                "the settings in the join grant differ from the cluster's certified settings; "
+                    + "check \(genesis.file) on the server that issued it")
         }
         // K3s compares the hash with the authority before it sends a secret.
         let hash = tokenHash(record, servers: record.endpoints)
@@ -308,7 +308,7 @@ final class K3sDriver: DatastoreDriver {
     private func token(in path: String) throws(HostFailure) -> K3sToken {
         let line = String(try readText(path).prefix { !$0.isNewline })
         guard let token = K3sToken(line) else {
-            throw HostFailure("\(path) holds no full token")
+            throw HostFailure("\(path) does not contain a full token")
         }
         return token
     }
@@ -349,7 +349,7 @@ final class K3sDriver: DatastoreDriver {
         let text = String(try readText(path).prefix { !$0.isWhitespace })
         let secret = K3sToken(text)?.secret ?? text
         guard secret.utf8.count <= K3sSecrets.secretLimit else {
-            throw HostFailure("\(path) holds no token; put it back as another server has it")
+            throw HostFailure("\(path) contains no token; copy the file from another server")
         }
         return secret
     }

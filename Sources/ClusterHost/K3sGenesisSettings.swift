@@ -23,7 +23,7 @@ struct K3sGenesisSettings {
 
     func lines() throws(HostFailure) -> [String] {
         guard let lines = K3sPlan.settings(granted: try text()) else {
-            throw HostFailure("\(file) holds more than critical settings of K3s")
+            throw HostFailure("\(file) contains keys other than K3s' critical settings")
         }
         return lines
     }
@@ -60,15 +60,15 @@ struct K3sGenesisSettings {
         guard record.role == .server, let certified = record.settings else { return }
         guard try hash() == certified else {
             throw HostFailure(
-                "\(file) does not hold the settings of the genesis record; put them back as the "
-                    + "other servers have them")
+                "\(file) does not match the cluster's certified settings; copy the file from "
+                    + "another server")
         }
         let (earlier, later) = try operatorsFiles()
         let texts = try earlier + lines() + later
         if let key = K3sPlan.strayKey(inFiles: texts, certified: try inForce()) {
             throw HostFailure(
-                "\(k3s.configDirectory) says something else of `\(key)` than the genesis record; "
-                    + "take it out there: all servers have the founder's")
+                "`\(key)` in \(k3s.configDirectory) differs from the cluster's certified "
+                    + "settings; remove the key, because all servers use the founder's value")
         }
     }
 

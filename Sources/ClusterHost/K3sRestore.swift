@@ -23,7 +23,7 @@ package struct K3sRestore: DatastoreRestore {
     package func serversSecret() throws(HostFailure) -> [UInt8] {
         let text = String(try readText(directory + "/server-token").prefix { !$0.isWhitespace })
         let secret = Array((K3sToken(text)?.secret ?? text).utf8)
-        guard !secret.isEmpty else { throw HostFailure("the servers' token is empty") }
+        guard !secret.isEmpty else { throw HostFailure("the server token is empty") }
         return secret
     }
 
@@ -35,7 +35,7 @@ package struct K3sRestore: DatastoreRestore {
         let kept = resetDirectory + "/authority"
         let authority = try readFile(fileExists(kept) ? kept : k3s.authority)
         guard K3sAuthority(authority).hash(record) == record.cluster.caHash else {
-            throw HostFailure("the authority on this machine is not the certified one")
+            throw HostFailure("the CA on this machine does not match the certified CA")
         }
         if let snapshot {
             let signatures = K3sRestore.signatures(of: authority)
@@ -184,7 +184,7 @@ package struct K3sRestore: DatastoreRestore {
 extension K3sRestore {
     /// - Throws: on an agent, which does not know the servers' secret.
     package func proof(of order: UpgradeOrder, owner: NodeID) throws(HostFailure) -> Bytes32 {
-        guard cluster != nil else { throw HostFailure("this machine is no server") }
+        guard cluster != nil else { throw HostFailure("this machine is not a server") }
         var secret = try serversSecret()
         defer { zeroize(&secret) }
         return order.proof(of: owner, secret: secret)

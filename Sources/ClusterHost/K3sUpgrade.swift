@@ -98,7 +98,7 @@ package struct K3sUpgrade: Sendable {
     ) throws(HostFailure) -> String {
         var template = Array("\(parent)/\(K3sUpgrade.stagingPrefix)XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
-            throw HostFailure("\(parent) cannot be written: \(errnoText(errno))")
+            throw HostFailure("cannot write to \(parent): \(errnoText(errno))")
         }
         // The datastore may be on the same disk, and must not find it full.
         var space = statvfs()

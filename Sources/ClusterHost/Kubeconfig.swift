@@ -42,7 +42,7 @@ package func serverKubeconfig(
 ) throws(HostFailure) -> String {
     let record = try HostRecord(in: directory)
     guard record.phase == .server else {
-        throw HostFailure("this machine is no server of the cluster")
+        throw HostFailure("this machine is not a server of the cluster")
     }
     let url = K3sPlan.serverURL(apiAddress(record.address))
     let lines = try readText(path).split(separator: "\n", omittingEmptySubsequences: false)

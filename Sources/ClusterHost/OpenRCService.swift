@@ -81,7 +81,7 @@ package final class OpenRCService: InitSystem {
             throw HostFailure("rc-service \(unit) start: \(result.problem)")
         }
         for _ in 0..<100 where !isRunning { usleep(100_000) }
-        guard isRunning else { throw HostFailure("the gate did not let \(unit) start") }
+        guard isRunning else { throw HostFailure("the start gate blocked \(unit)") }
     }
 
     private func stopService(_ unit: String) {

@@ -59,7 +59,7 @@ package final class ProgramDriver: DatastoreDriver {
         switch try answer("state", nil) {
         case "none": return false
         case "data": return true
-        default: throw HostFailure("\(name) state: neither none nor data")
+        default: throw HostFailure("\(name) state: expected `none` or `data`")
         }
     }
 
@@ -86,7 +86,7 @@ package final class ProgramDriver: DatastoreDriver {
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
         guard let nodes = ProgramDriver.nodes(inList: try answer("nodes", record)) else {
-            throw HostFailure("\(name) nodes: a line has another shape")
+            throw HostFailure("\(name) nodes: malformed line in the output")
         }
         return nodes
     }
@@ -103,7 +103,7 @@ package final class ProgramDriver: DatastoreDriver {
         if result.status == ProgramDriver.notNow { return nil }
         let secret = Array(try output(of: result, "grant").utf8)
         guard (1...DatastoreGrant.secretLimit).contains(secret.count) else {
-            throw HostFailure("\(name) grant: nothing, or more than fits")
+            throw HostFailure("\(name) grant: the output is empty or too long")
         }
         return secret
     }

@@ -68,7 +68,7 @@ struct SnapshotFile {
             }
             if result < 0, errno == EINTR { continue }
             guard result > 0 else {
-                let problem = result < 0 ? errnoText(errno) : "it has become shorter"
+                let problem = result < 0 ? errnoText(errno) : "the file was truncated"
                 throw HostFailure("read \(path): \(problem)")
             }
             filled += result

@@ -120,8 +120,8 @@ package final class SystemdService: InitSystem {
     private func bind(until deadline: BootInstant?) throws(HostFailure) {
         guard let daemon = places.daemonUnit else {
             throw HostFailure(
-                "the daemon is not a unit of systemd, so k3s could outlive it before READY; "
-                    + "start it as one, or say --init supervise")
+                "the node is not running as a systemd unit, so k3s could outlive it during the "
+                    + "bootstrap; run the node as a service, or pass --init supervise")
         }
         var text = "[Unit]\nBindsTo=\(daemon)\nAfter=\(daemon)\n"
         if let deadline {

@@ -28,7 +28,7 @@ struct TrustedExecutable: ~Copyable {
             throw HostFailure("\(path) is not a regular file")
         }
         guard status.st_uid == 0, status.st_mode & (S_IWGRP | S_IWOTH) == 0 else {
-            throw HostFailure("\(path) must belong to root, and only root may write it")
+            throw HostFailure("\(path) must be owned by root and writable only by root")
         }
         guard status.st_mode & S_IXUSR != 0 else {
             throw HostFailure("\(path) is not executable (chmod 755)")
@@ -111,7 +111,7 @@ struct TrustedExecutable: ~Copyable {
             }
             defer { close(next) }
             guard status.st_uid == 0 else {
-                throw HostFailure("\(path): the symbolic link \(name) must belong to root")
+                throw HostFailure("\(path): the symbolic link \(name) must be owned by root")
             }
             links += 1
             guard links <= linkLimit else { throw HostFailure("\(path): \(errnoText(ELOOP))") }

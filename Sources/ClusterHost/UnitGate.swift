@@ -27,11 +27,13 @@ package enum UnitGate {
                 return .allowed("this mesh does not manage the K3s on this machine")
             }
             return holdsWAL || fileExists(k3s.sqlite)
-                ? .refused("\(k3s.dataDirectory) holds data that this mesh did not found")
-                : .refused("the mesh has not decided what this machine is")
+                ? .refused(
+                    "\(k3s.dataDirectory) contains data of a cluster that this mesh did not "
+                        + "bootstrap")
+                : .refused("this machine has not been assigned a role yet")
         }
         guard let text = try? readText(paths.record), let record = try? HostRecord(parsing: text)
-        else { return .refused("\(paths.record) cannot be read") }
+        else { return .refused("cannot read \(paths.record)") }
         if let pause = DatastorePause(in: directory) { return .refused(pause.reason) }
         if role == .agent {
             return record.phase == .agent
@@ -49,23 +51,26 @@ package enum UnitGate {
         case .founding:
             // Without a permit READY may belong to another machine by now.
             return hasPermit
-                ? .allowed("this machine founds, generation \(record.cluster.generation)")
-                : .refused("READY is not certified, and no start is under way")
+                ? .allowed(
+                    "this machine is bootstrapping the cluster (generation "
+                        + "\(record.cluster.generation))")
+                : .refused("the bootstrap is not certified, and the node has not requested a start")
         case .joining, .server:
-            if hasPermit { return .allowed("this machine joins") }
+            if hasPermit { return .allowed("this machine is joining the cluster") }
             guard holdsWAL else {
-                return .refused("the datastore's data is lost: a start would found a new cluster")
+                return .refused(
+                    "the datastore's data is missing, so starting it would bootstrap a new cluster")
             }
             if fileExists(k3s.tombstone) {
-                return .refused("this member was removed; the daemon lets it join again")
+                return .refused("this member was removed; the node will rejoin it to the cluster")
             }
             if record.phase == .server {
                 let certified = record.cluster.caHash
                 guard let authority = try? readFile(k3s.authority),
                     K3sAuthority(authority).hash(record) == certified
-                else { return .refused("the authority on this machine is not the certified one") }
+                else { return .refused("the CA on this machine does not match the certified CA") }
             }
-            return .allowed("a member of the certified cluster starts again")
+            return .allowed("this machine is a member of the certified cluster")
         }
     }
 }

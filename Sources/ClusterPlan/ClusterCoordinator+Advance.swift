@@ -8,7 +8,7 @@ extension ClusterCoordinator {
     ) {
         guard takesPart else { return }
         if let pending, pending.expires <= now.boot {
-            trouble = "a step on this machine did not end"
+            trouble = "an operation on this machine timed out"
             self.pending = nil
             if case .starting = stage { stage = .inspecting }
         }
@@ -113,18 +113,18 @@ extension ClusterCoordinator {
             } else if !founding.isOwner || run.cluster != nil
                 || ready.generation != run.generation
             {
-                abandon(run.generation, "another founding was certified", at: now, into: &actions)
+                abandon(run.generation, "another bootstrap was certified", at: now, into: &actions)
             }
             // A certificate that overtakes our own health report is settled by that report.
             return
         }
         if founding.generation > run.generation {
-            abandon(run.generation, "this founding was abandoned", at: now, into: &actions)
+            abandon(run.generation, "this bootstrap was abandoned", at: now, into: &actions)
             return
         }
         guard founding.phase == .starting, founding.isOwner, let deadline = founding.startDeadline
         else {
-            halt(run, "the claim's hold ended", into: &actions)
+            halt(run, "the bootstrap claim expired", into: &actions)
             return
         }
         if deadline != run.deadline {
@@ -145,7 +145,9 @@ extension ClusterCoordinator {
                 }
             }
         }
-        if now.boot >= deadline { halt(run, "READY was not certified in time", into: &actions) }
+        if now.boot >= deadline {
+            halt(run, "the bootstrap was not certified in time", into: &actions)
+        }
     }
 
     /// Whether another machine is in the certified cluster already. Its founder released it then,
@@ -190,13 +192,13 @@ extension ClusterCoordinator {
                 order(.restartExisting(servers: serverAddresses), at: now, into: &actions)
             } else {
                 abandon(
-                    cluster.generation, "another founding was certified", at: now, into: &actions)
+                    cluster.generation, "another bootstrap was certified", at: now, into: &actions)
             }
             return
         }
         if founding.generation > cluster.generation {
             abandon(
-                cluster.generation, "this founding was abandoned", at: now, into: &actions)
+                cluster.generation, "this bootstrap was abandoned", at: now, into: &actions)
             return
         }
         guard founding.phase == .starting, founding.isOwner,
@@ -217,7 +219,7 @@ extension ClusterCoordinator {
     ) -> Bool {
         // Only a reset ends a generation that was ready, and then what it founded ends, too.
         if founding.generation > cluster.generation, founding.readyCluster == nil {
-            abandon(cluster.generation, "the founding was reset", at: now, into: &actions)
+            abandon(cluster.generation, "the bootstrap was reset", at: now, into: &actions)
             return true
         }
         guard let ready = founding.readyCluster, ready != cluster else { return false }
@@ -225,13 +227,14 @@ extension ClusterCoordinator {
             abandon(
                 cluster.generation,
                 founding.isChosen
-                    ? "another founding was kept" : "a later founding was certified",
+                    ? "an operator chose to keep another cluster"
+                    : "a later bootstrap was certified",
                 at: now, into: &actions)
             return true
         }
         let reason =
-            "the datastore on this machine is not of the certified cluster; "
-            + "move its state directory away to join, or use another token"
+            "the datastore on this machine does not belong to the certified cluster; move its "
+            + "state directory elsewhere to join, or use another token"
         actions.append(.host(.stop(reason: reason)))
         actions.append(.alarm(reason))
         enter(.alarmed(reason), at: now)

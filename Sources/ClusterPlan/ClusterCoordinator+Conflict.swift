@@ -49,6 +49,6 @@ extension ClusterCoordinator {
 
     private func conflictText(_ owner: NodeID, _ caHash: Bytes32) -> String {
         let name = peers[owner].map { "\($0.hostname) (\(owner.short))" } ?? owner.short
-        return "\(name) runs a datastore that this mesh did not found, authority \(caHash)"
+        return "\(name) runs a datastore that this mesh did not bootstrap (CA \(caHash))"
     }
 }

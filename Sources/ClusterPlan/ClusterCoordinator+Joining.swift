@@ -33,11 +33,11 @@ extension ClusterCoordinator {
 
             var text: String {
                 switch self {
-                case .none: "asking a server for admission"
+                case .none: "requesting to join through a server"
                 case .noServer: "no ready server is reachable"
                 case .wait(let reason): reason.text
                 case .refused(let reason): reason.text
-                case .replaces: "replacing the lost member of this machine"
+                case .replaces: "replacing this machine's previous member"
                 }
             }
         }

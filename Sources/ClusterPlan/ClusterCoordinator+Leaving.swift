@@ -10,8 +10,8 @@ package enum ClusterLeaveProblem: Error, Hashable, Sendable {
 
     package var text: String {
         switch self {
-        case .notInside: "this machine is not a running part of the cluster"
-        case .lastServer: "this machine is the only server that votes"
+        case .notInside: "this machine is not an active server or agent of the cluster"
+        case .lastServer: "this machine is the only voting server"
         }
     }
 }
@@ -124,7 +124,8 @@ extension ClusterCoordinator {
         admissions.leavers.removeAll { $0.identity.node == peer.id }
         guard admissions.leavers.count < AdmissionQueue.queueLimit else { return nil }
         admissions.leavers.append(
-            Leaver(identity: identity, nonce: nonce, reason: "that node asked to leave or rejoin"))
+            Leaver(
+                identity: identity, nonce: nonce, reason: "that node requested to leave or rejoin"))
         return nil
     }
 

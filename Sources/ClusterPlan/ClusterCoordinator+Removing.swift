@@ -16,11 +16,12 @@ package enum ClusterRemoveProblem: Error, Hashable, Sendable {
 
     package var text: String {
         switch self {
-        case .notServing: "this machine is no server of a datastore that has a quorum"
-        case .unknown: "no member and no agent is called that"
-        case .ambiguous(let names): "several are called that: \(names.joined(separator: ", "))"
-        case .itself: "this is the machine that was asked"
-        case .alive(let name): "\(name) is alive"
+        case .notServing: "this machine is not a server, or its datastore has no quorum"
+        case .unknown: "no server or agent has that name"
+        case .ambiguous(let names):
+            "the name matches several machines: \(names.joined(separator: ", "))"
+        case .itself: "a machine cannot remove itself"
+        case .alive(let name): "\(name) is still reachable"
         }
     }
 }

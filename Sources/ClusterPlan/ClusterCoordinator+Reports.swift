@@ -49,7 +49,7 @@ extension ClusterCoordinator {
         case .requestMade(let bytes):
             guard case .requesting(var attempt) = stage else { return }
             guard !bytes.isEmpty, bytes.count <= JoinMessage.requestLimit else {
-                trouble = "the certificate request does not fit a message"
+                trouble = "the certificate request is too large for a message"
                 notBefore = now.boot + random.duration(in: ClusterTiming.fullRetryRange)
                 return
             }
@@ -79,8 +79,8 @@ extension ClusterCoordinator {
         switch local {
         case .foreign(let caHash):
             let reason =
-                "a datastore that this mesh did not found is on this machine (authority "
-                + "\(caHash)); stop it and move its data away, then start this node again"
+                "this machine has a datastore that this mesh did not bootstrap (CA \(caHash)); "
+                + "stop it, move its data elsewhere, and restart the node"
             actions.append(.alarm(reason))
             stage = .alarmed(reason)
             tellConflict(caHash, into: &actions)

@@ -23,7 +23,7 @@ extension ClusterCoordinator {
         heirSince = nil
         isSucceeding = true
         withdrawFacts(into: &actions)
-        let reason = "this agent becomes a server"
+        let reason = "this agent is being promoted to server"
         enter(.settingAside(generation: cluster.generation, reason: reason), at: now)
         advance(at: now, random: &random, into: &actions)
     }

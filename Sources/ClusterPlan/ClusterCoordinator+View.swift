@@ -47,24 +47,25 @@ extension ClusterCoordinator {
     }
 
     private var viewReason: String {
-        guard takesPart else { return "this machine takes no part in a cluster" }
+        guard takesPart else { return "this machine does not participate in a cluster" }
         let words =
             switch stage {
-            case .inspecting: "looking for a datastore on this machine"
+            case .inspecting: "checking for an existing datastore on this machine"
             case .empty, .halted: founding.reason
             case .founding(let run):
                 run.cluster == nil
-                    ? "starting the datastore" : "waiting for the certificate of READY"
+                    ? "starting the datastore" : "waiting for the voters to certify the bootstrap"
             case .requesting(let attempt): attempt.answer.text
             case .starting: "starting as a member of the datastore"
-            case .restarting: "starting the datastore with its own data"
+            case .restarting: "starting the datastore with its existing data"
             case .running: runningReason
             case .settingAside(_, let reason): reason
             case .leaving(let departure) where departure.rejoinReason != nil:
-                "rejoining: asking a server to remove the previous member"
+                "rejoining: waiting for a server to remove the previous member"
             case .leaving(let departure):
                 departure.isRemoved
-                    ? "stopping after it was removed" : "leaving: asking a server to remove it"
+                    ? "stopping after removal from the cluster"
+                    : "leaving: waiting for a server to remove this machine"
             case .retired: "this machine has left the cluster"
             case .alarmed(let reason): reason
             }
@@ -75,7 +76,7 @@ extension ClusterCoordinator {
 
     private var runningReason: String {
         guard let last = observed.last else { return "waiting for the datastore to respond" }
-        guard last.isHealthy else { return "the datastore does not answer" }
+        guard last.isHealthy else { return "the datastore is not responding" }
         return isServing ? "" : "this machine is not a voting member of the datastore"
     }
 

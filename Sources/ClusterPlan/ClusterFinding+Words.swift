@@ -29,32 +29,33 @@ extension ClusterFinding {
         let words =
             switch issue {
             case .quorumLost(let answering, let voters):
-                "the datastore has no quorum: \(answering) of \(voters) servers answer, "
-                    + "\(voters / 2 + 1) must"
-            case .serverAbsent(let presence): "the server \(name) \(presence.words)"
+                "the datastore has no quorum: \(answering) of \(voters) servers are responding, "
+                    + "\(voters / 2 + 1) required"
+            case .serverAbsent(let presence): "server \(name) \(presence.words)"
             case .serverFails:
                 isOwn
-                    ? "the datastore on this machine does not answer"
-                    : "the datastore on the server \(name) does not answer"
+                    ? "the datastore on this machine is not responding"
+                    : "the datastore on server \(name) is not responding"
             case .starting: "the datastore on this machine is starting and has not responded yet"
             case .notListed: "this machine is not a voting member of the datastore"
             case .leaving: "this machine is being removed from the datastore"
-            case .serverStalled: "\(name) was admitted as a server and did not come up"
+            case .serverStalled: "\(name) was admitted as a server but has not started"
             case .serverListedAsAgent:
-                "\(name) says that it is a server, and the datastore lists it as an agent"
-            case .memberUnknown: "the datastore lists \(listed), which is no machine of this mesh"
+                "\(name) reports that it is a server, but the datastore lists it as an agent"
+            case .memberUnknown: "the datastore lists \(listed), which is not in this mesh"
             case .memberRevoked:
-                "the certificate of \(name) was withdrawn, and the datastore still lists it"
-            case .agentAbsent(let presence): "the agent \(name) \(presence.words)"
+                "\(name) was revoked, but the datastore still lists it"
+            case .agentAbsent(let presence): "agent \(name) \(presence.words)"
             case .agentFails:
                 isOwn
-                    ? "this agent does not reach the datastore"
-                    : "the agent \(name) does not reach the datastore"
+                    ? "this agent cannot reach the datastore"
+                    : "agent \(name) cannot reach the datastore"
             case .joinFails(let obstacle): "\(subject) \(obstacle.words)"
-            case .foundingFails: "\(name) is to found the cluster, and its datastore does not start"
-            case .revoked: "this machine's certificate was withdrawn by the mesh's root"
+            case .foundingFails:
+                "\(name) cannot bootstrap the cluster: its datastore failed to start"
+            case .revoked: "this machine was revoked with the admin key"
             case .serversMissing(let present, let wanted, _):
-                "there are \(present) servers of \(wanted) that are wanted"
+                "the cluster has only \(present) of \(wanted) servers"
             }
         return detail.isEmpty ? words : "\(words) (\(detail))"
     }
@@ -69,40 +70,41 @@ extension ClusterFinding {
         case .quorumLost:
             absentees.isEmpty
                 ? "run `edgevpn-swift doctor` on each server to see why its datastore is down"
-                : "start \(absentees.joined(separator: " and ")) again"
-        case .serverAbsent: "start \(name) or its network again"
+                : "start \(absentees.joined(separator: " and "))"
+        case .serverAbsent: "start \(name), or restore its network connection"
         case .serverFails:
             isOwn
-                ? "fix that error (the datastore's log has the details); the node retries by itself"
+                ? "fix that error (the datastore's log has the details); the node retries "
+                    + "automatically"
                 : "wait if \(name) is starting; otherwise run `edgevpn-swift doctor` there"
         case .starting: "wait; `edgevpn-swift wait-for cluster` returns when it is ready"
-        case .notListed: "wait; a server that was removed normally rejoins by itself"
+        case .notListed: "wait; a server that was removed normally rejoins automatically"
         case .leaving: "wait; the removal needs another server that is ready"
         case .serverStalled:
-            "look at `edgevpn-swift cluster status` and the node's log on \(place); it tries again "
-                + "by itself"
+            "check `edgevpn-swift cluster status` and the node's log on \(place); the node "
+                + "retries automatically"
         case .serverListedAsAgent: "restart the datastore on \(place)"
         case .memberUnknown: "start that machine's node if it still exists"
         case .memberRevoked: "make sure that the other servers are ready"
-        case .agentAbsent: "nothing, if somebody switched it off"
-        case .agentFails: "look at the datastore's log on \(place)"
+        case .agentAbsent: "no action is needed if it was shut down on purpose"
+        case .agentFails: "check the datastore's log on \(place)"
         case .joinFails(let obstacle): obstacle.remedy(on: place)
-        case .foundingFails: "mend what is said there; the node tries it again by itself"
+        case .foundingFails: "fix that error on \(place); the node retries automatically"
         case .revoked:
-            "stop the node here; to come back, it needs an empty state directory and a token that "
-                + "is still good"
+            "stop this node; to rejoin, it needs an empty state directory and a valid token"
         case .serversMissing(_, _, let succession):
             switch succession {
             case .complete: ""
             case .postponed:
-                "an agent takes the place once all servers answer and nobody else is joining"
+                "an agent will be promoted once all servers are responding and no other node is "
+                    + "joining"
             case .nobody:
-                "start another machine, or an agent without --role agent: no agent here may become "
-                    + "a server"
+                "no agent is eligible for promotion; add a machine, or restart an agent without "
+                    + "--role agent"
             case .heir:
                 isOwn
-                    ? "nothing: this agent takes the place in a few minutes"
-                    : "nothing: the agent \(name) takes the place in a few minutes"
+                    ? "no action is needed: this agent will be promoted in a few minutes"
+                    : "no action is needed: agent \(name) will be promoted in a few minutes"
             }
         }
     }
@@ -137,10 +139,10 @@ extension ClusterFinding {
 extension MachinePresence {
     fileprivate var words: String {
         switch self {
-        case .here: "answers"
+        case .here: "is online"
         case .stopped: "is down: its node was stopped"
-        case .silent: "is down: it does not answer any more"
-        case .unheard: "is down: nothing was heard of it since this node started"
+        case .silent: "is down: it stopped responding"
+        case .unheard: "is down: it has not been seen since this node started"
         }
     }
 }
@@ -149,17 +151,17 @@ extension ClusterObstacle {
     /// What follows a machine's name.
     fileprivate var words: String {
         switch self {
-        case .none: "has its part in the datastore"
-        case .noServer: "cannot join the datastore: no ready server answers it"
-        case .noPlace: "waits for a server's place: all are taken"
-        case .postponed: "cannot join the datastore: the servers put it off again and again"
-        case .notNamed: "may not become a server: the admin key did not name it"
+        case .none: "has joined the datastore"
+        case .noServer: "cannot join the datastore: no ready server is responding"
+        case .noPlace: "is waiting for a server slot: all slots are in use"
+        case .postponed: "cannot join the datastore: the servers keep postponing its request"
+        case .notNamed: "cannot become a server: it was not made a voter with the admin key"
         case .addressInUse: "cannot join the datastore: another member has its address"
-        case .refused: "cannot join the datastore: the servers refuse it"
-        case .startFails: "cannot join the datastore: its part of it does not start"
-        case .foreignDatastore: "has a datastore that this mesh did not found"
-        case .becomesServer: "was an agent and becomes a server"
-        case .alarm: "stopped founding: something that it relies on was broken"
+        case .refused: "cannot join the datastore: the servers rejected its request"
+        case .startFails: "cannot join the datastore: its local datastore process failed to start"
+        case .foreignDatastore: "has a datastore that this mesh did not bootstrap"
+        case .becomesServer: "is being promoted from agent to server"
+        case .alarm: "stopped bootstrapping: a safety check failed"
         case .other: "cannot join the datastore"
         }
     }
@@ -167,21 +169,23 @@ extension ClusterObstacle {
     fileprivate func remedy(on place: String) -> String {
         switch self {
         case .none, .becomesServer: ""
-        case .noServer: "look whether \(place) reaches the servers: `edgevpn-swift peers` there"
+        case .noServer:
+            "run `edgevpn-swift peers` on \(place) to check that it can reach the servers"
         case .noPlace:
-            "start it without --role server to make it an agent, or free a place with "
+            "restart it without --role server to make it an agent, or free a slot with "
                 + "`edgevpn-swift cluster remove`"
-        case .postponed: "look at `edgevpn-swift cluster status` on the servers"
-        case .notNamed: "name it with `edgevpn-swift token voter ID` and the admin key"
+        case .postponed: "run `edgevpn-swift cluster status` on the servers"
+        case .notNamed: "make it a voter with `edgevpn-swift token voter ID` and the admin key"
         case .addressInUse:
-            "say `edgevpn-swift cluster remove` for the member that has the address, if it is gone"
-        case .refused: "look at the node's log on \(place)"
+            "if the member that has the address is permanently lost, remove it with "
+                + "`edgevpn-swift cluster remove`"
+        case .refused: "check the node's log on \(place)"
         case .startFails:
-            "look at the datastore's log on \(place): is its program installed, and are its ports "
-                + "free"
+            "check the datastore's log on \(place), and that its binary is installed and its "
+                + "ports are free"
         case .foreignDatastore:
-            "stop that datastore, move its data away, and start the node on \(place) again"
-        case .alarm, .other: "`edgevpn-swift cluster explain` on \(place) says what to do"
+            "stop that datastore, move its data elsewhere, and restart the node on \(place)"
+        case .alarm, .other: "run `edgevpn-swift cluster explain` on \(place) for the next step"
         }
     }
 }

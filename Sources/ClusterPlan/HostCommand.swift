@@ -224,11 +224,13 @@ package enum PostponeReason: UInt8, Hashable, Sendable, CaseIterable {
         switch self {
         case .busy: "the server is admitting another machine"
         case .anotherJoining: "another server has not caught up yet"
-        case .unhealthy: "the datastore accepts no new member at the moment"
-        case .full: "all places for servers are taken"
-        case .notServing: "the asked machine is not a ready server"
+        case .unhealthy: "the datastore is not accepting new members right now"
+        case .full: "all server slots are in use"
+        case .notServing: "the contacted machine is not a ready server"
         case .addressUnsettled: "this machine's IPv4 address is not settled yet"
-        case .other: "the server asks to wait; its newer release can say why, on that machine"
+        case .other:
+            "the server runs a newer release and postponed the request; check that machine for "
+                + "the reason"
         }
     }
 }
@@ -249,12 +251,14 @@ package enum RefusalReason: UInt8, Hashable, Sendable, CaseIterable {
         switch self {
         case .wrongCluster: "the server belongs to another cluster"
         case .addressInUse: "another member of the datastore has this machine's address"
-        case .badRequest: "the server refused the certificate request"
+        case .badRequest: "the server rejected the certificate request"
         case .notNamed:
-            "only machines that the admin key named become servers here; say `edgevpn-swift token "
-                + "voter ID`"
-        case .withoutPodRoutes: "this machine's release does not know routes to pods; update it"
-        case .other: "the server's newer release refused; update this machine to learn why"
+            "only voters can become servers in this mesh; run `edgevpn-swift token voter ID` with "
+                + "the admin key"
+        case .withoutPodRoutes: "this machine's release does not support pod routes; upgrade it"
+        case .other:
+            "the server runs a newer release and rejected the request; upgrade this machine to "
+                + "see the reason"
         }
     }
 }

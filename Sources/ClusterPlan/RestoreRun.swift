@@ -113,11 +113,11 @@ package struct RestoreRun: Hashable, Sendable {
                 return nil
             }
             return fail(
-                "\(names) cannot be reached or runs a release that does not know this command")
+                "\(names) is unreachable or runs a release that does not support this command")
         }
         if elapsed >= RestoreRun.stopLimit, !mustFinish {
             let names = waiting.map(\.name).joined(separator: ", ")
-            return fail("the datastore does not stop on \(names)")
+            return fail("the datastore did not stop on \(names)")
         }
         return nil
     }
@@ -127,7 +127,7 @@ package struct RestoreRun: Hashable, Sendable {
         guard stage == .resetting else { return nil }
         if let problem { return fail(problem) }
         stage = .starting
-        say("the datastore is reset; starting it here")
+        say("the datastore was reset; starting it on this machine")
         return .publishRestored
     }
 
@@ -154,7 +154,7 @@ package struct RestoreRun: Hashable, Sendable {
     /// Another machine's restore is in the way, or finished first.
     package mutating func giveWay(to name: String) -> Action? {
         guard !isOver else { return nil }
-        return fail("\(name) restores the cluster, too")
+        return fail("\(name) is also restoring the cluster")
     }
 
     private mutating func fail(_ reason: String) -> Action {

@@ -64,7 +64,7 @@ package struct UpgradeRun: Hashable, Sendable {
         }
         self.machines = machines.sorted { rank($0) < rank($1) }
         since = now
-        say("looking at the file on \(counted(machines.count))")
+        say("verifying the file on \(counted(machines.count))")
     }
 
     package var isOver: Bool {
@@ -79,7 +79,7 @@ package struct UpgradeRun: Hashable, Sendable {
         _ view: View, at now: BootInstant
     ) -> (phase: UpgradeOrder.Phase, target: NodeID?)? {
         guard !isOver else { return nil }
-        guard view.holdsLease else { return fail("the lease of this upgrade is lost") }
+        guard view.holdsLease else { return fail("lost the lease for this upgrade") }
         switch stage {
         case .checking: return check(view, now)
         case .waiting(let index): return wait(index, view, now)
@@ -111,8 +111,8 @@ package struct UpgradeRun: Hashable, Sendable {
         }
         guard now - since >= UpgradeRun.checkLimit else { return nil }
         return fail(
-            "\(missing.joined(separator: ", ")) cannot be reached or runs a release that does not "
-                + "know this command")
+            "\(missing.joined(separator: ", ")) is unreachable or runs a release that does not "
+                + "support this command")
     }
 
     private mutating func wait(
@@ -129,7 +129,7 @@ package struct UpgradeRun: Hashable, Sendable {
             return fail("\(away.joined(separator: ", ")) is not ready")
         }
         enter(.replacing(index), at: now)
-        say("\(machines[index].name): K3s is replaced")
+        say("\(machines[index].name): replacing K3s")
         return (.replace, machines[index].node)
     }
 
@@ -146,7 +146,7 @@ package struct UpgradeRun: Hashable, Sendable {
             return fail("\(machine.name): \(answer(machine, .replace, view)?.text ?? "")")
         case .working, nil:
             guard now - since >= UpgradeRun.replaceLimit else { return nil }
-            return fail("\(machine.name) does not come back")
+            return fail("\(machine.name) did not become ready again")
         }
     }
 
@@ -172,13 +172,13 @@ package struct UpgradeRun: Hashable, Sendable {
 extension K3sVersion {
     /// Why Kubernetes does not support the step from this version to `next`; `nil` when it does.
     package func objection(to next: K3sVersion) -> String? {
-        if next.major != major { return "\(next.text) is another major version than \(text)" }
+        if next.major != major { return "\(next.text) has a different major version than \(text)" }
         if next.minor < minor {
             return
-                "\(next.text) is older than \(text), and its datastore may not be readable for it"
+                "\(next.text) is older than \(text) and may be unable to read its datastore"
         }
         if next.minor > minor + 1 {
-            return "from \(text) Kubernetes is upgraded by one minor version at a time"
+            return "Kubernetes must be upgraded from \(text) one minor version at a time"
         }
         return nil
     }

@@ -95,24 +95,25 @@ extension UpkeepReport {
             "\(version) on \((hosts[version] ?? []).map(\.host).sorted().joined(separator: ", "))"
         }
         return UpkeepFinding(
-            problem: "K3s is \(groups.joined(separator: " and "))",
-            remedy: "`edgevpn-swift cluster upgrade --k3s FILE` brings all machines to one version")
+            problem: "K3s versions differ: \(groups.joined(separator: " and "))",
+            remedy: "run `edgevpn-swift cluster upgrade --k3s FILE` to install one version on all "
+                + "machines")
     }
 
     private func imagesFinding(_ host: String) -> UpkeepFinding? {
         guard lacksImages else { return nil }
         return UpkeepFinding(
-            problem: "K3s on \(host) has no container images and can fetch none",
-            remedy: "without Internet: `edgevpn-swift install --k3s-images FILE` there, with the "
-                + "images of its version, and restart K3s")
+            problem: "K3s on \(host) has no container images and cannot pull any",
+            remedy: "without Internet access, run `edgevpn-swift install --k3s-images FILE` there "
+                + "with the images for its K3s version, and restart K3s")
     }
 
     private func snapshotFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
         guard let since else { return nil }
         guard takesSnapshots else {
             return UpkeepFinding(
-                problem: "\(host) takes no snapshots of the datastore",
-                remedy: "take `etcd-disable-snapshots` out of K3s' configuration there")
+                problem: "datastore snapshots are disabled on \(host)",
+                remedy: "remove `etcd-disable-snapshots` from the K3s configuration there")
         }
         // Two that are missed in a row are no accident.
         let limit = 2 * UInt64(interval) + 3_600
@@ -120,26 +121,26 @@ extension UpkeepReport {
         guard now > last, now - last > limit else { return nil }
         let age = newestSnapshot.map { "is \(UpkeepReport.words(now > $0 ? now - $0 : 0)) old" }
         return UpkeepFinding(
-            problem: "the last snapshot of the datastore on \(host) \(age ?? "is missing")",
-            remedy: "look for `snapshot` in the log of K3s there, and whether its disk is full")
+            problem: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
+            remedy: "search the K3s log there for `snapshot`, and check whether the disk is full")
     }
 
     private func certificateFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
         guard let end = certificatesEnd, end < now + UpkeepReport.notice else { return nil }
         return UpkeepFinding(
             problem: end <= now
-                ? "certificates of K3s on \(host) have ended"
-                : "certificates of K3s on \(host) end in \(UpkeepReport.words(end - now))",
-            remedy: "restart K3s there: it renews them when it starts")
+                ? "K3s certificates on \(host) have expired"
+                : "K3s certificates on \(host) expire in \(UpkeepReport.words(end - now))",
+            remedy: "restart K3s there to renew them")
     }
 
     private func authorityFinding(_ now: UInt64, _ host: String) -> UpkeepFinding? {
         guard let end = authorityEnds, end < now + UpkeepReport.notice else { return nil }
         return UpkeepFinding(
             problem: end <= now
-                ? "the cluster's authority has ended"
-                : "the cluster's authority ends in \(UpkeepReport.words(end - now))",
-            remedy: "K3s does not renew it by itself: see `k3s certificate rotate-ca`")
+                ? "the cluster CA has expired"
+                : "the cluster CA expires in \(UpkeepReport.words(end - now))",
+            remedy: "K3s does not renew the CA automatically; see `k3s certificate rotate-ca`")
     }
 
     /// `3 days`, `5 h`, `20 min`: as people say it.

@@ -24,7 +24,7 @@ func parseConfigFile(_ text: String, path: String, problems: inout [ConfigProble
         problems.append(
             ConfigProblem(
                 path: path, message: "the file is larger than 64 KiB",
-                fix: "name the file with the node's options"))
+                fix: "specify the node's configuration file"))
         return []
     }
     for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
@@ -63,8 +63,8 @@ private struct ConfigFileReader {
             readItem(content.dropFirst(), number: number)
         } else if content.startIndex != line.startIndex {
             complain(
-                number, "the line is indented under a key that takes no block",
-                fix: "start every key at the beginning of its line")
+                number, "nested keys are not supported",
+                fix: "remove the indentation")
         } else {
             readPair(line, number: number)
         }
@@ -73,12 +73,12 @@ private struct ConfigFileReader {
     private mutating func readItem(_ text: Substring, number: Int) {
         guard mayTakeItems, let last = entries.indices.last else {
             complain(
-                number, "a list item without a key above it", fix: "write KEY: above the list")
+                number, "the list item has no key", fix: "add KEY: above the list")
             return
         }
         guard let value = scalar(text, number: number) else { return }
         guard !value.isEmpty else {
-            complain(number, "the list item is empty", fix: "write - VALUE, or remove the line")
+            complain(number, "the list item is empty", fix: "use - VALUE, or remove the line")
             return
         }
         entries[last].values.append(value)
@@ -90,16 +90,16 @@ private struct ConfigFileReader {
         guard let colon = line.firstIndex(of: ":"),
             line[line.index(after: colon)...].first.map(isBlank) ?? true
         else {
-            complain(number, "the line is not KEY: VALUE", fix: "write KEY: VALUE")
+            complain(number, "invalid syntax", fix: "use KEY: VALUE")
             return
         }
         let key = String(line[..<colon])
         guard !key.isEmpty, key.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else {
-            complain(number, "the line does not begin with a key", fix: "write KEY: VALUE")
+            complain(number, "the key is missing or invalid", fix: "use KEY: VALUE")
             return
         }
         guard seen.insert(key).inserted else {
-            complain(number, "\(key) stands twice", fix: "keep one of them")
+            complain(number, "duplicate key \(quoted(key))", fix: "remove one of the two")
             return
         }
         let rest = line[line.index(after: colon)...].drop(while: isBlank)
@@ -122,13 +122,13 @@ private struct ConfigFileReader {
         if first == "\"" || first == "'" {
             guard let (value, rest) = quotedScalar(text) else {
                 complain(
-                    number, "the quoted value does not end, or has an escape that is not known",
-                    fix: "close the quote; inside double quotes write \\\\ and \\\"")
+                    number, "unterminated quote or unknown escape sequence",
+                    fix: "close the quote; in double quotes, escape with \\\\ and \\\"")
                 return nil
             }
             let behind = rest.drop(while: isBlank)
             guard behind.isEmpty || behind.hasPrefix("#") else {
-                complain(number, "text follows the quoted value", fix: "remove it")
+                complain(number, "unexpected text after the quoted value", fix: "remove it")
                 return nil
             }
             return value
@@ -136,8 +136,8 @@ private struct ConfigFileReader {
         let value = withoutComment(text)
         if "[{&*!|>%@`,?".contains(first) || value.hasSuffix(":") || value.contains(": ") {
             complain(
-                number, "the value uses YAML that the options do not need",
-                fix: "write one plain value, or put it in quotes")
+                number, "unsupported YAML syntax in the value",
+                fix: "use a plain value, or put it in quotes")
             return nil
         }
         // A plain null is nothing (YAML 1.2 section 10.3.2).
@@ -147,7 +147,7 @@ private struct ConfigFileReader {
     private mutating func flowList(_ text: Substring, number: Int) -> [String]? {
         let body = withoutComment(text)
         guard body.hasSuffix("]") else {
-            complain(number, "the list does not end on its line", fix: "write [A, B]")
+            complain(number, "the list has no closing bracket on this line", fix: "use [A, B]")
             return nil
         }
         var values: [String] = []
@@ -157,7 +157,7 @@ private struct ConfigFileReader {
             // A port in an IPv6 address needs brackets, and those need quotes inside a list.
             guard let value = scalar(item, number: number) else { return nil }
             guard !value.isEmpty else {
-                complain(number, "the list has an empty item", fix: "write [A, B]")
+                complain(number, "the list has an empty item", fix: "use [A, B]")
                 return nil
             }
             values.append(value)

@@ -56,7 +56,7 @@ extension ConfigSources {
         for level in levels {
             if level[.token] != nil, let file = level[.tokenFile] {
                 problems.append(
-                    file.problem("both a token and a token file are given", fix: "give one of them")
+                    file.problem("both a token and a token file are set", fix: "set only one")
                 )
             }
             // A stronger token file must not lose against a weaker token, nor the other way round.
@@ -86,12 +86,21 @@ extension ConfigSources {
             if entry.isList, !option.isList {
                 problems.append(
                     ConfigProblem(
-                        path: file.path, line: entry.line, message: "\(entry.key) takes one value",
-                        fix: "write \(entry.key): VALUE"))
+                        path: file.path, line: entry.line,
+                        message: "\(entry.key) does not accept a list",
+                        fix: "use \(entry.key): VALUE"))
                 continue
             }
             // A key without a value is null, and says no more than no key.
             guard entry.isList || !entry.values.isEmpty else { continue }
+            guard result[option] == nil else {
+                problems.append(
+                    ConfigProblem(
+                        path: file.path, line: entry.line,
+                        message: "\(option.names.joined(separator: " and ")) are the same option",
+                        fix: "remove one of the two"))
+                continue
+            }
             result[option] = Setting(
                 option: option, values: entry.values, path: file.path, line: entry.line)
         }
@@ -119,7 +128,7 @@ extension ConfigSources {
 /// Names the known word that is closest, when one is close.
 package func suggestion(
     for word: String, among known: [String],
-    else advice: String = "remove it; `edgevpn-swift up --help` lists what exists"
+    else advice: String = "remove it; `edgevpn-swift up --help` lists the valid options"
 ) -> String {
     let ranked = known.map { (distance(word, $0), $0) }.min { $0 < $1 }
     if let (distance, name) = ranked, distance <= max(2, word.count / 4) {

@@ -48,33 +48,36 @@ private struct Misfits {
         checkProxy(config)
         if config.relaysByTLS, config.relay == .off {
             complain(
-                .relayTLS, "members are asked to come by TLS, and nothing is relayed",
-                fix: "leave it out, or leave --relay off out")
+                .relayTLS, "relaying over TLS is on, but the relay is off",
+                fix: "remove this option, or remove --relay off")
         }
         if config.opensFirewall, config.interfaceName == nil {
             complain(
-                .openFirewall, "it has no effect: there is no device",
-                fix: "leave it out, or leave --interface none out")
+                .openFirewall, "this option requires a mesh interface",
+                fix: "remove it, or remove --interface none")
         }
     }
 
     private mutating func checkRoutes(_ config: NodeConfig) {
         if config.offeredNetworks.count > MachineFacts.networkLimit {
             complain(
-                .route, "\(config.offeredNetworks.count) networks are offered",
-                fix: "offer at most \(MachineFacts.networkLimit), such as wider ones")
+                .route, "too many advertised subnets (\(config.offeredNetworks.count))",
+                fix: "advertise at most \(MachineFacts.networkLimit), for example by "
+                    + "combining them into wider prefixes")
         }
         checkMappings(config)
         if config.acceptedNetworks.count > MachineFacts.networkLimit {
             complain(
-                .acceptRoutes, "\(config.acceptedNetworks.count) blocks are accepted",
-                fix: "accept at most \(MachineFacts.networkLimit), such as wider ones")
+                .acceptRoutes, "too many accepted prefixes (\(config.acceptedNetworks.count))",
+                fix: "accept at most \(MachineFacts.networkLimit), for example by combining "
+                    + "them into wider prefixes")
         }
         if let accepted = settings[.acceptRoutes], accepted.values.count > 1,
             accepted.values.contains("off")
         {
             complain(
-                .acceptRoutes, "off stands beside others", fix: "leave off out, or the others")
+                .acceptRoutes, "off cannot be combined with other values",
+                fix: "remove off, or remove the other values")
         }
         let stray = config.networkResolvers.first { resolver in
             !config.offeredNetworks.contains {
@@ -89,25 +92,25 @@ private struct Misfits {
                 fix: "specify the server's real address in \(route.value)")
         } else if let stray {
             complain(
-                .routeDNS, "\(stray.server.ip) is in no network that this machine offers",
-                fix: "offer its network with --route, or leave it out")
+                .routeDNS, "\(stray.server.ip) is not in a subnet that this machine advertises",
+                fix: "advertise its subnet with --route, or remove this option")
         }
         var facts = MachineFacts()
         facts.networkResolvers = config.networkResolvers
         if facts.networkResolvers.count < Set(config.networkResolvers).count {
             complain(
-                .routeDNS, "so many suffixes do not fit into what machines tell each other",
-                fix: "name fewer or shorter ones")
+                .routeDNS, "the DNS suffixes are too large to advertise",
+                fix: "use fewer or shorter suffixes")
         }
         if config.offersExit, config.exitNode != nil {
             complain(
-                .offerExit, "a machine that uses an exit node cannot be one",
-                fix: "leave --offer-exit out, or --exit-node")
+                .offerExit, "a machine cannot both use and be an exit node",
+                fix: "remove either --offer-exit or --exit-node")
         }
         if settings[.exitFallback] != nil, config.exitNode == nil {
             complain(
-                .exitFallback, "it has no effect: no exit node is named",
-                fix: "add --exit-node NAME, or leave it out")
+                .exitFallback, "this option requires an exit node",
+                fix: "add --exit-node NAME, or remove this option")
         }
         guard config.interfaceName == nil else { return }
         for (option, isGiven) in [
@@ -116,8 +119,8 @@ private struct Misfits {
             (.offerExit, config.offersExit), (.exitNode, config.exitNode != nil),
         ] where isGiven {
             complain(
-                option, "it has no effect: there is no device",
-                fix: "leave it out, or leave --interface none out")
+                option, "this option requires a mesh interface",
+                fix: "remove it, or remove --interface none")
         }
     }
 
@@ -145,17 +148,19 @@ private struct Misfits {
                 (.serve, !proxy.servedPorts.isEmpty),
             ] where isGiven {
                 complain(
-                    option, "it replaces the mesh's interface, and there is one",
-                    fix: "leave it out, or say --interface none")
+                    option, "this option works only without a mesh interface",
+                    fix: "remove it, or add --interface none")
             }
         }
         if proxy.loginFile != nil, proxy.address == nil {
-            complain(.proxyLogin, "there is no proxy", fix: "add --proxy, or leave it out")
+            complain(
+                .proxyLogin, "this option requires a proxy",
+                fix: "add --proxy, or remove this option")
         }
         if let address = proxy.address, !address.ip.isLoopback, proxy.loginFile == nil {
             complain(
-                .proxy, "everybody who reaches \(address) would be in the mesh",
-                fix: "listen on 127.0.0.1, or ask for a password with --proxy-login FILE")
+                .proxy, "any client that can reach \(address) would have access to the mesh",
+                fix: "listen on 127.0.0.1, or require a password with --proxy-login FILE")
         }
     }
 
@@ -163,45 +168,51 @@ private struct Misfits {
         let (kind, role) = (config.clusterKind, config.clusterRole)
         if kind == .none, role == .server || role == .agent {
             complain(
-                .role, "a role in a datastore is asked for, and there is none",
-                fix: "add --cluster \(datastores.choices), or leave --role out")
+                .role, "a cluster role is set, but no cluster type",
+                fix: "add --cluster \(datastores.choices), or remove --role")
         }
         for option in [NodeOption.k3sBinary, .k3sDataDirectory, .k3sConfigDirectory]
         where settings[option] != nil && !kind.options.contains(option.rawValue) {
-            complain(option, "K3s is not asked for", fix: "add --cluster k3s, or leave it out")
+            complain(
+                option, "this option requires a K3s cluster",
+                fix: "add --cluster k3s, or remove this option")
         }
         if !kind.options.contains(NodeOption.initSystem.rawValue),
             config.initSystem == .systemd || config.initSystem == .openrc
         {
             complain(
-                .initSystem, "only K3s runs as a unit of an init system",
-                fix: "add --cluster k3s, or say supervise")
+                .initSystem, "only K3s can run under systemd or OpenRC",
+                fix: "add --cluster k3s, or use --init supervise")
         }
         if kind != .none, role != .none, config.interfaceName == nil {
             // Such a node could win the claim to found, and nobody would ever found anything.
             complain(
-                .interface, "the datastore listens on the mesh addresses, and they need a device",
-                fix: "leave --interface out, or say --role none")
+                .interface,
+                "the datastore listens on the mesh addresses, which require an interface",
+                fix: "remove --interface none, or add --role none")
         }
     }
 
     private mutating func checkNames(_ clients: [DNSClient]) {
         if clients.contains(.none), clients.count > 1 {
             complain(
-                .dnsClient, "none stands beside others", fix: "leave none out, or the others")
+                .dnsClient, "none cannot be combined with other values",
+                fix: "remove none, or remove the other values")
         }
         if let all = clients.lazy.compactMap(\.network).first(where: { $0.length == 0 }) {
             complain(
-                .dnsClient, "\(all) is everybody, and such servers are used to flood others",
-                fix: "name the networks of those who shall ask")
+                .dnsClient,
+                "\(all) would make this node an open resolver, which attackers can use "
+                    + "to flood other hosts",
+                fix: "list only the subnets of your DNS clients")
         }
     }
 
     private mutating func checkDHT(_ config: NodeConfig) {
         if config.isDHTPlain, config.dhtMode != .private {
             complain(
-                .dhtPlain, "plain KRPC is asked for outside of a private DHT",
-                fix: "add --dht private, or leave it out")
+                .dhtPlain, "plain KRPC requires a private DHT",
+                fix: "add --dht private, or remove this option")
         }
         guard config.dhtMode == .off else { return }
         for (option, isGiven) in [
@@ -209,8 +220,8 @@ private struct Misfits {
             (.dhtAnnounce, config.announcesOnDHT),
         ] where isGiven {
             complain(
-                option, "it has no effect: the DHT is off",
-                fix: "leave it out, or say --dht private or public")
+                option, "this option has no effect because the DHT is off",
+                fix: "remove it, or set --dht to private or public")
         }
     }
 

@@ -5,7 +5,7 @@ import Logging
 extension NodeOption {
     /// The help names no datastore: whoever knows them adds them.
     package static let cluster = NodeOption(
-        "cluster", nil, "The datastore that the mesh founds"
+        "cluster", nil, "Bootstrap or join a cluster of this type. (default: none)"
     ) { setting, config, datastores in
         let datastores = [.none] + datastores
         guard let text = setting.values.last else { return [] }
@@ -17,39 +17,50 @@ extension NodeOption {
     }.saying(off: "none").shared
 
     package static let role = NodeOption(
-        "role", nil, "What this machine may become: auto, server, agent, none.",
+        "role", nil,
+        "Set this machine's role in the cluster: auto, server, agent or none. auto joins "
+            + "as a server until the cluster has enough servers, and otherwise as an agent. "
+            + "(default: auto)",
         takes: "auto, server, agent or none", { named($0, among: RolePreference.self) }
     ) { $0.clusterRole = $1 }.saying(off: "none")
 
     package static let initSystem = NodeOption(
-        "init", nil, "Who keeps K3s' process: auto, systemd, openrc or supervise.",
+        "init", nil,
+        "Select what manages the K3s process: auto, systemd, openrc or supervise (the "
+            + "node itself). (default: auto)",
         takes: "auto, systemd, openrc or supervise", InitChoice.init(rawValue:)
     ) { $0.initSystem = $1 }
 
     package static let k3sBinary = NodeOption(
-        "k3s-binary", "file", "Default: k3s (or k0s) in the usual directories.",
-        takes: "a program's name or path", nonEmpty
+        "k3s-binary", "file",
+        "Run this K3s or k0s binary. (default: k3s or k0s in the standard directories)",
+        takes: "the name or path of a binary", nonEmpty
     ) { $0.k3sBinary = $1 }
 
     package static let k3sDataDirectory = NodeOption(
-        "k3s-data-dir", "dir", "Default: /var/lib/rancher/k3s (or k0s').",
+        "k3s-data-dir", "dir",
+        "Set the data directory of K3s or k0s. (default: /var/lib/rancher/k3s or "
+            + "/var/lib/k0s)",
         takes: "an absolute path", absolutePath
     ) { $0.k3sDataDirectory = $1 }
 
     package static let k3sConfigDirectory = NodeOption(
-        "k3s-config-dir", "dir", "Default: /etc/rancher/k3s.", takes: "an absolute path",
+        "k3s-config-dir", "dir",
+        "Set the configuration directory of K3s. (default: /etc/rancher/k3s)",
+        takes: "an absolute path",
         absolutePath
     ) { $0.k3sConfigDirectory = $1 }
 
     package static let foundingLog = NodeOption(
-        "founding-log", "file",
-        "Write what happens to the founding into this file, for `simulate --replay`.",
+        "bootstrap-log", "file",
+        "Record the cluster bootstrap in this file, for `simulate --replay`. (default: none)",
         takes: "an absolute path", absolutePath
-    ) { $0.foundingLog = $1 }
+    ) { $0.foundingLog = $1 }.formerly("founding-log")
 
     package static let api = NodeOption(
         "api", "address",
-        "unix:PATH, ADDRESS:PORT (beside the default) or off. Default unix:/run/edgevpn/api.sock.",
+        "Serve the HTTP API on unix:PATH or on ADDRESS:PORT (in addition to the default "
+            + "socket), or pass off to disable it. (default: unix:/run/edgevpn/api.sock)",
         takes: "unix:/PATH (at most \(APIAddress.longestPath) bytes), ADDRESS:PORT or off",
         APIChoice.init
     ) { $0.api = $1.address }.saying(off: "off").called("APILISTEN")
@@ -57,12 +68,14 @@ extension NodeOption {
     /// Its files are read before the other options.
     package static let cloudConfig = NodeOption.list(
         "cloud-config", "dir",
-        "Follow the p2p, k3s and k0s sections of Kairos' cloud-configs in these directories; may be "
-            + "repeated.", takes: "a directory", { $0 }
+        "Apply the p2p, k3s and k0s sections of the Kairos cloud-config files in these "
+            + "directories. Can be repeated. (default: none)", takes: "a directory", { $0 }
     ) { _, _ in }
 
     package static let logLevel = NodeOption(
-        "log-level", nil, "trace, debug, info, notice, warning, error or critical. Default info.",
+        "log-level", nil,
+        "Set the log level: trace, debug, info, notice, warning, error or critical. "
+            + "(default: info)",
         takes: "trace, debug, info, notice, warning, error or critical", loggerLevel
     ) { $0.logLevel = $1 }.called("EDGEVPNLOGLEVEL")
 }

@@ -15,6 +15,12 @@ package struct NodeOption: Sendable {
     /// Whether the machines of one mesh usually have the same value, so that a new one is given it by a
     /// member. The others are about one machine: its names, addresses, ports, files and load.
     package private(set) var isShared = false
+    /// The accepted values, in words; `nil` if they depend on the datastores.
+    package private(set) var acceptedValues: String?
+    /// The name in an earlier release, which still works as a flag, a key and a variable.
+    package private(set) var formerName: String?
+    /// `nil` if the accepted values depend on the datastores.
+    private var isValid: (@Sendable (String) -> Bool)?
     /// How edgevpn calls it in the environment.
     private var edgevpnName: String?
     /// How the option itself says on and off. YAML and what writes it have several words for each, and turn
@@ -50,6 +56,8 @@ package struct NodeOption: Sendable {
             set(&config, value)
             return []
         }
+        acceptedValues = expected
+        isValid = { parse($0) != nil }
     }
 
     /// An option that takes several values.
@@ -64,6 +72,8 @@ package struct NodeOption: Sendable {
                 .map { setting.problem($0, expected) }
         }
         option.isList = true
+        option.acceptedValues = expected
+        option.isValid = { parse($0) != nil }
         return option
     }
 
@@ -84,6 +94,12 @@ package struct NodeOption: Sendable {
     func called(_ name: String) -> NodeOption {
         var option = self
         option.edgevpnName = name
+        return option
+    }
+
+    func formerly(_ name: String) -> NodeOption {
+        var option = self
+        option.formerName = name
         return option
     }
 
@@ -114,7 +130,7 @@ extension NodeOption: CaseIterable {
     ]
 
     package init?(rawValue: String) {
-        guard let option = NodeOption.allCases.first(where: { $0.rawValue == rawValue }) else {
+        guard let option = NodeOption.allCases.first(where: { $0.names.contains(rawValue) }) else {
             return nil
         }
         self = option
@@ -122,26 +138,37 @@ extension NodeOption: CaseIterable {
 
     package var flag: String { "--\(rawValue)" }
 
-    /// The project's own name first, then the one that edgevpn gave it.
+    /// The current name, then the former name.
+    package var names: [String] { [rawValue] + (formerName.map { [$0] } ?? []) }
+
+    /// The project's own names first, then the one that edgevpn gave it.
     package var environmentNames: [String] {
-        ["EDGEVPN_" + rawValue.uppercased().replacing("-", with: "_")]
+        names.map { "EDGEVPN_" + $0.uppercased().replacing("-", with: "_") }
             + (edgevpnName.map { [$0] } ?? [])
     }
 
-    /// Whether it takes some of this program's own words, beside paths and numbers.
-    private var takesWords: Bool {
-        [
-            .dht, .dnsIntegration, .packetCipher, .cluster, .role, .initSystem, .logLevel,
-        ].contains(self)
+    /// Lowercases an enumerated value, such as `K3s` or `EXEC:/Opt/store`. A value that is valid as
+    /// written keeps its case, and so does everything after a slash: names and paths are case-sensitive.
+    private func foldingCase(_ text: String) -> String {
+        let keyword = text.prefix { $0 != "/" }
+        let folded = keyword.lowercased() + text[keyword.endIndex...]
+        // `None` would also be valid as an interface name.
+        guard let isValid, folded != switchWords?.off else { return folded }
+        return !isValid(text) && isValid(folded) ? folded : text
     }
 
-    /// The option's own word where `text` is another one for on or off, or has capitals: `K3s`.
+    /// Normalizes the letter case of `text`, and synonyms of on and off.
     func spelled(_ text: String) -> String {
-        let text = takesWords && !text.contains("/") ? text.lowercased() : text
+        let text = foldingCase(text)
         guard let words = switchWords, let isOn = switchValue(text) else { return text }
         // Where no word stands for on, a single letter may be a name.
         if words.on == nil, text.utf8.count == 1 { return text }
         return isOn ? words.on ?? text : words.off
+    }
+
+    /// The help text with the accepted values inserted before the default.
+    package func help(listing choices: String) -> String {
+        help.replacing(". (default:", with: ": \(choices). (default:")
     }
 
     func apply(
@@ -154,6 +181,6 @@ extension NodeOption: CaseIterable {
 extension Setting {
     /// That the option does not take a value.
     func problem(_ text: String, _ expected: String) -> ConfigProblem {
-        problem("\(option.rawValue) is \(quoted(text))", fix: "give \(expected)")
+        problem("invalid value \(quoted(text)) for \(option.rawValue)", fix: "use \(expected)")
     }
 }

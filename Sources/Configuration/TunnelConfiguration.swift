@@ -111,7 +111,7 @@ extension TunnelConfiguration {
             throw ConfigProblems([
                 ConfigProblem(
                     path: path, message: "the file is larger than 2 MiB",
-                    fix: "name a WireGuard configuration file")
+                    fix: "specify a WireGuard configuration file")
             ])
         }
         let text = savedText(bytes)

@@ -72,14 +72,14 @@ struct TunnelConfigurationParser {
             peers.append(Section(line: number))
         default:
             complain(
-                number, "\(quoted(header)) is not a section", fix: "write [Interface] or [Peer]")
+                number, "unknown section \(quoted(header))", fix: "use [Interface] or [Peer]")
             place = .unknown
         }
     }
 
     private mutating func readPair(_ content: Substring, _ number: Int) {
         guard let equals = content.firstIndex(of: "=") else {
-            complain(number, "the line is not KEY = VALUE", fix: "write KEY = VALUE")
+            complain(number, "invalid syntax", fix: "use KEY = VALUE")
             return
         }
         let key = trimmed(content[..<equals])
@@ -88,7 +88,7 @@ struct TunnelConfigurationParser {
         switch place {
         case .nowhere:
             complain(
-                number, "\(quoted(key)) stands before any section",
+                number, "\(quoted(key)) appears before the first section",
                 fix: "begin the file with [Interface]")
         case .unknown: break
         case .interface:
@@ -110,8 +110,8 @@ struct TunnelConfigurationParser {
     ) {
         guard let setter else {
             complain(
-                number, "\(quoted(key)) is not a key of this section",
-                fix: "remove the line; the keys are \(others)")
+                number, "unknown key \(quoted(key)) in this section",
+                fix: "remove the line; valid keys are \(others)")
             return
         }
         // Of repeated settings the last one counts, and lists grow.
@@ -145,7 +145,7 @@ extension TunnelConfigurationParser {
     }
 
     private static let keyFormat = Wrong(
-        expected: "a key of 32 bytes in base64", fix: "paste the 44 characters that wg prints")
+        expected: "a 32-byte key in base64", fix: "paste the 44 characters that wg prints")
     private static let interfaceKeyNames =
         "PrivateKey, ListenPort, Address, MTU, DNS, Table, FwMark, PreUp, PostUp, PreDown, PostDown, "
         + "SaveConfig"
@@ -160,7 +160,7 @@ extension TunnelConfigurationParser {
         },
         "listenport": Setter { value, _, section in
             guard let port = decimal(value).flatMap({ UInt16(exactly: $0) }) else {
-                return Wrong(expected: "a port", fix: "write a number from 0 to 65535")
+                return Wrong(expected: "a port", fix: "use a number from 0 to 65535")
             }
             section.listenPort = port
             return nil
@@ -168,7 +168,7 @@ extension TunnelConfigurationParser {
         "fwmark": Setter { value, _, section in
             guard let mark = value == "off" ? 0 : number32(value) else {
                 return Wrong(
-                    expected: "a firewall mark", fix: "write a 32-bit number such as 0x1234, or off"
+                    expected: "a firewall mark", fix: "use a 32-bit number such as 0x1234, or off"
                 )
             }
             section.firewallMark = mark
@@ -176,7 +176,7 @@ extension TunnelConfigurationParser {
         },
         "mtu": Setter { value, _, section in
             guard let mtu = decimal(value), mtu == 0 || (576...65_535).contains(mtu) else {
-                return Wrong(expected: "an MTU", fix: "write a number from 576 to 65535")
+                return Wrong(expected: "an MTU", fix: "use a number from 576 to 65535")
             }
             section.mtu = mtu == 0 ? nil : mtu
             return nil
@@ -189,8 +189,8 @@ extension TunnelConfigurationParser {
                     section.searchDomains.append(String(item))
                 } else {
                     return Wrong(
-                        expected: "a list of name servers and domains",
-                        fix: "write addresses and domains, with commas between them")
+                        expected: "a list of DNS servers and domains",
+                        fix: "use a comma-separated list of addresses and domains")
                 }
             }
             return nil
@@ -202,7 +202,8 @@ extension TunnelConfigurationParser {
             case "main": section.routing = .table(254)
             default:
                 guard let table = number32(value), table > 0 else {
-                    return Wrong(expected: "a routing table", fix: "write its number, auto or off")
+                    return Wrong(
+                        expected: "a routing table", fix: "use a table number, auto or off")
                 }
                 section.routing = .table(table)
             }
@@ -221,7 +222,7 @@ extension TunnelConfigurationParser {
             for item in items(value) {
                 guard let address = interfaceAddress(item) else {
                     return Wrong(
-                        expected: "a list of addresses", fix: "write ADDRESS/LENGTH, ADDRESS/LENGTH"
+                        expected: "a list of addresses", fix: "use ADDRESS/LENGTH, ADDRESS/LENGTH"
                     )
                 }
                 if !section.addresses.contains(address) { section.addresses.append(address) }
@@ -251,8 +252,8 @@ extension TunnelConfigurationParser {
             for item in items(value) {
                 guard let prefix = IPPrefix(String(item)) ?? maskedBlock(item) else {
                     return Wrong(
-                        expected: "a list of address blocks",
-                        fix: "write ADDRESS/LENGTH, ADDRESS/LENGTH")
+                        expected: "a list of prefixes",
+                        fix: "use ADDRESS/LENGTH, ADDRESS/LENGTH")
                 }
                 section.allowedIPs.append(prefix)
             }
@@ -261,7 +262,7 @@ extension TunnelConfigurationParser {
         "endpoint": Setter { value, _, section in
             guard let (host, port) = splitHostPort(String(value)), isHost(host) else {
                 return Wrong(
-                    expected: "a host and port", fix: "write HOST:PORT, or [ADDRESS]:PORT for IPv6")
+                    expected: "a host and port", fix: "use HOST:PORT, or [ADDRESS]:PORT for IPv6")
             }
             section.endpoint = TunnelEndpoint(host: host, port: port)
             return nil
@@ -269,7 +270,7 @@ extension TunnelConfigurationParser {
         "persistentkeepalive": Setter { value, _, section in
             guard let seconds = value == "off" ? 0 : decimal(value), seconds <= 65_535 else {
                 return Wrong(
-                    expected: "an interval", fix: "write seconds from 1 to 65535, or off")
+                    expected: "an interval", fix: "use 1 to 65535 seconds, or off")
             }
             section.persistentKeepalive = seconds == 0 ? nil : .seconds(seconds)
             return nil
@@ -297,7 +298,9 @@ extension TunnelConfigurationParser {
 
     private mutating func checkInterface() {
         guard let interface else {
-            complain(lastLine, "there is no [Interface]", fix: "add [Interface] with a PrivateKey")
+            complain(
+                lastLine, "the [Interface] section is missing",
+                fix: "add [Interface] with a PrivateKey")
             return
         }
         // wg-quick(8) has it in a file of its own by `PostUp = wg set %i private-key FILE`.
@@ -310,7 +313,7 @@ extension TunnelConfigurationParser {
             interface.addresses.contains(where: { !$0.ip.isIPv4 })
         {
             complain(
-                line, "an IPv6 address needs an MTU of at least 1280", fix: "write MTU = 1280")
+                line, "an IPv6 address needs an MTU of at least 1280", fix: "set MTU = 1280")
         }
     }
 
@@ -325,7 +328,7 @@ extension TunnelConfigurationParser {
             if key == interface?.privateKey?.publicKey {
                 complain(
                     peer.seen["publickey"] ?? peer.line, "this is the interface's own public key",
-                    fix: "write the other machine's public key")
+                    fix: "use the peer's public key")
             }
         }
     }

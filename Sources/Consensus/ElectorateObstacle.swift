@@ -13,17 +13,17 @@ enum ElectorateObstacle: Hashable, Sendable {
     var text: String {
         switch self {
         case .notAllowed: "this node cannot become a voter"
-        case .clusterExists: "there is a cluster already; its proof is on the way"
+        case .clusterExists: "a cluster already exists; waiting for its bootstrap certificate"
         case .tooFewMachines(let here, let expected, let needed):
-            "\(here) of \(expected) machines are here, \(needed) have to agree on the founder"
+            "\(here) of \(expected) machines are online; \(needed) must agree on the founder"
         case .silentVoters(let count):
-            "\(count) machines that vote on the founder do not answer; start them"
+            "\(count) voters are not responding; start them"
         case .absentMachines(let count):
-            "\(count) machines that were here a moment ago are waited for"
-        case .enoughOthers: "enough other machines vote on the founder"
+            "waiting for \(count) machines that were recently online"
+        case .enoughOthers: "the mesh already has enough voters"
         case .observing(let here, let expected):
-            "\(here) of \(expected) machines are here, waiting for the others"
-        case .arrivals: "machines are still arriving"
+            "\(here) of \(expected) machines are online; waiting for the others"
+        case .arrivals: "machines are still joining the mesh"
         }
     }
 }

@@ -102,7 +102,9 @@ extension Founding {
             // The datastore keeps running; from now on it needs no deadline.
             start = nil
         case .outcome(.abandoned):
-            if start != nil { stopDatastore(reason: "the claim is abandoned", into: &actions) }
+            if start != nil {
+                stopDatastore(reason: "the bootstrap claim was abandoned", into: &actions)
+            }
             enter(generation: statement.generation + 1, proof: certificate, at: now)
         }
         if proposal?.proposer.register == statement.register { proposal = nil }
@@ -147,19 +149,22 @@ extension Founding {
         // A reset voids whatever was decided before it.
         if record.reset != nil, generation < record.generation { return nil }
         if statement.value.isReady, generation < record.generation {
-            return "generation \(generation) is certified as abandoned and as ready"
+            return "generation \(generation) is certified as both abandoned and ready"
         }
         guard generation == record.generation else { return nil }
         switch statement.value {
         case .claim(let claim):
             if case .outcome(.ready(let owner, _, _)) = record.outcome.value, owner != claim.owner {
-                return "generation \(generation) is ready under an owner that has no claim"
+                return "generation \(generation) is certified as ready for a founder that does not "
+                    + "hold the claim"
             }
             guard let known = record.claim.value, known != statement.value else { return nil }
-            return "two certified owners for generation \(generation)"
+            return "two certified founders for generation \(generation)"
         case .outcome(.ready(let owner, _, _)):
             guard let known = claimOwner, known != owner else { return nil }
-            return "generation \(generation) is ready under an owner that has no claim"
+            return
+                "generation \(generation) is certified as ready for a founder that does not hold "
+                + "the claim"
         case .outcome(.abandoned): return nil
         }
     }

@@ -7,12 +7,12 @@ extension Founding {
     /// The one that is broken, in words.
     package var brokenInvariant: String? {
         if start != nil, claimOwner != node || record.startedGeneration != record.generation {
-            return "I2: a datastore runs here without the claim"
+            return "I2: a datastore is running here without the claim"
         }
         if isReady, let owner = claimOwner,
             case .outcome(.ready(let founder, _, _)) = record.outcome.value, founder != owner
         {
-            return "I3: ready names another owner than the claim"
+            return "I3: the certified founder does not hold the claim"
         }
         if record.generation > 1, !isReady, record.reset?.generation != record.generation,
             record.abandonment?.statement.generation != record.generation - 1
@@ -20,7 +20,7 @@ extension Founding {
             return "I4: generation \(record.generation) has no reason to exist"
         }
         if isReady, proposal != nil || hold != nil || start != nil {
-            return "I5: the founding goes on after ready"
+            return "I5: the bootstrap continues after it was certified"
         }
         if let start, start.deadline <= latest {
             return "I7: a datastore runs past its deadline"
@@ -35,7 +35,7 @@ extension Founding {
         case .promise(let register, _, _, _), .accepted(let register, _, _, _):
             precondition(
                 savedAcceptors[register] == self[register].acceptor,
-                "I6: a vote leaves before it is durable")
+                "I6: a vote was sent before it was durable")
         case .probe, .status, .prepare, .accept, .refusal, .hold, .holdGrant, .holdRefusal,
             .votes, .reset:
             break

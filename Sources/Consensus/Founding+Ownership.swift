@@ -45,7 +45,7 @@ extension Founding {
     ) {
         lastFailure = String(reason.prefix(200))
         if start != nil {
-            stopDatastore(reason: "it did not come up", into: &actions)
+            stopDatastore(reason: "the datastore failed to start", into: &actions)
             restUntil = now + timing.backoffLimit
         }
         advance(at: now, random: &random, into: &actions)
@@ -66,7 +66,7 @@ extension Founding {
     /// Stops what must not run any longer.
     mutating func fenceIfDue(at now: BootInstant, into actions: inout [FoundingAction]) {
         if let start, now >= start.deadline, rules.obeysDeadline {
-            stopDatastore(reason: "ready was not certified in time", into: &actions)
+            stopDatastore(reason: "the bootstrap was not certified in time", into: &actions)
             wasFenced = true
         }
         if hasDataToFence, !fenceRequested {

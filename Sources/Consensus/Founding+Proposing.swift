@@ -12,17 +12,20 @@ extension Founding {
     /// Why this node will not found, whatever the others do.
     var foundingProblem: String? {
         guard let policy else { return votingProblem }
-        if !configuration.mayFound { return "this node may not found a cluster" }
+        if !configuration.mayFound { return "this node is not allowed to bootstrap a cluster" }
         if lacksAddress {
             return "this machine has no IPv4 address in the mesh (see `edgevpn-swift status`)"
         }
         if hasForeignData {
-            return "there is data of a datastore on this machine already; move it away or join "
-                + "the cluster that it belongs to"
+            return
+                "this machine already has datastore data; move it elsewhere, or join the cluster "
+                + "that it belongs to"
         }
-        if hasDataToFence { return "the data of an abandoned founding is not moved away yet" }
+        if hasDataToFence {
+            return "the data of an abandoned bootstrap has not been moved to a backup directory yet"
+        }
         if case .designated(let only) = policy.mode, only != node {
-            return "only node \(only.short) may found"
+            return "only node \(only.short) can bootstrap the cluster"
         }
         return nil
     }
@@ -32,28 +35,33 @@ extension Founding {
         if let problem = votingProblem ?? foundingProblem { return problem }
         guard let policy else { return nil }
         if !policy.foundsFromTokenAlone, !operatorWantsInit {
-            return "the policy founds only where an operator says `edgevpn-swift cluster init`"
+            return "the bootstrap policy requires you to run `edgevpn-swift cluster init` on one "
+                + "machine"
         }
         if let barrier = resetBarrier, now < barrier {
-            return "the founding was reset; a founder of before may still run, so the voters wait "
-                + "\(Int((barrier - now).inSeconds)) s"
+            return
+                "the bootstrap was reset; the voters wait \(Int((barrier - now).inSeconds)) s in "
+                + "case the previous founder is still running"
         }
         let answering = answering(at: now)
         if answering < quorum {
-            return "\(answering) of \(policy.voterLimit) voters answer, \(quorum) have to agree"
+            return
+                "\(answering) of \(policy.voterLimit) voters are responding; \(quorum) must agree"
         }
         if answering < policy.voterLimit, now < observationEnd, !operatorWantsInit {
-            return "\(answering) of \(policy.voterLimit) voters answer, waiting for the others"
+            return "\(answering) of \(policy.voterLimit) voters are responding; waiting for the "
+                + "others"
         }
         // More than the policy allows to be away: they may be founding on the other side of a cut.
         let absent = absentMachines(at: now)
         if rules.choosesVoters, absent > policy.identityLimit - policy.quorum, !operatorWantsInit {
-            return "\(absent) machines that were here a moment ago are waited for"
+            return "waiting for \(absent) machines that were recently online"
         }
         let occupied = freshReports(at: now).first { $0.status.hasLocalData }
         if let occupied, !operatorWantsInit {
-            return "node \(occupied.node.short) has data of a datastore already; a person has to "
-                + "decide"
+            return
+                "node \(occupied.node.short) already has datastore data; an operator must decide "
+                + "how to proceed"
         }
         return nil
     }
@@ -144,7 +152,7 @@ extension Founding {
         let round = max(promised, highestRound)
         guard round < Ballot.roundLimit else {
             quietUntil = .distantFuture
-            actions.append(.alarm("the founding ran out of ballots"))
+            actions.append(.alarm("the bootstrap ran out of ballot numbers"))
             return
         }
         let ballot = Ballot(round: round + 1, node: node)
@@ -198,7 +206,7 @@ extension Founding {
         // What an earlier attempt left behind may be the end of this node's own founding.
         if proposer.value.isAbandoned, start != nil {
             heardAbandonment = true
-            stopDatastore(reason: "the claim is being abandoned", into: &actions)
+            stopDatastore(reason: "the bootstrap claim is being abandoned", into: &actions)
         }
         acceptOwn(proposer, at: now, into: &actions)
         ask(into: &actions)
@@ -213,8 +221,8 @@ extension Founding {
         actions.append(
             .alarm(
                 "two values were accepted under one ballot for \(proposer.register) of generation "
-                    + "\(proposer.generation): a machine runs twice, or its disk went back in time; if the "
-                    + "founding does not go on, reset it with the admin key"))
+                    + "\(proposer.generation): a machine was cloned, or its disk was rolled back; "
+                    + "if the bootstrap does not continue, reset it with the admin key"))
     }
 
     private mutating func acceptOwn(

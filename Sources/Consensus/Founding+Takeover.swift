@@ -17,10 +17,12 @@ extension Founding {
     ) throws(FoundingRefusal) {
         if isReady { throw FoundingRefusal("the cluster is ready; there is nothing to take over") }
         if let problem = votingProblem { throw FoundingRefusal(problem) }
-        guard claimOwner != nil else { throw FoundingRefusal("nobody has the claim to found") }
+        guard claimOwner != nil else { throw FoundingRefusal("no node holds the bootstrap claim") }
         if let problem = takeoverProblem { throw FoundingRefusal(problem) }
         operatorWantsTakeover = true
-        if start != nil { stopDatastore(reason: "the operator gives up on it", into: &actions) }
+        if start != nil {
+            stopDatastore(reason: "an operator ran `cluster takeover`", into: &actions)
+        }
         if !rules.requiresAbandonment {
             operatorWantsInit = true
             enter(generation: record.generation + 1, proof: nil, at: now)
@@ -31,8 +33,9 @@ extension Founding {
     /// Where q = T the owner itself would have to agree.
     var takeoverProblem: String? {
         guard let policy, policy.quorum < policy.voterLimit else {
-            return "all \(policy?.voterLimit ?? 0) voters must agree, the owner included; if it is "
-                + "lost, reset the founding with the admin key"
+            return
+                "all \(policy?.voterLimit ?? 0) voters must agree, including the founder; if the "
+                + "founder is lost, reset the bootstrap with the admin key"
         }
         return nil
     }

@@ -59,7 +59,7 @@ extension Founding {
         {
             return votingProblem
         }
-        return foreignVoters.first.map { "node \($0.short) works with another founding policy" }
+        return foreignVoters.first.map { "node \($0.short) uses a different bootstrap policy" }
     }
 
     /// The phase, and why in words for a person.
@@ -67,19 +67,24 @@ extension Founding {
         if isReady {
             return (.ready, alarm.map { "the cluster is ready; \($0)" } ?? "the cluster is ready")
         }
-        if policy == nil, !configuration.mayFound { return (.none, "no cluster is wanted here") }
+        if policy == nil, !configuration.mayFound {
+            return (.none, "this node is configured not to bootstrap a cluster")
+        }
         if let alarm { return (.alarm, alarm) }
         if policy == nil { return (.refused, votingProblem ?? "") }
         if let owner = claimOwner {
             return owner == node ? ownStanding : (.starting, othersStanding(owner))
         }
         if wasFenced, hasDataToFence {
-            return (.fenced, "this node's claim was abandoned; its data is being moved away")
+            return (
+                .fenced,
+                "this node's bootstrap claim was abandoned; moving its data to a backup directory"
+            )
         }
         if isCandidate {
             return (.waiting, electorateObstacle(at: latest)?.text ?? "about to vote")
         }
-        if proposal != nil { return (.claiming, "asking the voters for the claim to found") }
+        if proposal != nil { return (.claiming, "requesting the bootstrap claim from the voters") }
         if let problem = foundingProblem ?? votingProblem {
             let hopes = configuration.mayFound && !isOtherDesignated
             return (hopes ? .refused : .waiting, problem + "; waiting for a founder")
@@ -96,32 +101,39 @@ extension Founding {
 
     private var ownStanding: (FoundingView.Phase, String) {
         let failure = lastFailure.map { "; the last start failed: \($0)" } ?? ""
-        if start?.report != nil { return (.starting, "having ready certified") }
+        if start?.report != nil {
+            return (.starting, "waiting for the voters to certify the bootstrap")
+        }
         if start != nil {
             let text = lacksAddress ? foundingProblem : nil
-            return (.starting, (text ?? "this node starts the datastore") + failure)
+            return (.starting, (text ?? "this node is starting the datastore") + failure)
         }
         if heardAbandonment || operatorWantsTakeover {
-            return (.fenced, "this node's claim is being abandoned")
+            return (.fenced, "this node's bootstrap claim is being abandoned")
         }
         if let problem = foundingProblem { return (.refused, problem) }
-        let text = "this node has the claim and gathers \(quorum) holds" + failure
-        return wasFenced ? (.fenced, "ready was not certified in time; " + text) : (.claiming, text)
+        let text =
+            "this node holds the bootstrap claim and is waiting for \(quorum) voters to confirm it"
+            + failure
+        return wasFenced
+            ? (.fenced, "the bootstrap was not certified in time; " + text) : (.claiming, text)
     }
 
     private func othersStanding(_ owner: NodeID) -> String {
-        if operatorWantsTakeover { return "giving up on node \(owner.short)" }
+        if operatorWantsTakeover { return "taking over from node \(owner.short)" }
         let silence = latest - ownerHeardAt
         if silence > timing.hold {
             let seconds = Int(silence.inSeconds)
-            return "node \(owner.short) has the claim and was not heard for \(seconds) s; "
-                + (takeoverProblem ?? "if it is lost, say `edgevpn-swift cluster takeover`")
+            return "node \(owner.short) holds the bootstrap claim and has not responded for "
+                + "\(seconds) s; "
+                + (takeoverProblem ?? "if it is lost, run `edgevpn-swift cluster takeover`")
         }
         if quorum > provingQuorum, isReachable(owner), !knowsNamingVoter(owner) {
-            return "node \(owner.short) has the claim, and its release cannot count "
+            return
+                "node \(owner.short) holds the bootstrap claim, but its release does not support "
                 + "\(record.voters.count) voters; update edgevpn-swift there"
         }
-        return "node \(owner.short) founds the cluster"
+        return "node \(owner.short) is bootstrapping the cluster"
     }
 
     /// Folds in everything that decides what happens next.

@@ -44,7 +44,7 @@ extension Founding {
         guard !foreignVoters.contains(peer), foreignVoters.count < 16 else { return }
         foreignVoters.append(peer)
         actions.append(
-            .alarm("node \(peer.short) works with another founding policy; its votes are refused"))
+            .alarm("node \(peer.short) uses a different bootstrap policy; its votes are rejected"))
     }
 
     private mutating func handle(
@@ -184,7 +184,9 @@ extension Founding {
         case .contradiction:
             actions.append(.dropped(.forbidden))
             actions.append(
-                .alarm("node \(ballot.node.short) proposed two values in one ballot: a clone?"))
+                .alarm(
+                    "node \(ballot.node.short) proposed two values in one ballot; it may have "
+                        + "been cloned"))
             return
         case .yes:
             saveVote(into: &actions)

@@ -124,8 +124,9 @@ package struct Founding: Sendable {
         if let bytes, FoundingRecord.isOfLaterRelease(bytes) {
             self.init(
                 configuration: configuration, restored: nil, at: now, signer: signer,
-                recordProblem: "a later release wrote the founding record, and this one does not "
-                    + "vote after it: install that release again")
+                recordProblem:
+                    "a newer release wrote the bootstrap record, so this release cannot vote; "
+                    + "reinstall the newer release")
             return
         }
         var configuration = configuration
@@ -139,10 +140,10 @@ package struct Founding: Sendable {
             return "the state directory belongs to another mesh"
         }
         if record.node != expected.node {
-            return "the founding record belongs to another node's identity"
+            return "the bootstrap record belongs to another node's identity"
         }
         if record.policyHash != expected.policyHash {
-            return "the state directory was made under another founding policy"
+            return "the state directory was created with a different bootstrap policy"
         }
         return nil
     }
@@ -171,47 +172,52 @@ package struct Founding: Sendable {
     /// Why this node does not vote at all, if so.
     var votingProblem: String? {
         if policy == nil {
-            return "the token has no founding policy; make one with `edgevpn-swift token new "
-                + "--nodes T`"
+            return "the token has no bootstrap policy; create one with `edgevpn-swift token new "
+                + "--nodes 3`"
         }
         if let recordProblem { return recordProblem }
         if record.isAmnesiac {
-            return "the founding record is damaged: this node does not remember its votes and "
-                + "never votes again under this identity"
+            return "the bootstrap record is damaged: this node has lost its votes and cannot vote "
+                + "again with this identity"
         }
         if record.hasContradiction, case .designated = policy?.mode {
             // `cluster keep` selects a cluster by its founder, and both have the same one.
             return
-                "copies of the founder's disk bootstrapped a cluster each; back up the data that "
-                + "you need, then discard both with `edgevpn-swift cluster reset --even-if-ready "
-                + "--admin-key FILE`, or start over with a new token"
+                "split brain: copies of the founder's disk bootstrapped a cluster each; back up "
+                + "the data that you need, then discard both with `edgevpn-swift cluster "
+                + "reset --even-if-ready --admin-key FILE`, or start over with a new token"
         }
         if record.hasContradiction {
-            return "two groups of machines founded a cluster each; say which one stands with "
+            return
+                "split brain: two groups of machines bootstrapped a cluster each; choose one with "
                 + "`edgevpn-swift cluster keep FOUNDER --admin-key FILE`"
         }
         if let choice, !isReady, isChosen {
-            return "the cluster of \(choice.founder.short) stands; its proof is on the way"
+            return "an operator chose to keep the cluster of \(choice.founder.short); waiting for "
+                + "its bootstrap certificate"
         }
         if hasTooManyVoters, let policy {
-            return "\(record.voters.count) machines voted where \(policy.voterLimit) were planned; "
-                + "begin anew with `edgevpn-swift cluster reset` and the admin key, or with a new "
-                + "token"
+            return "\(record.voters.count) machines voted, but the token is for "
+                + "\(policy.voterLimit); start over with `edgevpn-swift cluster reset` and "
+                + "the admin key, or with a new token"
         }
         if isCandidate {
             return electorateObstacle(at: latest)?.text ?? "this machine is about to vote"
         }
         if !configuration.isDurable, configuration.isVoter || configuration.mayBecomeVoter {
-            return "the state directory does not survive a power cut, so this node never votes; "
-                + "name one on a disk (--state-dir)"
+            return
+                "the state directory is not on persistent storage, so this node cannot vote; set "
+                + "--state-dir to a directory on a disk"
         }
         if !configuration.isVoter, configuration.mayBecomeVoter, policy?.quorum == 1 {
-            return "one machine decides, and an operator says which: `edgevpn-swift cluster init`"
+            return "the token has a single voter; run `edgevpn-swift cluster init` on the machine "
+                + "that should bootstrap the cluster"
         }
         if !configuration.isVoter {
             return policy?.mode == .voters
-                ? "this node is no voter; `edgevpn-swift token voter ID` with the admin key makes "
-                    + "a token that names it one" : "this node is no voter"
+                ? "this node is not a voter; to create a token that makes it one, run "
+                    + "`edgevpn-swift token voter ID` with the admin key"
+                : "this node is not a voter"
         }
         return nil
     }
@@ -278,7 +284,7 @@ package struct Founding: Sendable {
             save(into: &actions)
             // Whatever an earlier life of this daemon left running has no fresh holds.
             if isOwner, !isReady, record.startedGeneration == record.generation {
-                actions.append(.stopDatastore(reason: "the daemon started anew"))
+                actions.append(.stopDatastore(reason: "the node restarted"))
             }
         }
         fenceIfDue(at: now, into: &actions)
@@ -323,7 +329,7 @@ extension Founding {
     package mutating func operatorInit(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
     ) throws(FoundingRefusal) {
-        if isReady { throw FoundingRefusal("the cluster exists already") }
+        if isReady { throw FoundingRefusal("the cluster already exists") }
         // Where one vote decides, this word makes the machine the voter.
         if policy?.quorum == 1, configuration.mayBecomeVoter, !configuration.isVoter {
             operatorWantsInit = true
@@ -331,7 +337,7 @@ extension Founding {
         }
         if !isCandidate, let problem = votingProblem { throw FoundingRefusal(problem) }
         if let owner = claimOwner, owner != node {
-            throw FoundingRefusal("node \(owner.short) has the claim to found")
+            throw FoundingRefusal("node \(owner.short) holds the bootstrap claim")
         }
         if let problem = foundingProblem { throw FoundingRefusal(problem) }
         operatorWantsInit = true

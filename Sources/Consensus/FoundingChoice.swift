@@ -105,8 +105,10 @@ extension Founding {
         self.choice = choice
         record.hasContradiction = false
         if let owner, owner != choice.founder {
-            if start != nil { stopDatastore(reason: "another founding was kept", into: &actions) }
-            abortEverything(reason: "another founding was kept", into: &actions)
+            if start != nil {
+                stopDatastore(reason: "an operator chose to keep another cluster", into: &actions)
+            }
+            abortEverything(reason: "an operator chose to keep another cluster", into: &actions)
             record.claim.certificate = nil
             record.outcome.certificate = nil
             observingSince = now

@@ -105,12 +105,15 @@ extension Founding {
         _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
     ) throws(FoundingRefusal) {
-        if policy == nil { throw FoundingRefusal(votingProblem ?? "there is no policy") }
+        if policy == nil {
+            throw FoundingRefusal(votingProblem ?? "the token has no bootstrap policy")
+        }
         if let recordProblem { throw FoundingRefusal(recordProblem) }
         if let choice = try? FoundingChoice(decoding: encoded) {
             guard isGenuine(choice) else {
                 throw FoundingRefusal(
-                    "the choice is not signed by this mesh's root key, or is about another generation"
+                    "the choice is not signed with this mesh's admin key, or is for another "
+                        + "generation"
                 )
             }
             receiveChoice(choice, at: now, into: &actions)
@@ -118,15 +121,15 @@ extension Founding {
             return
         }
         guard let reset = try? FoundingReset(decoding: encoded) else {
-            throw FoundingRefusal("this is not a reset")
+            throw FoundingRefusal("the request is not a valid reset")
         }
         guard reset.generation > record.generation else {
             throw FoundingRefusal(
-                "generation \(reset.generation) has begun already; this node is in generation "
+                "generation \(reset.generation) has already started; this node is in generation "
                     + "\(record.generation)")
         }
         guard isGenuine(reset) else {
-            throw FoundingRefusal("the reset is not signed by this mesh's root key")
+            throw FoundingRefusal("the reset is not signed with this mesh's admin key")
         }
         receiveReset(reset, at: now, into: &actions)
         advance(at: now, random: &random, into: &actions)
@@ -149,7 +152,7 @@ extension Founding {
             actions.append(.dropped(.badVote))
             return
         }
-        if start != nil { stopDatastore(reason: "the founding was reset", into: &actions) }
+        if start != nil { stopDatastore(reason: "the bootstrap was reset", into: &actions) }
         enter(generation: reset.generation, proof: nil, at: now)
         record.reset = reset
         // The operator has looked: that is what a contradiction waits for.

@@ -116,20 +116,22 @@ extension GenesisPolicy {
             refuse("--nodes", "\(voterLimit) is not between 1 and \(limit)")
         }
         if mode == .single, voterLimit != 1 {
-            refuse("--nodes", "genesis mode single has exactly 1 voter, not \(voterLimit)")
+            refuse("--nodes", "--genesis single requires exactly 1 voter, not \(voterLimit)")
         }
         if !(0...limit).contains(diskLosses) {
             refuse("--disk-losses", "\(diskLosses) is not between 0 and \(limit)")
         } else if countIsUsable, quorum > voterLimit {
             refuse(
                 "--disk-losses",
-                "with \(voterLimit) voters and \(diskLosses) disk losses \(quorum) would have to "
-                    + "agree, which is more than there are; use at most \(voterLimit - 1)")
+                "\(voterLimit) voters with \(diskLosses) disk losses need a quorum of \(quorum), "
+                    + "which exceeds the number of voters; use at most \(voterLimit - 1)")
         }
         if servers < 1 || servers.isMultiple(of: 2) {
             refuse("--servers", "\(servers) is not an odd number of servers; use 1, 3 or 5")
         } else if countIsUsable, servers > voterLimit {
-            refuse("--servers", "\(servers) servers are more than the \(voterLimit) voters")
+            refuse(
+                "--servers",
+                "the number of servers (\(servers)) exceeds the number of voters (\(voterLimit))")
         }
         if case .minutes(let minutes) = takeover, !(1...Self.takeoverMaximum).contains(minutes) {
             refuse("--takeover", "\(minutes) is not between 1 and \(Self.takeoverMaximum) minutes")

@@ -65,22 +65,23 @@ extension LeaseStatus {
     package func text(at now: BootInstant, name: (NodeID) -> String) -> String {
         let deciders = voters.map(name).joined(separator: ", ")
         switch cause {
-        case .held: return "held under the fencing number \(number)"
+        case .held: return "held with fencing number \(number)"
         case .lost: return "the lease is lost"
-        case .released: return "given up"
+        case .released: return "released"
         case .noCluster:
-            return "leases need a cluster that is ready: its founder is their first voter"
+            return "leases require a bootstrapped cluster, because the founder is the first lease "
+                + "voter"
         case .tooManySessions(let count):
-            return "this node has \(count) pieces of work that want leases"
-        case .holder(let node): return "\(name(node)) holds it"
+            return "this node already has \(count) lease sessions"
+        case .holder(let node): return "held by \(name(node))"
         case .fewVoters:
-            return "\(answering ?? 0) of \(voters.count) machines that decide about leases "
-                + "answer, and \(quorum) must: \(deciders)"
+            return "\(answering ?? 0) of \(voters.count) lease voters are responding, \(quorum) "
+                + "required: \(deciders)"
         case .barred(let until):
             let seconds = Int(max(until - now, .zero).inSeconds.rounded(.up))
-            return "an earlier holder may still be at work for at most \(seconds) s; "
-                + "\(deciders) decide"
-        case .deciding: return "being decided by \(deciders)"
+            return "a previous holder may still be running for up to \(seconds) s; lease voters: "
+                + "\(deciders)"
+        case .deciding: return "waiting for the lease voters: \(deciders)"
         }
     }
 }

@@ -23,7 +23,7 @@ public final class PacketKey: @unchecked Sendable {
     /// - Parameter suite: one that is available; no other one is ever agreed.
     package convenience init(_ secret: SecretBytes, suite: PacketSuite) {
         guard let cipher = PacketCipher.inUse(for: suite) else {
-            preconditionFailure("\(suite) was agreed, and this machine cannot do it")
+            preconditionFailure("\(suite) was negotiated, but this machine does not support it")
         }
         self.init(secret, for: cipher)
     }

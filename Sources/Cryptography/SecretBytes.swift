@@ -51,7 +51,7 @@ package func startSodium() {
 }
 
 private let sodiumStarted: Void = {
-    precondition(sodium_init() >= 0, "libsodium cannot start")
+    precondition(sodium_init() >= 0, "cannot initialize libsodium")
 }()
 
 /// Overwrites `bytes` in a way that the optimiser may not remove.
@@ -87,7 +87,7 @@ private final class SecretArena: Sendable {
             if let pointer = list.pointers.popLast() { return pointer }
             startSodium()
             guard let region = sodium_malloc(SecretArena.slots * SecretBytes.count) else {
-                preconditionFailure("no locked memory for keys")
+                preconditionFailure("cannot allocate locked memory for keys")
             }
             for index in 1..<SecretArena.slots {
                 list.pointers.append(region + index * SecretBytes.count)

@@ -15,17 +15,18 @@ package enum RecordTextProblem: Error, Hashable, Sendable {
 
     package var message: String {
         switch self {
-        case .type(let text): "\(text) is no record type that can be published"
-        case .form(let form): "the data is not of the form \(form)"
-        case .ambiguousName(let name): "\(name) could be meant in the zone or outside of it"
+        case .type(let text): "\(text) is not a supported record type"
+        case .form(let form): "invalid record data: expected \(form)"
+        case .ambiguousName(let name):
+            "\(name) is ambiguous: it could be relative to the zone or fully qualified"
         }
     }
 
     package var fix: String {
         switch self {
         case .type: "use A, AAAA, CNAME, PTR, MX, TXT, SRV, NAPTR, CAA, TLSA, SVCB, HTTPS or TYPEn"
-        case .form(let form): "write \(form)"
-        case .ambiguousName(let name): "write \(name). with a dot at its end for the name as it is"
+        case .form(let form): "specify \(form)"
+        case .ambiguousName(let name): "for a fully qualified name, add a trailing dot: \(name)."
         }
     }
 }

@@ -86,11 +86,11 @@ package final class PacketPlane: Sendable {
     private let bell: Doorbell
 
     package init(_ configuration: DataPlaneConfiguration) throws(SystemCallError) {
-        precondition(!configuration.sockets.isEmpty, "packets need a socket")
+        precondition(!configuration.sockets.isEmpty, "at least one socket is required")
         precondition(
             configuration.devices.count <= configuration.sockets.count,
-            "a queue of the device without a worker would never be read")
-        precondition((576...65_535).contains(configuration.mtu), "an MTU that IP allows")
+            "every interface queue needs a worker")
+        precondition((576...65_535).contains(configuration.mtu), "the MTU is out of range")
         self.configuration = configuration
         let bell = try Doorbell()
         self.bell = bell

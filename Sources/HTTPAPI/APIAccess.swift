@@ -46,13 +46,13 @@ final class APIAccess: Sendable {
             method == "GET"
                 ? nil
                 : ControlFailure(
-                    .refused, "other users than the node's own may only read",
-                    fix: "ask as root, or as the user that the node runs as")
+                    .refused, "permission denied: this user has read-only access to the API",
+                    fix: "retry as root, or as the user that runs the node")
         case .nothing:
             ControlFailure(
-                .invalid, "the API's bearer token is missing or wrong",
-                fix: "send what is in the node's state directory as api-token; commands find it "
-                    + "there as root, or take EDGEVPN_API_TOKEN_FILE")
+                .invalid, "the API bearer token is missing or wrong",
+                fix: "send the contents of api-token in the node's state directory; for "
+                    + "commands, run as root or set EDGEVPN_API_TOKEN_FILE")
         }
     }
 }

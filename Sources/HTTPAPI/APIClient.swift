@@ -47,7 +47,7 @@ package struct APIClient: Sendable {
         do {
             request = try APIRequest(operation)
         } catch {
-            throw .unintelligible("the question cannot be written as JSON")
+            throw .unintelligible("cannot encode the request as JSON")
         }
         let response = try await send(request)
         do {
@@ -60,7 +60,8 @@ package struct APIClient: Sendable {
         } catch let failure as APIClientFailure {
             throw failure
         } catch {
-            throw .unintelligible("\(request.target) answered \(response.status) with other JSON")
+            throw .unintelligible(
+                "\(request.target) returned status \(response.status) with an unexpected body")
         }
     }
 
@@ -129,7 +130,7 @@ package struct APIClient: Sendable {
                 case .head(let head): status = Int(head.status.code)
                 case .body(let buffer):
                     guard body.count + buffer.readableBytes <= APIClient.answerLimit else {
-                        throw APIClientFailure.unintelligible("the answer does not end")
+                        throw APIClientFailure.unintelligible("the response is too large")
                     }
                     body.append(contentsOf: buffer.readableBytesView)
                 case .end: return APIResponse(status: status, body: body)

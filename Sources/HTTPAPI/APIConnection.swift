@@ -39,8 +39,8 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
         case .body(let buffer):
             guard body.count + buffer.readableBytes <= Routes.bodyLimit else {
                 let failure = ControlFailure(
-                    .invalid, "the body is larger than \(Routes.bodyLimit) bytes",
-                    fix: "send less")
+                    .invalid, "the request body is larger than \(Routes.bodyLimit) bytes",
+                    fix: "send a smaller body")
                 return write(APIResponse(failure), keepAlive: false)
             }
             body.append(contentsOf: buffer.readableBytesView)

@@ -156,23 +156,24 @@ private func prepareSocket(_ path: String, _ group: any EventLoopGroup) async th
                 attributes: [.posixPermissions: 0o700])
         } catch {
             throw APIListenFailure(
-                message: "the API's directory /\(directory) cannot be made",
-                fix: "choose another place with --api unix:PATH, or --api off")
+                message: "cannot create the API socket directory /\(directory)",
+                fix: "choose another path with --api unix:PATH, or pass --api off")
         }
     }
     guard let attributes = try? files.attributesOfItem(atPath: path) else { return }
     guard attributes[.type] as? FileAttributeType == .typeSocket else {
         throw APIListenFailure(
             message: "\(path) exists and is not a socket",
-            fix: "choose another place with --api unix:PATH, or --api off")
+            fix: "choose another path with --api unix:PATH, or pass --api off")
     }
     let probe = try? await ClientBootstrap(group: group).connectTimeout(.seconds(2))
         .connect(unixDomainSocketPath: path).get()
     if let probe {
         try? await probe.close()
         throw APIListenFailure(
-            message: "another node answers at \(path)",
-            fix: "stop it, or give this one its own socket with --api unix:PATH, or --api off")
+            message: "another node is listening on \(path)",
+            fix: "stop that node, choose another socket with --api unix:PATH, or pass "
+                + "--api off")
     }
     try? files.removeItem(atPath: path)
 }
@@ -186,14 +187,15 @@ private func naming<Result: Sendable>(
     } catch let error as IOError {
         throw APIListenFailure(
             message: "the API cannot listen on \(address): \(describe(error))",
-            fix: "choose another place with --api unix:PATH or --api ADDRESS:PORT, or --api off")
+            fix: "choose another address with --api unix:PATH or --api ADDRESS:PORT, or "
+                + "pass --api off")
     }
 }
 
 private func describe(_ error: IOError) -> String {
     switch error.errnoCode {
     case EADDRINUSE: "the address is in use"
-    case EADDRNOTAVAIL: "the address is not this machine's"
+    case EADDRNOTAVAIL: "the address is not assigned to this machine"
     case EACCES, EPERM: "permission denied"
     default: "error \(error.errnoCode)"
     }

@@ -1,7 +1,7 @@
 /// Why the node did not do what it was asked, in words for a person.
 package struct ControlFailure: Error, Hashable, Sendable {
     /// What kind of refusal it is; it decides the HTTP status and the exit code.
-    package enum Kind: String, Hashable, Sendable, Codable {
+    package enum Kind: String, Hashable, Sendable, Codable, CaseIterable {
         /// The request itself is wrong: 400, exit code 2.
         case invalid
         /// Nothing is known by that name: 404, exit code 2.

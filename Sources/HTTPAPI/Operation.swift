@@ -61,8 +61,8 @@ package struct Arguments: Hashable, Sendable {
             return try decodeJSON(type, from: body)
         } catch {
             throw ControlFailure(
-                .invalid, "the body is not the JSON object that \(target) takes",
-                fix: "see docs/reference/api.md for its fields")
+                .invalid, "invalid request body for \(target)",
+                fix: "send a JSON object that has all required fields, with the correct types")
         }
     }
 
@@ -73,8 +73,8 @@ package struct Arguments: Hashable, Sendable {
             let parts = pair.split(separator: "=", maxSplits: 1).map(String.init)
             guard parts.count == 2, known.contains(parts[0]), let number = UInt64(parts[1]) else {
                 throw ControlFailure(
-                    .invalid, "the parameter \(pair.prefix(40)) is not known or not a number",
-                    fix: "known here: \(known.sorted().joined(separator: ", "))")
+                    .invalid, "the query parameter \(pair.prefix(40)) is unknown or not a number",
+                    fix: "valid parameters: \(known.sorted().joined(separator: ", "))")
             }
             result[parts[0]] = number
         }

@@ -18,13 +18,13 @@ package enum OriginCheck {
     ) -> ControlFailure? {
         guard host.count == 1, let host = host.first, hasToken || isOwn(host, listening) else {
             return ControlFailure(
-                .invalid, "the Host header does not name this API",
-                fix: "address it as \(listening), not by a domain name")
+                .invalid, "the Host header does not match the API's address",
+                fix: "connect to \(listening) instead of using a domain name")
         }
         if origin.isEmpty || origin == ["http://\(host)"] { return nil }
         return ControlFailure(
-            .invalid, "the request comes from a page of another origin",
-            fix: "call the API from a program, or from the page that it serves itself")
+            .invalid, "cross-origin requests are not allowed",
+            fix: "call the API from a client that sends no Origin header, such as curl")
     }
 
     private static func isOwn(_ host: String, _ listening: SocketAddress) -> Bool {

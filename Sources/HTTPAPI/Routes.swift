@@ -97,7 +97,7 @@ package struct Routes: Sendable {
         for part in path.dropFirst().split(separator: "/", omittingEmptySubsequences: false) {
             guard let decoded = percentDecode(part) else {
                 throw ControlFailure(
-                    .invalid, "the path has a broken percent escape", fix: "escape it again")
+                    .invalid, "the path has invalid percent-encoding", fix: "encode % as %25")
             }
             parts.append(decoded)
         }
@@ -106,12 +106,12 @@ package struct Routes: Sendable {
         }
         guard path.hasPrefix("/"), !found.isEmpty else {
             throw ControlFailure(
-                .notFound, "there is no \(request.target.prefix(100))",
-                fix: "the paths are in docs/reference/api.md")
+                .notFound, "unknown API path \(request.target.prefix(100))",
+                fix: "check the path; API paths start with /v1/, for example /v1/status")
         }
         guard let match = found.first(where: { $0.endpoint.route.method == request.method }) else {
             throw ControlFailure(
-                .invalid, "\(request.method) is not possible here",
+                .invalid, "the method \(request.method) is not allowed for this path",
                 fix: "use \(Routes.choice(of: found.map(\.endpoint.route.method)))")
         }
         var arguments = Arguments(

@@ -60,7 +60,7 @@ struct CloudConfigReader {
                 return entry.place.problem(
                     "unknown key \(path).\(entry.key) has no effect",
                     fix: isMisplaced
-                        ? "ha belongs below p2p.auto"
+                        ? "move ha under p2p.auto"
                         : suggestion(for: entry.key, among: known.sorted(), else: "remove it"))
             }
         }
@@ -88,7 +88,8 @@ struct CloudConfigReader {
 
     private mutating func section(_ value: YAMLValue, _ path: String) -> Bool {
         if case .mapping = value.content { return true }
-        complain(value, "\(path) is \(value.kind)", fix: "write its settings below it, indented")
+        complain(
+            value, "\(path) is \(value.kind)", fix: "indent its settings on the following lines")
         return false
     }
 
@@ -106,16 +107,16 @@ struct CloudConfigReader {
         }
         var shown = found.kind
         if case .text(let text) = found.content, !isSecret { shown = quoted(text) }
-        complain(found, "\(path) is \(shown)", fix: "write \(expecting)")
+        complain(found, "\(path) is \(shown)", fix: "use \(expecting)")
         return nil
     }
 
     mutating func text(_ path: String) -> Located<String>? {
-        scalar(path, expecting: "one text") { $0 }
+        scalar(path, expecting: "a string") { $0 }
     }
 
     private mutating func secret(_ path: String) -> Located<RedactedText>? {
-        scalar(path, expecting: "one text", isSecret: true) { RedactedText($0) }
+        scalar(path, expecting: "a string", isSecret: true) { RedactedText($0) }
     }
 
     private mutating func bool(_ path: String) -> Located<Bool>? {
@@ -136,7 +137,7 @@ struct CloudConfigReader {
         case .list(let values): items = values
         case .text: items = [found]
         case .null, .mapping:
-            complain(found, "\(path) is \(found.kind)", fix: "write a list: - VALUE")
+            complain(found, "\(path) is \(found.kind)", fix: "use a list: - VALUE")
             return []
         }
         return items.compactMap { item in
@@ -145,8 +146,8 @@ struct CloudConfigReader {
             case .text(let text): return Located(value: text, path: path, place: item.place)
             case .list, .mapping:
                 complain(
-                    item, "\(path) has \(item.kind) in it",
-                    fix: "write one text an item, in quotes if it has a colon")
+                    item, "\(path) contains \(item.kind)",
+                    fix: "use one string per item, and quote it if it contains a colon")
                 return nil
             }
         }
@@ -156,7 +157,7 @@ struct CloudConfigReader {
     private mutating func texts(_ path: String) -> [Located<String>] {
         guard let found = value(path) else { return [] }
         guard case .mapping(let entries) = found.content else {
-            complain(found, "\(path) is \(found.kind)", fix: "write NAME: VALUE below it")
+            complain(found, "\(path) is \(found.kind)", fix: "use indented NAME: VALUE lines")
             return []
         }
         return entries.sorted { $0.key < $1.key }.compactMap { entry in
@@ -166,7 +167,7 @@ struct CloudConfigReader {
             case .text(let text): return Located(value: text, path: name, place: entry.place)
             case .list, .mapping:
                 complain(
-                    entry.value, "\(name) is \(entry.value.kind)", fix: "write one text")
+                    entry.value, "\(name) is \(entry.value.kind)", fix: "use a string")
                 return nil
             }
         }

@@ -24,8 +24,9 @@ package struct K3sRoleFiles: Hashable, Sendable {
             server.add("tls-san", address.value)
             notes.warnings.append(
                 address.problem(
-                    "kube-vip is not deployed; the API's certificate names the address",
-                    fix: "deploy it yourself, or use the mesh's own address of the API"))
+                    "kube-vip is not deployed; the address is only added to the API server's "
+                        + "certificate",
+                    fix: "deploy it yourself, or use the mesh's shared API address"))
         }
         // As in provider-kairos, a worker of a coordinated cluster uses only an enabled section.
         let agents = config.k3sAgent.isEnabled || !isCoordinated ? config.k3sAgent : nil
@@ -66,7 +67,7 @@ struct K3sFlags {
                     guard let key = open else {
                         notes.problems.append(
                             argument.problem(
-                                "\(quoted(word)) belongs to no flag of K3s",
+                                "\(quoted(word)) does not belong to any K3s flag",
                                 fix: "write --FLAG=VALUE"))
                         continue
                     }
@@ -81,7 +82,7 @@ struct K3sFlags {
                 if isCoordinated, Self.ownKeys.contains(key) {
                     notes.warnings.append(
                         argument.problem(
-                            "the mesh decides about --\(key) itself", fix: "remove it"))
+                            "the mesh controls --\(key)", fix: "remove it"))
                 }
                 if !keys.contains(key) { keys.append(key) }
                 open = parts.count == 1 ? key : nil

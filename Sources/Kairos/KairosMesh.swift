@@ -35,8 +35,9 @@ struct KairosMesh {
         guard said.value.text.contains(where: { !$0.isWhitespace }) else {
             notes.warnings.append(
                 said.problem(
-                    "it is empty, so this machine has no mesh",
-                    fix: "write what `edgevpn-swift -g -b` prints, the same on all machines"))
+                    "the token is empty, so this machine does not join a mesh",
+                    fix: "set it to the output of `edgevpn-swift token new --nodes 3`, the same on "
+                        + "all machines"))
             return nil
         }
         var request = TokenRequest()
@@ -54,7 +55,8 @@ struct KairosMesh {
             notes.problems.append(
                 said.problem(
                     "\(error)",
-                    fix: "write what `edgevpn-swift token new` or `edgevpn-swift -g -b` printed"))
+                    fix: "set it to the output of `edgevpn-swift token new` or `edgevpn-swift -g "
+                        + "-b`"))
             return nil
         }
     }
@@ -64,14 +66,14 @@ struct KairosMesh {
         let counts = [mesh.minimumNodes, mesh.furtherMasters].compactMap(\.self)
         notes.warnings += counts.map {
             $0.problem(
-                "it has no effect beside a token of edgevpn-swift, which says so itself",
-                fix: "remove it; `token show` tells the policy")
+                "has no effect: an edgevpn-swift token contains its own bootstrap policy",
+                fix: "remove it; `token show` prints the policy")
         }
         if let network = mesh.networkID, !["", Self.usualNetwork].contains(network.value) {
             notes.warnings.append(
                 network.problem(
-                    "it separates no clusters: a mesh has one",
-                    fix: "give each cluster a token of its own"))
+                    "has no effect: a mesh has only one cluster",
+                    fix: "use a separate token for each cluster"))
         }
     }
 
@@ -81,8 +83,8 @@ struct KairosMesh {
         if let further = mesh.furtherMasters, servers.isMultiple(of: 2) {
             notes.problems.append(
                 further.problem(
-                    "\(servers) servers bear no more losses than \(servers - 1)",
-                    fix: "write \(further.value + 1) for \(servers + 1) servers"))
+                    "\(servers) servers tolerate no more failures than \(servers - 1)",
+                    fix: "use \(further.value + 1) for \(servers + 1) servers"))
             return nil
         }
         // Kairos' own default is 2.
@@ -94,8 +96,8 @@ struct KairosMesh {
             if let said {
                 notes.problems.append(
                     said.problem(
-                        "\(said.value) machines are more than can agree on a founder",
-                        fix: "write at most \(limit - 1); any number may join later"))
+                        "\(said.value) machines are too many to elect a founder",
+                        fix: "use at most \(limit - 1); any number can join later"))
             }
             return nil
         }
@@ -123,14 +125,15 @@ struct KairosMesh {
             if let database = mesh.externalDatabase, !database.value.text.isEmpty {
                 notes.problems.append(
                     database.problem(
-                        "the servers keep the cluster's data themselves", fix: "remove it"))
+                        "an external database is not supported: the servers store the cluster's "
+                            + "data", fix: "remove it"))
             }
             if let said = [mesh.createsVPN, mesh.usesVPN].compactMap(\.self).first(where: {
                 !$0.value
             }) {
                 notes.warnings.append(
                     said.problem(
-                        "it is not followed: the datastore's machines speak through the mesh's device",
+                        "has no effect: cluster traffic always uses the mesh interface",
                         fix: "remove it"))
             }
         } else if let created = mesh.createsVPN, !created.value {
@@ -149,8 +152,8 @@ struct KairosMesh {
         default:
             notes.problems.append(
                 said.problem(
-                    "\(quoted(said.value)) is no role",
-                    fix: "write master or worker, or remove it: the machines agree then"))
+                    "\(quoted(said.value)) is not a valid role",
+                    fix: "use master or worker, or remove it to have roles assigned automatically"))
             return nil
         }
     }
@@ -164,8 +167,9 @@ struct KairosMesh {
         notes.warnings.append(
             ConfigProblem(
                 path: "cloud-config",
-                message: "neither k3s nor k0s is installed, so this machine "
-                    + "is in the mesh and in no cluster",
+                message:
+                    "neither k3s nor k0s is installed, so this machine joins the mesh without a "
+                    + "cluster",
                 fix: "install one of them"))
         return nil
     }
@@ -184,7 +188,8 @@ struct KairosMesh {
         for name in variables.idle {
             guard let said = environment[name] else { continue }
             notes.warnings.append(
-                said.problem("it has no counterpart and no effect", fix: "remove it"))
+                said.problem(
+                    "has no effect: edgevpn-swift has no equivalent setting", fix: "remove it"))
         }
     }
 }

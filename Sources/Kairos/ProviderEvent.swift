@@ -93,19 +93,21 @@ extension ProviderAnswer {
             .resetAfter, .resetBefore:
             self.init()
         case .challenge, .install:
-            self.init(state: "no configuration comes by QR code; put a cloud-config on the medium")
+            self.init(
+                state: "configuration by QR code is not supported; put a cloud-config on the "
+                    + "installation medium")
         case .recovery:
             self.init(
                 state:
-                    "this machine is in no mesh now; `edgevpn-swift up --cloud-config /oem` lets "
-                    + "it join as a plain member")
+                    "this machine is not in a mesh; run `edgevpn-swift up --cloud-config /oem` to "
+                    + "join without a cluster role")
         case .providerInstall, .providerConfigure: self.init(state: "non-applicable")
         case .interactiveInstall:
             var prompts = [
                 Prompt(
                     YAMLSection: "p2p.network_token", Bool: false,
-                    Prompt: "The mesh's token; empty makes a new one", AskFirst: true,
-                    AskPrompt: "Shall this machine join a mesh?", IfEmpty: newToken())
+                    Prompt: "Mesh token (leave empty to generate one)", AskFirst: true,
+                    AskPrompt: "Join this machine to a mesh?", IfEmpty: newToken())
             ]
             if hasK3s {
                 prompts.append(

@@ -30,8 +30,8 @@ extension YAMLValue {
             return YAMLValue(content: .list(result), place: later.place)
         case (.text, _), (.list, _), (.mapping, _):
             throw later.place.problem(
-                "\(key) is \(later.kind), and \(kind) in \(place.file)",
-                fix: "write the same kind of value in both")
+                "\(key) is \(later.kind) here, but \(kind) in \(place.file)",
+                fix: "use the same type in both files")
         }
     }
 }

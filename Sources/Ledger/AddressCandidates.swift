@@ -32,7 +32,7 @@ package enum AddressCandidates {
         -> IPAddress
     {
         guard isUsable(plan: plan), case .v4(let network) = plan.address else {
-            preconditionFailure("an IPv4 plan has room for two hosts")
+            preconditionFailure("an IPv4 range must have room for two hosts")
         }
         var writer = ByteWriter()
         writer.write(shortText: "edgevpn-swift ipv4 candidate")

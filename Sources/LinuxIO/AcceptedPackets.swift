@@ -14,7 +14,7 @@ package final class AcceptedPackets: Sendable {
     package init(
         of transport: UInt8, to address: IPAddress, from source: IPAddress
     ) throws(SystemCallError) {
-        let operation = "watch what the firewall accepts"
+        let operation = "monitor the packets that the firewall accepts"
         let flags = Int32(SOCK_RAW.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
         let opened = socket(AF_INET, flags, Int32(transport))
         guard opened >= 0 else { throw SystemCallError(operation) }

@@ -14,7 +14,7 @@ package final class BoundedTextFile {
             throw SystemCallError("rename \(path)")
         }
         descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw SystemCallError("make \(path)") }
+        guard descriptor >= 0 else { throw SystemCallError("create \(path)") }
         room = limit
     }
 

@@ -93,7 +93,7 @@ package enum ChildProgram {
         let name = arguments.first ?? ""
         var ends: [Int32] = [0, 0]
         let piped = clinux_pipe(&ends)
-        guard piped == 0 else { throw SystemCallError("make a pipe", code: piped) }
+        guard piped == 0 else { throw SystemCallError("create a pipe", code: piped) }
         defer { close(ends[0]) }
         var words: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
         var environment: [UnsafeMutablePointer<CChar>?] = [

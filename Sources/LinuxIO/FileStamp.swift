@@ -84,7 +84,7 @@ package enum SystemFile {
     /// Makes a directory unless it is there.
     package static func makeDirectory(_ path: String) throws(SystemCallError) {
         guard mkdir(path, 0o755) == 0 || errno == EEXIST else {
-            throw SystemCallError("make \(path)")
+            throw SystemCallError("create \(path)")
         }
     }
 
@@ -92,12 +92,12 @@ package enum SystemFile {
     /// below is not touched (mount(2), MS_BIND).
     package static func cover(_ path: String, with file: String) throws(SystemCallError) {
         let result = clinux_bind_mount(file, path)
-        guard result == 0 else { throw SystemCallError("lay \(file) over \(path)", code: result) }
+        guard result == 0 else { throw SystemCallError("mount \(file) over \(path)", code: result) }
     }
 
     /// Takes the uppermost file off `path`.
     package static func uncover(_ path: String) throws(SystemCallError) {
         let result = clinux_unmount(path)
-        guard result == 0 else { throw SystemCallError("uncover \(path)", code: result) }
+        guard result == 0 else { throw SystemCallError("unmount \(path)", code: result) }
     }
 }

@@ -21,7 +21,7 @@ package struct InProcessDevice: Sendable {
         // Packets keep their bounds, and their number is not limited as with SOCK_DGRAM.
         let type = Int32(SOCK_SEQPACKET.rawValue) | flags
         guard socketpair(AF_UNIX, type, 0, &pair) == 0 else {
-            throw SystemCallError("make a device within the process")
+            throw SystemCallError("create an in-process interface")
         }
         for end in pair {
             var size = Int32(InProcessDevice.waitingBytes)

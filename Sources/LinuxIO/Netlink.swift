@@ -72,14 +72,14 @@ extension Netlink {
 
     /// Takes the interface up.
     package func bringUp(_ index: UInt32) throws(NetlinkError) {
-        try changeLink(index, "take interface \(index) up") { change in
+        try changeLink(index, "bring interface \(index) up") { change in
             rtnl_link_set_flags(change, UInt32(IFF_UP))
         }
     }
 
     /// Takes the interface down, which takes its routes away.
     package func bringDown(_ index: UInt32) throws(NetlinkError) {
-        try changeLink(index, "take interface \(index) down") { change in
+        try changeLink(index, "bring interface \(index) down") { change in
             rtnl_link_unset_flags(change, UInt32(IFF_UP))
         }
     }

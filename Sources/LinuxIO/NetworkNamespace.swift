@@ -36,7 +36,7 @@ package struct NetworkNamespace: ~Copyable {
     /// last thread or descriptor in it.
     package static func enterNew() throws(NetlinkError) {
         guard unshare(Int32(CLONE_NEWNET_FLAG)) == 0 else {
-            throw failure("make a network namespace")
+            throw failure("create a network namespace")
         }
     }
 

@@ -9,14 +9,14 @@ package enum SystemRandom {
             while filled < count {
                 let got = clinux_random(buffer.baseAddress.map { $0 + filled }, count - filled)
                 // A signal may interrupt the wait for a booting machine's first entropy.
-                precondition(got >= 0 || got == -EINTR, "the kernel has no random numbers")
+                precondition(got >= 0 || got == -EINTR, "getrandom failed")
                 filled += Int(max(got, 0))
             }
         }
     }
 
     package static func bytes32() -> Bytes32 {
-        guard let value = Bytes32(bytes(32)) else { preconditionFailure("32 bytes are 32") }
+        guard let value = Bytes32(bytes(32)) else { preconditionFailure("expected 32 bytes") }
         return value
     }
 

@@ -72,7 +72,7 @@ package final class TunDevice: Sendable {
     package func setPersistent(_ isPersistent: Bool) throws(SystemCallError) {
         let status = clinux_tun_set_persistent(descriptor, isPersistent ? 1 : 0)
         guard status == 0 else {
-            throw SystemCallError("change how long interface \(name) lives", code: status)
+            throw SystemCallError("set the persistence of interface \(name)", code: status)
         }
     }
 

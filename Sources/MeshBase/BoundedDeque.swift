@@ -7,7 +7,7 @@ package struct BoundedDeque<Element> {
     package let capacity: Int
 
     package init(capacity: Int) {
-        precondition(capacity > 0, "a queue without room is a mistake")
+        precondition(capacity > 0, "the capacity must be positive")
         self.capacity = capacity
     }
 

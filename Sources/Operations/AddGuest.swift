@@ -23,7 +23,8 @@ package struct AddGuest: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(ControlFailure) -> GuestAccessModel {
         guard let bytes = decodeBase64(publicKey), let key = Bytes32(bytes) else {
             throw ControlFailure(
-                .invalid, "a public key has 32 bytes in standard base64", fix: "see `wg pubkey`")
+                .invalid, "the public key must be 32 bytes in standard base64",
+                fix: "use the output of `wg pubkey`")
         }
         let (name, allowsExit) = (name, allowExit ?? false)
         let guest = try await node.write { state, now, actions throws(GuestProblem) in

@@ -39,7 +39,7 @@ package struct CommandFounding: NodeOperation, Codable {
             }
         } catch {
             throw ControlFailure(
-                .refused, "\(error)", fix: "`edgevpn-swift cluster explain` says what would help")
+                .refused, "\(error)", fix: "run `edgevpn-swift cluster explain` for the next steps")
         }
         return await ShowCluster().perform(on: node)
     }
@@ -51,7 +51,8 @@ package struct CommandFounding: NodeOperation, Codable {
         case .reset:
             guard let bytes = resetBase64.flatMap(decodeBase64) else {
                 throw ControlFailure(
-                    .invalid, "the order carries no reset", fix: "send resetBase64")
+                    .invalid, "resetBase64 is missing or invalid",
+                    fix: "send the signed reset in resetBase64")
             }
             return .reset(bytes)
         }

@@ -25,7 +25,8 @@ package struct DeleteEntry: NodeOperation {
         guard await node.ownEntry(bucket, key) != nil else {
             throw ControlFailure(
                 .notFound, "this node has no entry \(bucket)/\(key)",
-                fix: "`ledger get` lists what exists; only an entry's owner can withdraw it")
+                fix: "run `edgevpn-swift ledger get` to list entries; only an entry's owner "
+                    + "can delete it")
         }
         let (bucket, key) = (bucket, key)
         try await node.write { state, now, actions throws(LedgerProblem) in

@@ -47,10 +47,10 @@ package struct ExitModel: Codable, Hashable, Sendable {
     package var words: String {
         guard let reason else {
             return "through \(node), " + families.joined(separator: " and ")
-                + (families.count == 1 ? " alone" : "")
+                + (families.count == 1 ? " only" : "")
         }
         return reason
             + (isBlocking
-                ? "; nothing leaves for the Internet" : "; packets leave for the Internet directly")
+                ? "; Internet traffic is blocked" : "; Internet traffic bypasses the exit node")
     }
 }

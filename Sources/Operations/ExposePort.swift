@@ -27,15 +27,16 @@ package struct ExposePort: NodeOperation, Codable {
         let target = target ?? port
         guard let transport = ServicePort.Transport(name: transport), port > 0, target > 0 else {
             throw ControlFailure(
-                .invalid, "this is no port", fix: "give tcp or udp, and numbers from 1 to 65535")
+                .invalid, "invalid transport or port",
+                fix: "use tcp or udp, and ports from 1 to 65535")
         }
         let port = ServicePort(transport: transport, number: port)
         var exposed = ExposedPort(port, target: target)
         exposed.announcesClients = proxyProtocol ?? false
         guard transport == .tcp || !exposed.announcesClients else {
             throw ControlFailure(
-                .invalid, "the PROXY protocol is for TCP, and \(port.text) is UDP",
-                fix: "leave it out")
+                .invalid, "the PROXY protocol requires TCP, but \(port.text) is UDP",
+                fix: "expose the port without the PROXY protocol")
         }
         let exposure = try node.exposure()
         do throws(PortExposureProblem) {

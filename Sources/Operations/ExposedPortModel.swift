@@ -32,14 +32,14 @@ package struct ExposedPortModel: Codable, Hashable, Sendable {
 
     /// Where it leads, in a few words.
     package var words: String {
-        let way = "\(transport)/\(port) leads to port \(target) of the loopback"
+        let way = "\(transport)/\(port) forwards to loopback port \(target)"
         switch state {
         case .open: return way
-        case .idle: return "\(way), where no program listens"
+        case .idle: return "\(way), but nothing is listening there"
         case .taken:
             return
-                "\(transport)/\(port) is another program's, which listens at this machine's mesh "
-                + "addresses or at all of its addresses: members reach that one"
+                "\(transport)/\(port) is in use by another process that listens on the "
+                + "mesh addresses or on all addresses, so peers reach that process"
         case .failed: return "\(transport)/\(port) is not open: \(reason ?? "")"
         }
     }
@@ -74,8 +74,8 @@ extension RunningNode {
     func exposure() throws(ControlFailure) -> PortExposure {
         guard let exposure = runtime.exposure else {
             throw ControlFailure(
-                .unavailable, "this node has no device, so members reach no port of this machine",
-                fix: "start it without --interface none")
+                .unavailable, "cannot expose ports because this node has no mesh interface",
+                fix: "restart the node without --interface none")
         }
         return exposure
     }
@@ -88,12 +88,12 @@ extension ControlFailure {
             switch problem {
             case .tooMany:
                 ControlFailure(
-                    .invalid, "\(PortExposure.limit) ports are exposed, and no more can be",
+                    .invalid, "the limit of \(PortExposure.limit) exposed ports is reached",
                     fix: "remove one with `edgevpn-swift expose rm`")
             case .missing:
                 ControlFailure(
                     .notFound, "\(port.text) is not exposed",
-                    fix: "`edgevpn-swift expose list` shows what is")
+                    fix: "run `edgevpn-swift expose list` to list the exposed ports")
             case .storage(let error): ControlFailure(.unavailable, "\(error)", fix: error.fix)
             }
     }

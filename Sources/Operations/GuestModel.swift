@@ -42,8 +42,8 @@ package struct GuestModel: Codable, Hashable, Sendable {
     /// The guest and where it is, in a few words.
     package var words: String {
         let address = ipv4 ?? ipv6
-        guard let member else { return "\(name) (\(address)) has not come yet" }
-        return "\(name) (\(address)) is served by \(member)"
+        guard let member else { return "\(name) (\(address)) has not connected yet" }
+        return "\(name) (\(address)) connects through \(member)"
     }
 }
 
@@ -99,8 +99,8 @@ extension RunningNode {
         }
         guard let model else {
             throw ControlFailure(
-                .notFound, "no machine is known as \((name ?? "").prefix(80))",
-                fix: "`edgevpn-swift peers` lists them")
+                .notFound, "unknown node \((name ?? "").prefix(80))",
+                fix: "run `edgevpn-swift peers` to list the nodes")
         }
         return model
     }
@@ -113,23 +113,24 @@ extension ControlFailure {
             switch problem {
             case .name(let name):
                 ControlFailure(
-                    .invalid, "\(name.prefix(80)) cannot be a name in the mesh",
-                    fix: "take letters, digits and hyphens, at most 63")
+                    .invalid, "\(name.prefix(80)) is not a valid hostname",
+                    fix: "use at most 63 letters, digits and hyphens")
             case .taken(let name):
                 ControlFailure(
-                    .invalid, "\(name) is the name of a machine or of another guest",
+                    .invalid, "the name \(name) is already used by a node or another guest",
                     fix: "choose another name, or remove that guest first")
             case .key:
                 ControlFailure(
-                    .invalid, "this public key cannot be a new guest's", fix: "make a new key")
+                    .invalid, "this public key cannot be used for a new guest",
+                    fix: "generate a new key")
             case .full:
                 ControlFailure(
-                    .unavailable, "the mesh has as many guests as it takes",
-                    fix: "remove some: `edgevpn-swift guest list`")
+                    .unavailable, "the mesh has reached its guest limit",
+                    fix: "remove a guest; `edgevpn-swift guest list` lists them")
             case .hostFull:
                 ControlFailure(
-                    .unavailable, "this machine let in as many guests as one may",
-                    fix: "add it on another machine")
+                    .unavailable, "this node has reached its guest limit",
+                    fix: "add the guest on another node")
             case .noExit:
                 ControlFailure(
                     .invalid, "this machine is not an exit node, so a guest cannot use it as one",
@@ -138,8 +139,8 @@ extension ControlFailure {
                         + "(`edgevpn-swift peers` lists them)")
             case .missing(let name):
                 ControlFailure(
-                    .notFound, "there is no guest \(name.prefix(80))",
-                    fix: "`edgevpn-swift guest list` shows all")
+                    .notFound, "unknown guest \(name.prefix(80))",
+                    fix: "run `edgevpn-swift guest list` to list the guests")
             case .ledger(let problem): ControlFailure(problem)
             }
     }

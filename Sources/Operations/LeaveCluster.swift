@@ -15,7 +15,7 @@ package struct LeaveCluster: NodeOperation {
         } catch {
             throw ControlFailure(
                 .refused, error.text,
-                fix: "`edgevpn-swift cluster status` tells who is in the cluster")
+                fix: "run `edgevpn-swift cluster status` to list the cluster's members")
         }
         return await ShowCluster().perform(on: node)
     }

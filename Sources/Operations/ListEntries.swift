@@ -24,7 +24,7 @@ package struct ListEntries: NodeOperation {
         guard path.count < 2 || !entries.isEmpty else {
             throw ControlFailure(
                 .notFound, "no entry \(path.joined(separator: "/"))",
-                fix: "`ledger get` without a key lists what exists")
+                fix: "run `edgevpn-swift ledger get` without a key to list entries")
         }
         return entries
     }

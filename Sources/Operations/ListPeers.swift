@@ -91,7 +91,7 @@ package struct PeerModel: Codable, Hashable, Sendable {
         via = path.stream.map { $0 == .tls ? "tls" : "tcp" }
         relay = path.relay.map { names[$0] ?? $0.short }
         pathReason =
-            path.isGuessing ? "birthday punching: many ports are tried" : path.reason.rawValue
+            path.isGuessing ? "birthday punching: probing ports" : path.reason.rawValue
         ways = path.paths.filter(\.isUsable).map {
             PathModel(
                 address: $0.address.isRelayed ? "relayed" : "\($0.address)",

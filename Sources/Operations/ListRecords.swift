@@ -54,10 +54,12 @@ extension RunningNode {
 extension AddressDoubt {
     fileprivate var words: String {
         switch self {
-        case .local: "that is another machine for each who asks: publish an address of the mesh"
+        case .local:
+            "that address refers to a different machine for each client: publish a "
+                + "mesh address instead"
         case .notOffered:
-            "no machine offers a network with it: start one that is there with --route, and the others "
-                + "with --accept-routes"
+            "no node advertises a subnet that contains it: set --route on a node in "
+                + "that subnet, and --accept-routes on the others"
         }
     }
 }
@@ -70,11 +72,11 @@ extension ControlFailure {
             case .owner(let text):
                 ControlFailure(
                     .invalid, "\(text.prefix(100)) is neither a name in \(zone) nor a pattern",
-                    fix: "give a name below \(zone), @, *.NAME, or /PATTERN/")
+                    fix: "use a name in \(zone), @, *.NAME or /PATTERN/")
             case .record(let problem): ControlFailure(.invalid, problem.message, fix: problem.fix)
             case .ttl:
                 ControlFailure(
-                    .invalid, "a record lives for at most 86,400 s", fix: "give a smaller ttl")
+                    .invalid, "the TTL must be at most 86,400 seconds", fix: "use a smaller TTL")
             case .hostName(let name):
                 ControlFailure(
                     .invalid, "\(name) is the name of another machine or of the control plane",
@@ -82,18 +84,19 @@ extension ControlFailure {
             case .alias(let name):
                 ControlFailure(
                     .invalid,
-                    "an alias stands alone, and \(name) has or would have other records",
-                    fix: "withdraw the others first, or choose another name")
+                    "a CNAME record cannot be combined with other records for \(name)",
+                    fix: "delete the existing records first, or choose another name")
             case .full:
                 ControlFailure(
                     .invalid,
-                    "one name has at most \(PublishedName.maximumRecords) records of a machine",
-                    fix: "withdraw some, or use another name")
+                    "a node can publish at most \(PublishedName.maximumRecords) records for "
+                        + "one name",
+                    fix: "delete some records, or use another name")
             case .missing:
                 ControlFailure(
-                    .notFound, "this node publishes no such record",
-                    fix: "`edgevpn-swift dns list` shows who publishes what; only its author can "
-                        + "withdraw a record")
+                    .notFound, "this node has not published a matching record",
+                    fix: "run `edgevpn-swift dns list` to see each record's owner; only the owner "
+                        + "can delete a record")
             case .ledger(let problem): ControlFailure(problem)
             }
     }

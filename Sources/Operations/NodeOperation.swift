@@ -65,8 +65,8 @@ extension RunningNode {
     private func requireDisk() async throws(ControlFailure) {
         if let problem = await runtime.saveWaiting() {
             throw ControlFailure(
-                .unavailable, "this node cannot keep what you write: \(problem)",
-                fix: "\(problem.fix), then write it again")
+                .unavailable, "this node cannot save the change: \(problem)",
+                fix: "\(problem.fix), then try again")
         }
     }
 }

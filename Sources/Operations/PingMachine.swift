@@ -21,14 +21,14 @@ package struct PingMachine: NodeOperation, Codable {
         let timeout = timeoutMs ?? 1_000
         guard (1...60_000).contains(timeout) else {
             throw ControlFailure(
-                .invalid, "timeoutMs is \(timeout)",
-                fix: "give a number of milliseconds from 1 to 60000")
+                .invalid, "timeoutMs is out of range: \(timeout)",
+                fix: "use 1 to 60000 milliseconds")
         }
         let name = node
         guard let target = await asked.runtime.read({ $0.member(named: name) }) else {
             throw ControlFailure(
-                .notFound, "no machine is known as \(node.prefix(80))",
-                fix: "`edgevpn-swift peers` lists those that are")
+                .notFound, "unknown node \(node.prefix(80))",
+                fix: "run `edgevpn-swift peers` to list the nodes")
         }
         let status = await asked.runtime.status()
         if target == status.id {

@@ -36,23 +36,25 @@ package struct PodModel: Codable, Hashable, Sendable {
         case .wrapped(let device): (state, self.device) = (.wrapped, device)
         case .missing:
             state = .unreached
-            reason = "this machine has no route to them"
+            reason = "this machine has no route to the pod subnet"
             fix =
                 "check that Kubernetes is running here and on \(machine); the route then appears within seconds"
         case .reserved:
             state = .unreached
-            reason = "the mesh has these addresses itself, or no pod can have them"
-            fix = "a cluster on this mesh needs another `cluster-cidr`"
+            reason = "the subnet overlaps the mesh's addresses or is not valid for pods"
+            fix = "configure the cluster with a different `cluster-cidr`"
         case .elsewhere(let address):
             state = .unreached
-            reason = "Kubernetes here sends them to \(address), which is not \(machine)'s address"
+            reason =
+                "Kubernetes routes the subnet to \(address), which is not \(machine)'s "
+                + "address"
             fix = "restart Kubernetes here and on \(machine)"
         case .unclaimed(let isOld):
             state = .unreached
             reason =
                 isOld
-                ? "\(machine)'s release of edgevpn-swift does not know routes to pods"
-                : "\(machine) does not say that it has them"
+                ? "\(machine)'s version of edgevpn-swift does not support pod routes"
+                : "\(machine) does not advertise the subnet"
             fix =
                 isOld
                 ? "update edgevpn-swift on \(machine)"
@@ -66,7 +68,7 @@ package struct PodModel: Codable, Hashable, Sendable {
         case .own: "\(network) on this machine"
         case .direct: "\(network) on \(machine)"
         case .wrapped: "\(network) on \(machine) through \(device ?? "another tunnel")"
-        case .unreached: "\(network) on \(machine) not reached: \(reason ?? "")"
+        case .unreached: "\(network) on \(machine) is unreachable: \(reason ?? "")"
         }
     }
 }

@@ -29,8 +29,8 @@ package struct ProxyModel: Codable, Hashable, Sendable {
         let login = hasLogin ? ", with a password" : ""
         let ports = servedPorts.map(String.init).joined(separator: ", ")
         return (address.map { ["SOCKS5 and HTTP CONNECT at \($0)\(login)"] } ?? [])
-            + forwards.map { "\($0.listen) leads to \($0.target)" }
-            + (ports.isEmpty ? [] : ["members reach port \(ports) of 127.0.0.1 or ::1"])
+            + forwards.map { "\($0.listen) forwards to \($0.target)" }
+            + (ports.isEmpty ? [] : ["peers can connect to port \(ports) on 127.0.0.1 or ::1"])
     }
 }
 

@@ -12,7 +12,7 @@ package struct PutEntry: NodeOperation {
     let value: [UInt8]
 
     /// Text, or bytes in standard base64.
-    private struct Body: Codable {
+    package struct Body: Codable {
         var value: String?
         var valueBase64: String?
     }
@@ -33,7 +33,7 @@ package struct PutEntry: NodeOperation {
             }
         guard let value else {
             throw ControlFailure(
-                .invalid, "the body carries no value",
+                .invalid, "the request body has no valid value",
                 fix: "send exactly one of value (text) and valueBase64 (standard base64)")
         }
         self.init(bucket: arguments.path[0], key: arguments.path[1], value: value)
@@ -57,7 +57,8 @@ package struct PutEntry: NodeOperation {
         }
         guard let entry = await node.ownEntry(bucket, key) else {
             throw ControlFailure(
-                .unavailable, "the entry was overtaken by its withdrawal", fix: "write it again")
+                .unavailable, "the entry was deleted while it was being written",
+                fix: "write it again")
         }
         return LedgerEntryModel(entry)
     }
@@ -76,12 +77,13 @@ func checkUsersMayWrite(into bucket: String) throws(ControlFailure) {
     case .user: return
     case .node:
         throw ControlFailure(
-            .refused, "the bucket \(bucket) is the node's own",
-            fix: "choose another bucket; `ledger get \(bucket)` shows what nodes wrote")
+            .refused, "the bucket \(bucket) is reserved for the node",
+            fix: "choose another bucket; you can read this one with `edgevpn-swift ledger "
+                + "get \(bucket)`")
     case .root:
         throw ControlFailure(
-            .refused, "only the mesh's root key writes into the bucket \(bucket)",
-            fix: "use `edgevpn-swift withdraw --admin-key FILE`")
+            .refused, "writing to the bucket \(bucket) requires the admin key",
+            fix: "use `edgevpn-swift revoke --admin-key FILE`")
     }
 }
 
@@ -92,26 +94,30 @@ extension ControlFailure {
             switch problem {
             case .bucket:
                 ControlFailure(
-                    .invalid, "a bucket's name has 1 to 32 bytes and no control characters",
+                    .invalid, "a bucket name must be 1 to 32 bytes without control characters",
                     fix: "choose another name")
             case .key:
                 ControlFailure(
-                    .invalid, "a key has 1 to 128 bytes and no control characters",
+                    .invalid, "a key must be 1 to 128 bytes without control characters",
                     fix: "choose another key")
             case .value:
-                ControlFailure(.invalid, "a value has at most 4,096 bytes", fix: "write less")
+                ControlFailure(
+                    .invalid, "a value must be at most 4,096 bytes", fix: "use a smaller value")
             case .policy:
                 ControlFailure(
                     .invalid, "the value is larger than its bucket allows",
-                    fix: "docs/development/protocols/ledger.md has the sizes; write less")
+                    fix: "use a smaller value: egress and healthcheck allow 256 bytes; routes, "
+                        + "users, services and files allow 1,024")
             case .ownerFull:
                 ControlFailure(
-                    .unavailable, "this node has 64 entries or 64 KiB already",
-                    fix: "withdraw some")
+                    .unavailable, "this node has reached its limit of 64 entries or 64 KiB",
+                    fix: "delete some of its entries")
             case .ledgerFull:
-                ControlFailure(.unavailable, "the ledger is full", fix: "withdraw entries")
+                ControlFailure(.unavailable, "the ledger is full", fix: "delete some entries")
             case .certificate, .versionsExhausted:
-                ControlFailure(.unavailable, "this node cannot write any more", fix: "see its log")
+                ControlFailure(
+                    .unavailable, "this node can no longer write to the ledger",
+                    fix: "check the node's log")
             }
     }
 }

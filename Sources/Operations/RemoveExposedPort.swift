@@ -18,7 +18,8 @@ package struct RemoveExposedPort: NodeOperation {
         let text = path.joined(separator: "/")
         guard let port = ServicePort(text) else {
             throw ControlFailure(
-                .invalid, "\(text.prefix(40)) is no port", fix: "give one such as tcp/8080")
+                .invalid, "invalid port \(text.prefix(40))",
+                fix: "use TRANSPORT/PORT, such as tcp/8080")
         }
         let exposure = try node.exposure()
         do throws(PortExposureProblem) {

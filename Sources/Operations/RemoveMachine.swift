@@ -29,11 +29,13 @@ package struct RemoveMachine: NodeOperation {
         } catch {
             let (kind, fix): (ControlFailure.Kind, String) =
                 switch error {
-                case .notServing: (.unavailable, "ask a server that is healthy")
-                case .unknown: (.notFound, "`edgevpn-swift cluster status` lists them")
-                case .ambiguous: (.invalid, "give the whole name")
-                case .itself: (.refused, "say `edgevpn-swift cluster leave`")
-                case .alive: (.refused, "say `edgevpn-swift cluster leave` there, or stop it")
+                case .notServing: (.unavailable, "run the command on a healthy server")
+                case .unknown:
+                    (.notFound, "run `edgevpn-swift cluster status` to list the machines")
+                case .ambiguous: (.invalid, "use the full name")
+                case .itself: (.refused, "run `edgevpn-swift cluster leave`")
+                case .alive:
+                    (.refused, "run `edgevpn-swift cluster leave` on that machine, or stop it")
                 }
             throw ControlFailure(kind, error.text, fix: fix)
         }

@@ -14,7 +14,7 @@ package struct RequestLease: NodeOperation {
     let name: String
     private let work: Work
 
-    private struct Work: Codable, Hashable {
+    package struct Work: Codable, Hashable, Sendable {
         /// A random number that no other piece of work uses, 16 hexadecimal digits.
         var session: String
         /// The work has ended; absent means no.
@@ -39,8 +39,8 @@ package struct RequestLease: NodeOperation {
         guard LeaseRecord.isName(name), let session = UInt64(work.session, radix: 16) else {
             throw ControlFailure(
                 .invalid,
-                "a lease has a name of 1 to 64 bytes without spaces, and a session of "
-                    + "hexadecimal digits", fix: "choose another name")
+                "a lease name must be 1 to 64 bytes without spaces, and the session must "
+                    + "be hexadecimal", fix: "choose another name")
         }
         return LeaseModel(
             await node.runtime.lease(name, session: session, isOver: work.isOver ?? false))

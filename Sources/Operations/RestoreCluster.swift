@@ -21,7 +21,7 @@ package struct RestoreCluster: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(ControlFailure) -> ProgressModel {
         guard let restore = node.restore else {
             throw ControlFailure(
-                .refused, "this node runs no datastore that can be restored",
+                .refused, "this node does not run a datastore that can be restored",
                 fix: "run the command on a server of an etcd or K3s cluster")
         }
         return try await restore.begin(self)
@@ -40,7 +40,7 @@ package struct ShowRestore: NodeOperation {
 
 /// How far a long piece of work on the cluster is.
 package struct ProgressModel: Codable, Hashable, Sendable {
-    package enum State: String, Codable, Hashable, Sendable {
+    package enum State: String, Codable, Hashable, Sendable, CaseIterable {
         /// Nothing was begun since the node started.
         case none
         case running, done, failed
@@ -66,7 +66,7 @@ extension RunningNode {
     func requireK3s() throws(ControlFailure) -> K3sServices {
         guard let k3s else {
             throw ControlFailure(
-                .refused, "this node runs no K3s", fix: "say it on a server of a K3s cluster")
+                .refused, "this node does not run K3s", fix: "run the command on a K3s server")
         }
         return k3s
     }

@@ -15,11 +15,12 @@ package struct RevokeMembership: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(ControlFailure) -> EmptyAnswer {
         guard let bytes = decodeBase64(entryBase64) else {
             throw ControlFailure(
-                .invalid, "entryBase64 is not base64", fix: "use `edgevpn-swift withdraw`")
+                .invalid, "entryBase64 is not base64", fix: "use `edgevpn-swift revoke`")
         }
         guard let entry = try? LedgerEntry(decoding: bytes) else {
             throw ControlFailure(
-                .invalid, "this is not a ledger entry", fix: "use `edgevpn-swift withdraw`")
+                .invalid, "entryBase64 is not a valid ledger entry",
+                fix: "use `edgevpn-swift revoke`")
         }
         try await node.write { state, now, actions throws(Refusal) in
             if let reason = state.adopt(entry, at: now, into: &actions) {
@@ -39,21 +40,23 @@ package struct RevokeMembership: NodeOperation, Codable {
             case .quarantine:
                 ControlFailure(
                     .refused,
-                    "this node ended while it handled that withdrawal, and leaves it out",
-                    fix: "update it, and remove the file quarantine from its state directory")
+                    "this node quarantined the revocation after it crashed while processing it",
+                    fix: "upgrade the node, then delete the file named quarantine from its state "
+                        + "directory")
             case .ownerFull:
                 ControlFailure(
-                    .unavailable, "the mesh has had all the withdrawals that it can keep",
-                    fix: "give the machines that shall stay a token of `edgevpn-swift token new`")
+                    .unavailable, "the mesh has reached its revocation limit",
+                    fix: "create a new mesh with `edgevpn-swift token new`, and copy its token to "
+                        + "the machines that you keep")
             case .ledgerFull, .rate:
                 ControlFailure(
-                    .unavailable, "the ledger holds as many withdrawals as it can",
-                    fix: "withdraw several machines in one call, or the issuer")
+                    .unavailable, "the ledger cannot accept more revocations",
+                    fix: "revoke several machines in one command, or revoke the issuer")
             case .policy, .signature, .malformed, .certificate, .noCertificate, .stranger, .busy,
                 .unexpected:
                 ControlFailure(
-                    .refused, "the entry is not signed by this mesh's root key",
-                    fix: "use the --admin-key of this mesh's `token new`")
+                    .refused, "the entry is not signed with this mesh's admin key",
+                    fix: "pass the --admin-key file that `token new` wrote for this mesh")
             }
         }
     }

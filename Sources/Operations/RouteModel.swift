@@ -59,18 +59,18 @@ package struct RouteModel: Codable, Hashable, Sendable {
         switch state {
         case .offered:
             let others = (acceptedBy ?? []).joined(separator: ", ")
-            return "\(network) is offered by this machine, and "
-                + (others.isEmpty ? "nobody accepts it" : "accepted by \(others)")
+            return "\(network) is advertised by this machine and "
+                + (others.isEmpty ? "no peer accepts it" : "accepted by \(others)")
         case .detached:
-            return "\(network) is not advertised, since this machine cannot forward to it now"
+            return "\(network) is not advertised because this machine cannot forward to it"
         case .accepted:
             let others = offeredBy.filter { $0 != carrier }.joined(separator: ", ")
             return "\(network) through \(carrier ?? machines)"
-                + (others.isEmpty ? "" : ", else \(others)")
-                + (resolvers.map { ", names by \($0.joined(separator: ", "))" } ?? "")
-        case .unreached: return "\(network) of \(machines) is not reached: no answer"
-        case .refused: return "\(network) of \(machines) is not taken: \(reason ?? "")"
-        case .ignored: return "\(network) of \(machines) is not accepted here"
+                + (others.isEmpty ? "" : ", standby \(others)")
+                + (resolvers.map { ", DNS \($0.joined(separator: ", "))" } ?? "")
+        case .unreached: return "\(network) from \(machines) is unreachable: no response"
+        case .refused: return "\(network) from \(machines) is rejected: \(reason ?? "")"
+        case .ignored: return "\(network) from \(machines) is not accepted on this machine"
         }
     }
 }

@@ -100,7 +100,7 @@ private func describe(_ policy: GenesisPolicy) -> String {
         case .external: "external"
         }
     if case .designated(let node) = policy.mode, policy.voterLimit == 1 {
-        return "\(node.short) founds, the others join"
+        return "\(node.short) bootstraps the cluster, the others join"
     }
     return "\(mode): \(policy.voterLimit) voters of which \(policy.quorum) must agree, "
         + "\(policy.diskLosses) may lose their disk, \(policy.servers) servers"

@@ -12,8 +12,8 @@ package struct ShowNameCounters: NodeOperation {
     package func perform(on node: RunningNode) async throws(ControlFailure) -> NameCountersModel {
         guard let counters = await node.nameCounters() else {
             throw ControlFailure(
-                .unavailable, "this node answers no names",
-                fix: "start it without --dns off, and see its log")
+                .unavailable, "this node's DNS server is not running",
+                fix: "restart the node without --dns off, and check its log")
         }
         return counters
     }

@@ -27,8 +27,8 @@ package struct WatchEntries: NodeOperation {
         timeoutMilliseconds = numbers["timeoutMs"] ?? 30_000
         guard timeoutMilliseconds <= 60_000 else {
             throw ControlFailure(
-                .invalid, "timeoutMs is \(timeoutMilliseconds)",
-                fix: "give 0 to 60000 milliseconds")
+                .invalid, "timeoutMs is out of range: \(timeoutMilliseconds)",
+                fix: "use 0 to 60000 milliseconds")
         }
     }
 

@@ -68,7 +68,8 @@ extension Enrollee {
             guard case .open = phase else { return }
             switch add(bytes, at: index, of: count, in: name) {
             case .incomplete: answer(.received, in: name, to: source, into: &actions)
-            case .refused: answer(.failed("it is garbled"), in: name, to: source, into: &actions)
+            case .refused:
+                answer(.failed("the message is corrupt"), in: name, to: source, into: &actions)
             case .complete(let package):
                 phase = .storing(member: source)
                 actions.append(.store(package, from: source))

@@ -117,9 +117,9 @@ package enum PairingCodeProblem: Error, Hashable, Sendable, CustomStringConverti
 
     package var description: String {
         switch self {
-        case .foreignCharacter: "a code has letters and figures only"
-        case .wrongLength(let count): "a code has 8 characters, and this has \(count)"
-        case .misspelled: "the code is misspelled"
+        case .foreignCharacter: "a pairing code contains only letters and digits"
+        case .wrongLength(let count): "a pairing code has 8 characters, not \(count)"
+        case .misspelled: "the pairing code contains a typo"
         }
     }
 }

@@ -109,7 +109,7 @@ package struct PathFinder {
         _ body: [UInt8], to node: NodeID, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
-        precondition(body.count <= Self.messageLimit, "a member message fits one datagram")
+        precondition(body.count <= Self.messageLimit, "a message must fit in one datagram")
         guard let address = peers[node]?.selected,
             let datagram = seal(body, for: node, random: &random)
         else { return }

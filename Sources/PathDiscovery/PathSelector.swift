@@ -34,12 +34,12 @@ package struct PathView: Hashable, Sendable {
 
 /// Why a path was selected, for people.
 package enum PathReason: String, Hashable, Sendable {
-    case onlyUsable = "the only one that answers"
-    case direct = "direct beats relayed and TCP"
+    case onlyUsable = "only working path"
+    case direct = "direct is preferred to relay and TCP"
     case faster = "faster"
-    case kept = "kept: nothing is clearly better"
-    case lossy = "the direct one loses too much"
-    case unvalidated = "nothing has answered yet"
+    case kept = "kept: no other path is clearly better"
+    case lossy = "high packet loss on the direct path"
+    case unvalidated = "no path has responded yet"
 }
 
 /// Selects among the paths to one peer. A pure function: the same paths give the same choice.

@@ -19,7 +19,7 @@ package final class ControlThread: SerialExecutor {
     /// Lets `assumeIsolated` succeed on this thread outside of jobs, and nowhere else.
     package func checkIsolated() {
         precondition(
-            identity.withLock { $0 } == .current, "the node belongs to the control thread")
+            identity.withLock { $0 } == .current, "only the control thread may use the node")
     }
 
     /// Makes the calling thread the one that this executor stands for.

@@ -127,7 +127,7 @@ package final class NameServer: Sendable {
                         try isShared
                         ? NameListener.shared(address, warn: warn) : NameListener.exclusive(address)
                 } catch {
-                    warn("DNS does not listen on \(address): \(error)")
+                    warn("cannot listen on \(address): \(error)")
                 }
             }
             return (Array(state.listeners.values), forwarding(state))

@@ -12,11 +12,11 @@ extension NodeRuntime {
         if let problem {
             logger.error(
                 """
-                \(problem); \(problem.fix). The node goes on and writes its state when it can; until \
-                then it takes no entries and names of its own
+                \(problem); \(problem.fix). The node keeps running and retries the write; until \
+                then it rejects new local ledger entries and DNS records
                 """)
         } else {
-            logger.notice("the state is on the disk again")
+            logger.notice("writing to the state directory works again")
         }
     }
 

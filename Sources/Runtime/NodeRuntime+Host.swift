@@ -27,7 +27,7 @@ extension NodeRuntime {
     /// Passes what the reconciler observed to the node, which advertises only what the host can forward.
     func hostChanged() {
         guard let status = host?.status, stopAt == nil else { return }
-        if status.isInterfaceDeleted { hasFailed = "another program deleted the interface" }
+        if status.isInterfaceDeleted { hasFailed = "another process deleted the interface" }
         step(.internet(status.internet))
         step(.forwardable(status.forwardable))
         publish()

@@ -16,9 +16,8 @@ extension NodeRuntime {
         peersWithoutAddress.map { peer in
             let port = peer.split(separator: ":").last.map(String.init) ?? "PORT"
             return
-                "the peer \(peer) has no address: this machine's name servers do not know it; mend "
-                + "the name, or give the machine's address with `edgevpn-swift up --peer "
-                + "ADDRESS:\(port)`"
+                "cannot resolve peer \(peer): DNS returned no address; correct the hostname, or "
+                + "use an IP address with `edgevpn-swift up --peer ADDRESS:\(port)`"
         }
     }
 }

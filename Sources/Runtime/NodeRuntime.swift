@@ -278,7 +278,7 @@ package actor NodeRuntime {
                 logger.log(level: level.loggerLevel, "\(text)")
             case .record(let lines):
                 if let end = foundingLog.append(lines) {
-                    logger.warning("the founding log ends: \(end)")
+                    logger.warning("stopped writing the bootstrap log: \(end)")
                 }
             }
         }
@@ -355,13 +355,14 @@ package actor NodeRuntime {
         var status = node.status(at: SystemClock.boot())
         status.warnings += peerWarnings
         if let problem = store.problem {
-            status.warnings.append("the state waits for the disk: \(problem); \(problem.fix)")
+            status.warnings.append("cannot save the node's state: \(problem); \(problem.fix)")
         }
         if !store.quarantine.isEmpty {
             status.warnings.append(
-                "\(store.quarantine.count) ledger entries are left out, since this node ended while it "
-                    + "handled them; an update may mend that: remove "
-                    + store.directory.path(of: "quarantine") + " then")
+                "\(store.quarantine.count) ledger entries are quarantined because this node "
+                    + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
+                    + "remove "
+                    + store.directory.path(of: "quarantine"))
         }
         for reason in PacketDropReason.allCases {
             let count = dataPlane.drops(reason)

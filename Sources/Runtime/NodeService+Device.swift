@@ -56,9 +56,10 @@ extension NodeService {
         }
         logger.warning(
             """
-            one packet thread instead of \(shards): \(name) was made for one, and \
-            \(dependents?.description ?? "something") would be lost with it. To have more, stop \
-            what rests on it and this node, then: ip link delete \(left.name)
+            using one packet thread instead of \(shards): \(name) has a single queue, and \
+            recreating it would remove \(dependents?.description ?? "what depends on it"). \
+            To use more threads, stop this node and everything that uses the interface, \
+            then run: ip link delete \(left.name)
             """)
         return [try TunDevice(name: left.name)]
     }

@@ -18,7 +18,7 @@ extension NodeService {
             for problem in service.problems { logger.warning("multicast DNS: \(problem)") }
             return service
         } catch {
-            logger.warning("multicast DNS: \(error); members on the LAN are not found")
+            logger.warning("multicast DNS: \(error); LAN discovery is disabled")
             return nil
         }
     }
@@ -66,9 +66,9 @@ extension NodeService {
             }
         }
         do throws(SystemCallError) {
-            return try NameServer(configuration, table: table) { logger.warning("names: \($0)") }
+            return try NameServer(configuration, table: table) { logger.warning("DNS: \($0)") }
         } catch {
-            logger.warning("names are not answered: \(error)")
+            logger.warning("cannot start the DNS server: \(error)")
             return nil
         }
     }
@@ -89,7 +89,7 @@ extension NodeService {
                 interface == nil
                 ? "there is no mesh interface" : ResolverEnvironment.observe().objection
             if let objection {
-                logger.notice("names: the machine's resolver stays as it is: \(objection)")
+                logger.notice("DNS: not configuring the system resolver: \(objection)")
                 return nil
             }
         }
@@ -97,7 +97,7 @@ extension NodeService {
             choice, isUnasked: isUnasked, interface: interface ?? "",
             zone: table.zone.description, reverseZones: table.reverseApexes.map(\.description)
         ) { text, isProblem in
-            logger.log(level: isProblem ? .warning : .notice, "names: \(text)")
+            logger.log(level: isProblem ? .warning : .notice, "DNS: \(text)")
         }
     }
 }

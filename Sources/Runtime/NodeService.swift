@@ -137,7 +137,7 @@ package final class NodeService: Service {
             store.hasClusterData || datastorePaths.contains { store.exists($0) }
         if !store.directory.isDurable {
             logger.warning(
-                "\(store.directory.path) does not survive a restart: this node never votes")
+                "\(store.directory.path) is not persistent storage: this node will not vote")
         }
 
         var actions: [NodeAction] = []
@@ -173,7 +173,7 @@ package final class NodeService: Service {
         exposure = try wrapSystem { () throws(SystemCallError) in
             try interface.map { interface throws(SystemCallError) in
                 try PortExposure(device: interface.name, in: store.directory, logger: logger) {
-                    logger.warning("no port is exposed: \($0); \($0.fix)")
+                    logger.warning("cannot expose ports: \($0); \($0.fix)")
                 }
             }
         }
@@ -326,7 +326,7 @@ extension NodeService {
         } catch {
             guard error.isAddressInUse else { throw .system(error) }
             guard configured == nil, let saved else { throw .portTaken(configured ?? 0) }
-            logger.warning("UDP port \(saved) of the last start is taken; choosing another one")
+            logger.warning("the previous UDP port \(saved) is in use; choosing another port")
         }
         return try wrapSystem { () throws(SystemCallError) in
             try UDPSocket.group(of: shards, port: 0, firewallMark: firewallMark)
@@ -342,7 +342,7 @@ extension NodeService {
         logger.notice(
             """
             \(directory.path) was last used on other hardware; this machine keeps its identity \
-            unless another running machine has it, too
+            unless another running machine has the same identity
             """)
         return .storedOnOtherHardware
     }

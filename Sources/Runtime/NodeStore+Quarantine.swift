@@ -30,13 +30,13 @@ extension NodeStore {
     /// wrote, this node and the mesh's root, stays; members tell the rest again, one by one.
     package func leaveOut(_ trap: TrapRecord, keepers: Set<NodeID>) {
         note(
-            "the last run ended by a fault of this program, which its log describes; please report it"
+            "the previous run crashed; see its log for details, and please report this bug"
         )
         if trap.isStart {
             let kept = restored.ledgerEntries.filter { bytes in
                 (try? LedgerEntry(decoding: bytes)).map { keepers.contains($0.owner) } ?? false
             }
-            note("it had just started: members tell their ledger entries again")
+            note("it crashed during startup: fetching the members' ledger entries again")
             restored.ledgerEntries = kept
             compactLedger(kept)
         }
@@ -44,6 +44,6 @@ extension NodeStore {
         guard !fresh.isEmpty else { return }
         quarantine = Array((quarantine + fresh).suffix(Self.quarantineLimit))
         replace(Self.quarantineFile(in: directory), with: quarantine.flatMap(\.bytes))
-        note("it was handling \(fresh.count) ledger entries, which are left out from now on")
+        note("it was processing \(fresh.count) ledger entries, which are now quarantined")
     }
 }

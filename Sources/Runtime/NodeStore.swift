@@ -77,7 +77,7 @@ package final class NodeStore {
         } catch .corrupt(let path, let detail) {
             // The node takes part in everything but voting. The damage stays where it is, so that
             // every later start sees it, too; decisions of others are kept beside it.
-            notes.append("\(path) is damaged (\(detail)): this node never votes again")
+            notes.append("\(path) is damaged (\(detail)): this node will never vote again")
             founding = try Self.register(
                 "founding.amnesiac", Self.foundingKind, mayCreate: true, in: directory)
             isAmnesiac = true
@@ -91,7 +91,7 @@ package final class NodeStore {
                 "leases", Self.leasesKind, mayCreate: restored.leaseVoters == nil, in: directory)
             restored.leases = leases.value
         } catch .corrupt(let path, let detail) {
-            notes.append("\(path) is damaged (\(detail)): this node decides about leases no more")
+            notes.append("\(path) is damaged (\(detail)): this node can no longer vote on leases")
             leases = try Self.register(
                 "leases.amnesiac", Self.leasesKind, mayCreate: true, in: directory)
             // What cannot be read is not nothing.
@@ -101,7 +101,8 @@ package final class NodeStore {
             name: "ledger", kind: Self.ledgerKind, in: directory)
         ledger = file
         if recovery.truncatedBytes > 0 {
-            notes.append("the ledger's last \(recovery.truncatedBytes) bytes were torn; cut off")
+            notes.append(
+                "truncated an incomplete write of \(recovery.truncatedBytes) bytes from the ledger")
         }
         timestamp = AtomicFile(
             name: "timestamp", kind: FileKind(tag: "EVts", version: 1), limit: 64, in: directory)
@@ -120,7 +121,7 @@ package final class NodeStore {
         savesVotes = founding.isWritable && leases.isWritable
         if !savesVotes {
             notes.append(
-                "\(directory.path) has no room: this node does not vote until its next start")
+                "\(directory.path) is out of space: this node will not vote until it restarts")
         }
         quarantine = NodeStore.savedQuarantine(in: directory)
         restored.founding = founding.value

@@ -26,15 +26,15 @@ package enum ServiceProblem: Error, CustomStringConvertible {
     /// One sentence: what is wrong.
     package var description: String {
         switch self {
-        case .notRoot: "a network interface needs root"
+        case .notRoot: "creating a network interface requires root"
         case .missingCapability:
             "cannot create an interface: the process lacks CAP_NET_ADMIN or access to /dev/net/tun"
         case .noTunDevice: "/dev/net/tun is missing"
-        case .interfaceTaken(let name): "the interface \(name) exists already"
-        case .portTaken(let port): "UDP port \(port) is taken"
+        case .interfaceTaken(let name): "the interface \(name) already exists"
+        case .portTaken(let port): "UDP port \(port) is already in use"
         case .noProxy(let reason, _): reason
-        case .otherMesh(let path): "\(path) belongs to a machine of another mesh"
-        case .noIssuer: "the token grants no membership"
+        case .otherMesh(let path): "\(path) holds the state of a different mesh"
+        case .noIssuer: "the token cannot admit new members"
         case .system(let error): "\(error)"
         case .netlink(let error): "\(error)"
         case .storage(let error): "\(error)"
@@ -52,22 +52,23 @@ package enum ServiceProblem: Error, CustomStringConvertible {
         case .missingCapability:
             "in a container, pass --cap-add NET_ADMIN --device /dev/net/tun, or use --interface none"
         case .noTunDevice(hasDriver: true):
-            "make it with `mkdir -p /dev/net && mknod /dev/net/tun c 10 200`, or use --interface none"
+            "create it with `mkdir -p /dev/net && mknod /dev/net/tun c 10 200`, "
+                + "or use --interface none"
         case .noTunDevice(hasDriver: false):
             "load its driver with `modprobe tun`, or use --interface none"
-        case .interfaceTaken: "name another interface with --interface"
+        case .interfaceTaken: "choose another name with --interface"
         case .portTaken(let port):
-            "stop what uses it (`ss -lunp sport = :\(port)` shows that), or start with another port, "
+            "stop the process that uses it (see `ss -lunp sport = :\(port)`), or use another port, "
                 + "such as `edgevpn-swift up --listen \(port < .max ? port + 1 : port - 1)`"
         case .noProxy(_, let fix): fix
         case .otherMesh(let path):
-            "to leave that mesh, say `mv \(path) \(path).old` and start again; or name another "
+            "to leave that mesh, run `mv \(path) \(path).old` and start again; or choose another "
                 + "directory with --state-dir"
-        case .noIssuer: "make a token with `edgevpn-swift token new`"
+        case .noIssuer: "create a token with `edgevpn-swift token new`"
         case .noExit(_, let fix): "\(fix), or remove --exit-node"
         case .copiedDatastore:
             "fix that error and start the node again; it then gets a new identity"
-        case .system, .netlink, .failed: "look at the log for the cause"
+        case .system, .netlink, .failed: "check the log for the cause"
         case .storage(let error): error.fix
         }
     }

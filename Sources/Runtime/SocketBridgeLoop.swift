@@ -84,7 +84,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         }
         if count == 0, let failure {
             logger.warning(
-                "members on networks without UDP cannot come here: \(failure)")
+                "members on networks that block UDP cannot connect to this node: \(failure)")
         }
     }
 

@@ -90,14 +90,15 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
             "\(interface) is up, UDP port \(port), public key \(key)"
         case .handshakeCompleted(let peer, let endpoint?): "handshake with \(peer) at \(endpoint)"
         case .handshakeCompleted(let peer, nil): "handshake with \(peer)"
-        case .unreachable(let peer): "\(peer) does not answer"
-        case .unresolved(let host): "\(host) has no address yet; looking it up again"
+        case .unreachable(let peer): "\(peer) does not respond"
+        case .unresolved(let host): "cannot resolve \(host) yet; retrying"
         case .endpointInside(let peer, let endpoint):
-            "\(peer) is at \(endpoint), which AllowedIPs send into the tunnel: start it again"
+            "AllowedIPs routes \(endpoint), the endpoint of \(peer), into the tunnel: "
+                + "restart the tunnel"
         case .resolverUntouched(let servers):
-            "programs of this machine do not ask \(servers.map { "\($0)" }.joined(separator: ", ")): "
-                + "there is neither resolvconf nor systemd-resolved"
-        case .unseenByTools(let error): "`wg show` does not find this tunnel: \(error)"
+            "cannot set the DNS servers \(servers.map { "\($0)" }.joined(separator: ", ")): "
+                + "neither resolvconf nor systemd-resolved is available"
+        case .unseenByTools(let error): "`wg show` will not list this tunnel: \(error)"
         case .hostWarning(let finding): "\(finding.text); \(finding.fix)"
         case .stopped: "stopped"
         }
@@ -127,17 +128,17 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     /// One sentence: what is wrong.
     package var description: String {
         switch self {
-        case .notRoot: "a network interface needs root"
+        case .notRoot: "creating a network interface requires root"
         case .missingCapability: ServiceProblem.missingCapability.description
         case .host(let finding): finding.text
         case .resolver(let message): "cannot register the tunnel's DNS servers: \(message)"
         case .noTunDevice: "/dev/net/tun is missing"
-        case .badInterfaceName(let name): "\"\(name)\" cannot name an interface"
-        case .interfaceTaken(let name): "the interface \(name) exists already"
-        case .portTaken(let port): "UDP port \(port) is taken"
-        case .noProgram(let name): "the program \(name) is missing"
-        case .commandFailed(let command, let code): "`\(command)` ended with code \(code)"
-        case .badPeerKey(let peer): "\(peer) cannot be a peer's public key"
+        case .badInterfaceName(let name): "\"\(name)\" is not a valid interface name"
+        case .interfaceTaken(let name): "the interface \(name) already exists"
+        case .portTaken(let port): "UDP port \(port) is already in use"
+        case .noProgram(let name): "\(name) is not installed"
+        case .commandFailed(let command, let code): "`\(command)` exited with status \(code)"
+        case .badPeerKey(let peer): "\(peer) is not a valid peer public key"
         case .noPrivateKey: "PostUp has not set the private key"
         case .system(let error): "\(error)"
         case .netlink(let error): "\(error)"
@@ -153,12 +154,12 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
         case .resolver: "fix the resolver, or remove DNS from the file"
         case .noTunDevice: "load the tun module (modprobe tun)"
         case .badInterfaceName: "use 1 to 15 letters, digits, - and _"
-        case .interfaceTaken: "name another interface with --interface"
+        case .interfaceTaken: "choose another name with --interface"
         case .portTaken: "stop the process that uses it, or change ListenPort"
         case .noProgram: "install it"
-        case .commandFailed: "run it by hand to see why, or change the file"
-        case .badPeerKey: "write the public key that the other machine prints"
-        case .noPrivateKey: "write PostUp = wg set %i private-key FILE, or PrivateKey = KEY"
+        case .commandFailed: "run the command manually to see why, or edit the file"
+        case .badPeerKey: "set PublicKey to the public key of the other machine"
+        case .noPrivateKey: "add PostUp = wg set %i private-key FILE, or PrivateKey = KEY"
         case .system, .netlink: "see the reason above"
         }
     }

@@ -37,7 +37,7 @@ extension Simulation {
             }
         }
         if founders.count > 1 {
-            report("nodes believe in different founders: \(founders.sorted())")
+            report("nodes disagree on the founder: \(founders.sorted())")
         }
     }
 
@@ -46,7 +46,7 @@ extension Simulation {
     func checkDatastores() {
         for violation in datastores.violations { report(violation) }
         let released = datastores.released
-        if released.count > 1 { report("\(released.count) clusters were founded") }
+        if released.count > 1 { report("\(released.count) clusters were bootstrapped") }
         var running: Set<ClusterIdentity> = []
         var uncertified = 0
         for machine in machines where machine.host.isRunning {
@@ -62,7 +62,9 @@ extension Simulation {
             }
         }
         if uncertified > 1 { report("\(uncertified) uncertified datastores run at once") }
-        if running.count > 1 { report("datastores of \(running.count) foundings run at once") }
+        if running.count > 1 {
+            report("datastores of \(running.count) different bootstraps run at once")
+        }
         for (_, cluster) in datastores.clusters {
             guard let policy = options.policy, cluster.members.count > policy.servers else {
                 continue
@@ -77,15 +79,15 @@ extension Simulation {
         switch command {
         case .found(_, let generation, let deadline):
             if view.claimCertificate == nil || !view.isOwner || view.generation != generation {
-                report("\(machine.name) founds without a certified claim")
+                report("\(machine.name) bootstraps without a certified claim")
             }
-            if view.readyCertificate != nil { report("\(machine.name) founds after READY") }
+            if view.readyCertificate != nil { report("\(machine.name) bootstraps after READY") }
             if deadline <= machine.clock.local(now) {
-                report("\(machine.name) founds past its deadline")
+                report("\(machine.name) bootstraps past its deadline")
             }
         case .release(let cluster):
             if view.ready?.caHash != cluster.caHash {
-                report("\(machine.name) releases what is not certified")
+                report("\(machine.name) releases an uncertified datastore")
             }
         case .admit(let admission):
             if view.ready?.caHash != admission.cluster.caHash {
@@ -109,7 +111,7 @@ extension Simulation {
             if own.ipv4 != node.ipv4 {
                 let former = own.ipv4?.description ?? "none"
                 let present = node.ipv4?.description ?? "none"
-                report("server \(machine.name) changed its address \(former) to \(present)")
+                report("server \(machine.name) changed its address from \(former) to \(present)")
             }
         }
     }
@@ -121,7 +123,7 @@ extension Simulation {
     package var complaints: [String] {
         var result: [String] = []
         if !machines.allSatisfy(\.isUp) { result.append("machines are down") }
-        if !isFullyConnected { result.append("not everybody is connected") }
+        if !isFullyConnected { result.append("some nodes are not connected") }
         if !ledgersAgree { result.append("ledgers differ") }
         result += addressComplaints
         result += writeComplaints
@@ -176,7 +178,7 @@ extension Simulation {
                 let known = other.node?.members[node.configuration.identity.node]?.ipv4
                 if known != own {
                     let text = known?.description ?? "nothing"
-                    return ["\(other.name) believes \(text) of \(machine.name), which has \(own)"]
+                    return ["\(other.name) lists \(text) for \(machine.name), which has \(own)"]
                 }
             }
         }
@@ -192,7 +194,9 @@ extension Simulation {
                     let held = machine.node?.ledgerEntries(bucket: "users")
                         .first { $0.owner == owner && $0.key == key }
                     if held?.value != value {
-                        return ["\(machine.name) has not what \(author.name) wrote as \(key)"]
+                        return [
+                            "\(machine.name) lacks the value that \(author.name) wrote to \(key)"
+                        ]
                     }
                 }
             }

@@ -58,7 +58,7 @@ package struct SimulatedDatastores {
             return nil
         case .setAside:
             if case .server(let cluster) = data, clusters[cluster]?.isReleased == true {
-                violations.append("\(node.short) sets the certified cluster's data aside")
+                violations.append("\(node.short) moves the certified cluster's data to a backup")
             }
             data = .none
             isRunning = false

@@ -11,7 +11,7 @@ extension Simulation {
         faultsAreOver = true
         partition = []
         separated = []
-        tell("healed")
+        tell("all faults end")
         for machine in machines {
             machine.actionsUntilCrash = nil
             if !machine.isUp { add(.start(machine: machine.index), after: .zero) }
@@ -21,14 +21,14 @@ extension Simulation {
     /// Cuts the machines in `side` off from all others until ``heal()`` or ``rejoin()``.
     package func split(_ side: Set<Int>) {
         partition = side
-        tell("split off \(side.sorted())")
+        tell("network partition isolates \(side.sorted())")
     }
 
     /// Nothing passes between any two of these machines until ``heal()`` or ``rejoin()``; they reach
     /// all others.
     package func separate(_ machines: Set<Int>) {
         separated = machines
-        tell("nothing passes between \(machines.sorted())")
+        tell("all traffic is blocked between \(machines.sorted())")
     }
 
     /// The routers in front of a machine start anew, the outermost perhaps with another address.
@@ -41,7 +41,7 @@ extension Simulation {
                 address: renumbering && router == outermost
                     ? .v4(0x2D13_0002 + addressesGiven << 8) : address)
         }
-        tell("the router of \(machines[index].name) starts anew")
+        tell("the router of \(machines[index].name) restarts")
     }
 
     /// Changes what a machine reaches without the mesh.
@@ -61,7 +61,7 @@ extension Simulation {
     package func rejoin() {
         partition = []
         separated = []
-        tell("network whole again")
+        tell("network partition ends")
     }
 
     /// Stops a machine at once; it comes back after `downTime`, or with ``heal()``.
@@ -120,7 +120,7 @@ extension Simulation {
                 }
             }
         } catch {
-            tell("\(machine.name) refuses to write \(key): \(error)")
+            tell("\(machine.name) rejects the write to \(key): \(error)")
             return
         }
         // Only what was carried out to the end was promised to the user.

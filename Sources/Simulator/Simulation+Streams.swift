@@ -32,7 +32,7 @@ extension Simulation {
     /// The networks of these machines let no UDP in or out, from now on.
     package func dropUDP(of machines: Set<Int>) {
         withoutUDP = machines
-        tell("no UDP at \(machines.sorted())")
+        tell("UDP is blocked at \(machines.sorted())")
     }
 
     /// How many streams there are.

@@ -144,7 +144,7 @@ package final class Simulation {
         pace.steps += 1
         precondition(
             pace.steps < Self.stepLimit * machines.count * machines.count,
-            "time stands still:\n\(storyTail())")
+            "simulated time does not advance:\n\(storyTail())")
     }
 
     private func handle(_ event: SimulatedEvent) {
@@ -155,7 +155,7 @@ package final class Simulation {
         case .halve: randomHalves()
         case .mend:
             partition = []
-            tell("network whole again")
+            tell("network partition ends")
         case .move(let index): randomMove(machines[index])
         case .write: randomWrite()
         case .wake(let index, let life, let time):
@@ -163,7 +163,7 @@ package final class Simulation {
             guard machine.life == life, machine.wakeAt == time else { return }
             machine.wakeAt = nil
             if machine.countWake(at: now) == Self.wakeLimit {
-                report("\(machine.name) spins")
+                report("\(machine.name) is in a busy loop")
             }
             step(machine, .timeout)
         case .datagram(let index, let bytes, let source):

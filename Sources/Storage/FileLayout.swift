@@ -9,7 +9,7 @@ package struct FileKind: Hashable, Sendable {
 
     /// - Parameter tag: exactly four ASCII letters.
     package init(tag: String, version: UInt16) {
-        precondition(tag.utf8.count == 4, "a kind has four letters")
+        precondition(tag.utf8.count == 4, "a file tag must be 4 bytes long")
         self.tag = Array(tag.utf8)
         self.version = version
     }
@@ -66,11 +66,11 @@ struct Frame {
             return try parse(bytes, kind: kind, isPadded: isPadded)
         } catch {
             switch error {
-            case .truncated: throw .damaged("it is cut short")
-            case .trailingBytes: throw .damaged("bytes follow its end")
+            case .truncated: throw .damaged("it is truncated")
+            case .trailingBytes: throw .damaged("it has trailing bytes")
             case .invalid(let field) where field.description == "version":
                 throw .newer(UInt16(bytes[4]) << 8 | UInt16(bytes[5]))
-            case .invalid(let field): throw .damaged("its \(field) is wrong")
+            case .invalid(let field): throw .damaged("its \(field) is invalid")
             }
         }
     }

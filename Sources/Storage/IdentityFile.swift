@@ -37,7 +37,7 @@ package enum IdentityFile {
         guard var (payload, _) = try file(directory).load() else { return nil }
         defer { zeroize(&payload) }
         guard payload.count == payloadSize else {
-            throw .corrupt(path: path, detail: "its length is wrong")
+            throw .corrupt(path: path, detail: "its length is invalid")
         }
         return IdentitySecrets(
             signingSeed: SecretBytes(copying: payload[..<SecretBytes.count]),

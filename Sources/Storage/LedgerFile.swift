@@ -178,7 +178,7 @@ extension LedgerFile {
                 throw .field("checksum")
             }
         } catch {
-            throw .corrupt(path: path, detail: "its header is not whole")
+            throw .corrupt(path: path, detail: "its header is incomplete")
         }
         guard version <= kind.version else {
             throw .newerVersion(path: path, found: version, known: kind.version)

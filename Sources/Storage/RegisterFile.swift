@@ -143,7 +143,7 @@ package final class RegisterFile {
     {
         let size = bytes.count / 2
         guard size >= blockSize, size % blockSize == 0, bytes.count == 2 * size else {
-            throw .corrupt(path: path, detail: "its length of \(bytes.count) bytes is wrong")
+            throw .corrupt(path: path, detail: "its length of \(bytes.count) bytes is invalid")
         }
         var best: (frame: Frame, offset: Int)?
         var details: [String] = []
@@ -160,7 +160,7 @@ package final class RegisterFile {
             }
         }
         guard let (frame, offset) = best, let flag = frame.payload.first, flag <= 1 else {
-            let detail = "neither slot is whole (" + details.joined(separator: "; ") + ")"
+            let detail = "neither slot is intact (" + details.joined(separator: "; ") + ")"
             throw .corrupt(path: path, detail: detail)
         }
         return (flag == 1 ? Array(frame.payload.dropFirst()) : nil, frame.sequence, offset)

@@ -29,16 +29,16 @@ extension StorageError: CustomStringConvertible {
         case .newerVersion(let path, let found, let known):
             "\(path) has format version \(found); this release reads up to \(known)"
         case .tooOpen(let path, let mode, let wanted):
-            "\(path) has mode \(octal(mode)); others must not reach it, \(octal(wanted)) is required"
+            "\(path) has mode \(octal(mode)), which is too permissive; \(octal(wanted)) is required"
         case .foreignOwner(let path, let owner, let expected):
             "\(path) belongs to user \(owner), not to user \(expected)"
         case .notADirectory(let path): "\(path) is not a directory"
-        case .locked(let path, let holder?): "process \(holder) already uses \(path)"
-        case .locked(let path, nil): "another process already uses \(path)"
+        case .locked(let path, let holder?): "\(path) is in use by process \(holder)"
+        case .locked(let path, nil): "\(path) is in use by another process"
         case .notMountedYet(let path, let marker):
-            "\(marker) says that the state is in \(path), which is not there yet"
+            "\(marker) points to the state directory \(path), which is not available yet"
         case .tooLarge(let path, let size, let limit):
-            "\(path) would need \(size) bytes and holds \(limit)"
+            "\(path) would grow to \(size) bytes, but its limit is \(limit)"
         case .failedEarlier(let path): "an earlier write to \(path) failed; it must be reopened"
         case .alreadyExists(let path): "\(path) already exists"
         }
@@ -48,25 +48,25 @@ extension StorageError: CustomStringConvertible {
     package var fix: String {
         switch self {
         case .system(let error) where error.code == 30:
-            "choose a writable place with --state-dir"
+            "choose a writable directory with --state-dir"
         case .system(let error) where error.isLackOfRoom:
-            "free space on the disk: `du -xah \(diskRoot(of: error.path)) | sort -h | tail` shows what "
-                + "is large there"
-        case .system: "look at the disk and the permissions of that path"
+            "free up disk space: `du -xah \(diskRoot(of: error.path)) | sort -h | tail` lists the "
+                + "largest files"
+        case .system: "check the disk and the permissions of that path"
         case .corrupt(let path, _):
-            "restore the file from a backup; or start as a new machine, after "
+            "restore the file from a backup, or start with a new identity after running "
                 + "`mv \(parent(of: path)) \(parent(of: path)).damaged`"
         case .newerVersion: "run the newer release that wrote it"
-        case .tooOpen(let path, _, let wanted): "say `chmod \(octal(wanted)) \(path)`"
-        case .foreignOwner(let path, _, let expected): "say `chown \(expected) \(path)`"
-        case .notADirectory: "name a directory with --state-dir"
+        case .tooOpen(let path, _, let wanted): "run `chmod \(octal(wanted)) \(path)`"
+        case .foreignOwner(let path, _, let expected): "run `chown \(expected) \(path)`"
+        case .notADirectory: "set --state-dir to a directory"
         case .locked(_, let holder?):
-            "stop it with `kill \(holder)`, or name another directory with --state-dir"
-        case .locked: "stop that process, or name another directory with --state-dir"
+            "stop it with `kill \(holder)`, or choose another directory with --state-dir"
+        case .locked: "stop that process, or choose another directory with --state-dir"
         case .notMountedYet(let path, let marker):
-            "wait for the disk, or remove \(marker) if \(path) is gone for good"
-        case .tooLarge, .failedEarlier: "free space on the disk and start again"
-        case .alreadyExists(let path): "move \(path) away first"
+            "wait until the disk is mounted, or remove \(marker) if \(path) is permanently lost"
+        case .tooLarge, .failedEarlier: "free up disk space and restart the node"
+        case .alreadyExists(let path): "move or rename \(path) first"
         }
     }
 }

@@ -68,7 +68,7 @@ package final class TLSSession {
             let taken = rest.withUnsafeBytes {
                 BIO_write(fromWire, $0.baseAddress, Int32(clamping: $0.count))
             }
-            guard taken > 0 else { return fail("no memory") }
+            guard taken > 0 else { return fail("out of memory") }
             rest = rest.dropFirst(Int(taken))
             advance()
         }
@@ -128,7 +128,7 @@ package final class TLSSession {
                 verdict == X509_V_OK
                 ? ERR_reason_error_string(ERR_peek_error()).map { String(cString: $0) }
                 : X509_verify_cert_error_string(verdict).map { String(cString: $0) }
-            fail(reason ?? "the connection broke")
+            fail(reason ?? "the connection failed")
         }
     }
 

@@ -83,17 +83,19 @@ struct YAMLEvents: ~Copyable {
 extension YAMLEvents {
     /// libyaml's words for what people get wrong most, and the way out.
     private static let remedies = [
-        "did not find expected key": "indent the line as its neighbours, and write KEY: VALUE",
-        "did not find expected '-' indicator": "indent the line as its neighbours",
+        "did not find expected key":
+            "indent the line like the surrounding lines, and use KEY: VALUE",
+        "did not find expected '-' indicator": "indent the line like the surrounding lines",
         "mapping values are not allowed in this context":
-            "indent the line as its neighbours, and put a value with a colon in quotes",
-        "could not find expected ':'": "write KEY: VALUE, and close every quote",
+            "indent the line like the surrounding lines, and quote values that contain a colon",
+        "could not find expected ':'": "use KEY: VALUE, and close every quote",
         "found character that cannot start any token":
-            "indent with spaces, not tabs, and put a value in quotes that begins with @, % or `",
+            "indent with spaces, not tabs, and quote values that start with @, % or `",
         "found unexpected end of stream": "close the quote",
         "found a tab character that violates indentation": "indent with spaces",
         "found a tab character where an indentation space is expected": "indent with spaces",
-        "control characters are not allowed": "remove the character, which editors may not show",
+        "control characters are not allowed":
+            "remove the character, which may be invisible in your editor",
         "found unknown escape character": "write \\\\, or use single quotes",
         "did not find expected ',' or ']'": "write [A, B]",
         "did not find expected ',' or '}'": "write {KEY: VALUE}, and put other braces in quotes",
@@ -101,7 +103,7 @@ extension YAMLEvents {
 
     /// Why the parser has stopped.
     private var problem: ConfigProblem {
-        let words = parser.pointee.problem.map { String(cString: $0) } ?? "there is no memory left"
+        let words = parser.pointee.problem.map { String(cString: $0) } ?? "out of memory"
         var place = place(parser.pointee.problem_mark)
         if parser.pointee.error == YAML_READER_ERROR {
             // A byte is named then, and no line.

@@ -88,8 +88,8 @@ private struct YAMLReader: ~Copyable {
         case .alias(let name):
             guard let known = anchors[name] else {
                 throw event.place.problem(
-                    "*\(name) repeats a value that is not there",
-                    fix: "write &\(name) before that value, further up, or put this one in quotes")
+                    "undefined alias *\(name)",
+                    fix: "define the anchor &\(name) earlier in the file, or quote this value")
             }
             value.content = known.value.content
             value.isPlain = known.value.isPlain
@@ -120,9 +120,9 @@ private struct YAMLReader: ~Copyable {
                 entries.append(YAMLEntry(key: name, place: key.place, value: value))
             } else if isAskedFor {
                 throw key.place.problem(
-                    name.map { "\($0) stands twice" } ?? "a key is \(key.kind)",
+                    name.map { "duplicate key \"\($0)\"" } ?? "a key is \(key.kind)",
                     fix: name == nil
-                        ? "put a text in quotes that begins with { or [" : "keep one of them")
+                        ? "quote strings that start with { or [" : "remove one of the two")
             }
         }
         for entry in defaults.flatMap(\.defaults) where seen.insert(entry.key).inserted {
@@ -133,12 +133,13 @@ private struct YAMLReader: ~Copyable {
 
     private func check(_ depth: Int, _ place: YAMLPlace) throws(ConfigProblem) {
         guard depth < Self.depthLimit else {
-            throw place.problem("this is nested too deeply", fix: "write less in one another")
+            throw place.problem(
+                "the value is nested too deeply", fix: "use fewer levels of nesting")
         }
         guard count < Self.countLimit else {
             throw place.problem(
-                "the file stands for more than \(Self.countLimit) values",
-                fix: "repeat less by aliases")
+                "the file expands to more than \(Self.countLimit) values",
+                fix: "use fewer aliases")
         }
     }
 }

@@ -60,10 +60,10 @@ extension YAMLValue {
     /// For people.
     package var kind: String {
         switch content {
-        case .null: "nothing"
-        case .text: "a text"
+        case .null: "empty"
+        case .text: "a string"
         case .list: "a list"
-        case .mapping: "a section"
+        case .mapping: "a mapping"
         }
     }
 }

@@ -23,7 +23,7 @@ enum APIListeners {
             return [chosen, local]
         } catch {
             let reason = (error as? APIListenFailure)?.message ?? "\(error)"
-            logger.warning("\(reason); commands find this node with --api \(chosen.address) only")
+            logger.warning("\(reason); pass --api \(chosen.address) to commands to reach this node")
             return [chosen]
         }
     }

@@ -26,7 +26,7 @@ enum APIToken {
         else {
             throw .operating(
                 "\(path) cannot be written: \(String(cString: strerror(errno)))",
-                fix: "make room there, or use --api unix:PATH")
+                fix: "free some disk space, or use --api unix:PATH")
         }
         return token
     }
@@ -39,8 +39,8 @@ enum APIToken {
         if let path = environment["EDGEVPN_API_TOKEN_FILE"], !path.isEmpty {
             guard let token = read(path) else {
                 throw .mistake(
-                    "EDGEVPN_API_TOKEN_FILE", "\(path) holds no token of an API",
-                    fix: "name the node's \(fileName)")
+                    "EDGEVPN_API_TOKEN_FILE", "\(path) does not contain an API token",
+                    fix: "specify the \(fileName) file in the node's state directory")
             }
             return token
         }

@@ -7,6 +7,14 @@ struct ClusterCommand: AsyncParsableCommand, NodeCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Inspect and manage the etcd or Kubernetes cluster.",
+        discussion: """
+            Examples:
+
+              edgevpn-swift cluster status
+              edgevpn-swift cluster explain
+              edgevpn-swift cluster kubeconfig > kubeconfig
+              edgevpn-swift cluster restore snapshot.db
+            """,
         subcommands: [
             Status.self, Explain.self, Init.self, Takeover.self, Reset.self, Keep.self, Leave.self,
             Rejoin.self, Remove.self, Restore.self, Upgrade.self, Env.self, Kubeconfig.self,
@@ -17,7 +25,7 @@ struct ClusterCommand: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [ShowCluster.self]
         static let configuration = CommandConfiguration(
             commandName: "status",
-            abstract: "Show who founded what, the certificates that prove it, and the members.")
+            abstract: "Show the cluster's phase, founder, members and bootstrap certificates.")
 
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
@@ -69,7 +77,7 @@ struct ClusterCommand: AsyncParsableCommand, NodeCommand {
             }
             if cluster.phase == .ready || cluster.phase == .joined {
                 rows.append([
-                    "more machines", "start them with the same token; they join",
+                    "more machines", "start them with the same token to add them to the cluster",
                 ])
             }
             return table(["", ""], rows).split(separator: "\n").dropFirst()

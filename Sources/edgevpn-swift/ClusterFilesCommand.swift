@@ -47,24 +47,28 @@ extension ClusterCommand {
     struct MayStart: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "may-start",
-            abstract: "Say whether K3s may start here now (exit code 0) or not (3).",
+            abstract: "Check whether K3s may start on this machine.",
             discussion: """
-                Units ask this before every start. It reads this machine's files only, so it \
-                answers also when the node is down. In doubt the answer is no: the node starts the \
-                unit later.
+                The K3s service runs this check before every start. It exits with status 0 if K3s \
+                may start, and 3 if not. It reads only local files, so it also works while the \
+                node is stopped. If the result is uncertain, it exits with status 3, and the node \
+                starts the service later.
                 """)
 
-        @Option(name: .long, help: ArgumentHelp("The state directory.", valueName: "dir"))
+        @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
         var stateDir: String?
         @Option(
             name: .customLong("k3s-data-dir"),
-            help: ArgumentHelp("Default: /var/lib/rancher/k3s.", valueName: "dir"))
+            help: ArgumentHelp(
+                "Use this K3s data directory. (default: /var/lib/rancher/k3s)", valueName: "dir"))
         var k3sDataDir: String?
         @Option(
             name: .customLong("k3s-config-dir"),
-            help: ArgumentHelp("Default: /etc/rancher/k3s.", valueName: "dir"))
+            help: ArgumentHelp(
+                "Use this K3s configuration directory. (default: /etc/rancher/k3s)",
+                valueName: "dir"))
         var k3sConfigDir: String?
-        @Flag(name: .long, help: "The unit is k3s-agent.")
+        @Flag(name: .long, help: "Check for the k3s-agent service instead of the server.")
         var agent = false
         @OptionGroup var output: OutputOptions
 
@@ -87,7 +91,8 @@ extension ClusterCommand {
                     exitProgram(.refusedForSafety)
                 }
                 throw CommandFailure.refused(
-                    reason, fix: "`edgevpn-swift cluster status` says what the node waits for")
+                    reason,
+                    fix: "run `edgevpn-swift cluster status` to see what the node is waiting for")
             }
         }
     }
@@ -95,18 +100,20 @@ extension ClusterCommand {
     struct Kubeconfig: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "kubeconfig",
-            abstract: "Print an admin kubeconfig that works from any machine of the mesh.",
+            abstract: "Print an admin kubeconfig that works from any machine in the mesh.",
             discussion: """
                 Run this as root on a server. The kubeconfig uses the API's shared address, which \
                 forwards to a healthy server, so it keeps working when this server fails. It grants \
                 full access to the cluster.
                 """)
 
-        @Option(name: .long, help: ArgumentHelp("The state directory.", valueName: "dir"))
+        @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
         var stateDir: String?
         @Option(
             name: .customLong("k3s-config-dir"),
-            help: ArgumentHelp("Default: /etc/rancher/k3s.", valueName: "dir"))
+            help: ArgumentHelp(
+                "Use this K3s configuration directory. (default: /etc/rancher/k3s)",
+                valueName: "dir"))
         var k3sConfigDir: String?
 
         func run() throws {

@@ -8,21 +8,27 @@ extension ClusterCommand {
     struct Keep: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "keep",
-            abstract: "Say which of two clusters stands, with the admin key.",
+            abstract:
+                "Resolve a split brain by choosing which cluster to keep. Requires the admin key.",
             discussion: """
-                Two groups of machines that never heard of each other can found a cluster each, where \
-                machines elect the founder. Only the machines of the other cluster stop, rename their \
-                data and join this one; nothing is deleted. The key signs here and is not sent anywhere.
+                If the token lets the nodes elect a founder, two groups of nodes that have never \
+                been in contact can each bootstrap a cluster. This command keeps one of the two. \
+                The nodes of the other cluster stop their datastore, rename its data and join the \
+                cluster that you keep. Nothing is deleted. The admin key signs the request \
+                locally and is never transmitted.
                 """)
 
         @Argument(
             help: ArgumentHelp(
-                "The host name or node id of the machine that founded the cluster to keep.",
+                "The hostname or node ID of the founder of the cluster to keep.",
                 valueName: "founder"))
         var founder: String
 
         @Option(
-            name: .long, help: ArgumentHelp("The file of `token new`.", valueName: "file"))
+            name: .long,
+            help: ArgumentHelp(
+                "Read the admin key from this file, which `token new --admin-key` created.",
+                valueName: "file"))
         var adminKey: String
 
         @OptionGroup var node: NodeOptions
@@ -35,14 +41,14 @@ extension ClusterCommand {
             let cluster = try await client.ask(ShowCluster())
             guard cluster.meshID == admin.meshID.hex else {
                 throw CommandFailure.mistake(
-                    "--admin-key", "this key is another mesh's",
-                    fix: "use the file that was made together with the token")
+                    "--admin-key", "this admin key belongs to a different mesh",
+                    fix: "use the admin key that was created with this mesh's token")
             }
             guard let digits = cluster.policyHash, let bytes = [UInt8](hex: digits),
                 let policyHash = Bytes32(bytes), let generation = cluster.cluster.generation
             else {
                 throw CommandFailure.refused(
-                    "this mesh has no founding policy", fix: "there is nothing to choose from")
+                    "this mesh has no bootstrap policy", fix: "there is no cluster to keep")
             }
             let choice = FoundingChoice(
                 generation: UInt32(generation), founder: try founder(in: status),
@@ -62,10 +68,11 @@ extension ClusterCommand {
                 throw CommandFailure.mistake(
                     "FOUNDER",
                     found.isEmpty
-                        ? "no machine here has this name" : "several machines have this name",
+                        ? "no known node has this hostname or ID"
+                        : "several nodes have this hostname",
                     fix:
-                        "take the founder's node id from `edgevpn-swift cluster status` on a "
-                        + "machine of that cluster"
+                        "use the founder's node ID; run `edgevpn-swift cluster status` on "
+                        + "a node of that cluster to find it"
                 )
             }
             return NodeID(bytes)

@@ -7,11 +7,12 @@ extension ClusterCommand {
         static let operations: [any NodeOperation.Type] = [LeaveCluster.self]
         static let configuration = CommandConfiguration(
             commandName: "leave",
-            abstract: "Take this machine out of the datastore for good.",
+            abstract: "Remove this machine from the cluster permanently.",
             discussion: """
-                A server that stays removes this machine; then this machine stops its own part and \
-                renames its data. It stays in the mesh. To let it join again later, remove \
-                `cluster.left` from its state directory and start the node again.
+                One of the remaining servers removes this machine from the datastore. This \
+                machine then stops its datastore and renames the data. It stays in the mesh. To \
+                join the cluster again later, delete `cluster.left` from the state directory and \
+                restart the node.
                 """)
 
         @OptionGroup var node: NodeOptions
@@ -27,8 +28,10 @@ extension ClusterCommand {
             while status.cluster.phase != .none {
                 guard ContinuousClock.now < end else {
                     throw CommandFailure.operating(
-                        "it has not left yet: \(status.cluster.reason ?? "no server answers")",
-                        fix: "the node goes on trying; see `edgevpn-swift cluster status`")
+                        "this machine has not left the cluster yet: "
+                            + "\(status.cluster.reason ?? "no server responds")",
+                        fix: "the node keeps trying; run `edgevpn-swift cluster status` to "
+                            + "check its progress")
                 }
                 try await Task.sleep(for: .milliseconds(500))
                 status = try await client.ask(ShowCluster())
@@ -41,14 +44,15 @@ extension ClusterCommand {
         static let operations: [any NodeOperation.Type] = [RemoveMachine.self]
         static let configuration = CommandConfiguration(
             commandName: "remove",
-            abstract: "Take a machine that is dead for good out of the datastore.",
+            abstract: "Remove a permanently failed machine from the cluster.",
             discussion: """
-                To be said on a server. A machine that lives is refused: `cluster leave` is for it. \
-                Should the removed one ever come back, it sets its data aside and joins anew; \
-                `withdraw` keeps it out of the mesh as well.
+                Run this command on a server. It rejects a machine that is still online: run \
+                `cluster leave` on that machine instead. If a removed machine comes back, it \
+                moves its data to a backup directory and joins again. To keep it out of the mesh \
+                as well, use `revoke`.
                 """)
 
-        @Argument(help: "Its name in the datastore, or its host name.") var machine: String
+        @Argument(help: "The machine's name in the datastore, or its hostname.") var machine: String
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
 
@@ -63,12 +67,13 @@ extension ClusterCommand {
                 guard ContinuousClock.now < end else {
                     let reason = try await client.ask(ShowCluster()).cluster.reason
                     throw CommandFailure.operating(
-                        "\(removed.name) is not removed yet: \(reason ?? "no reason")",
-                        fix: "see `edgevpn-swift cluster status`, and say it again")
+                        "\(removed.name) has not been removed yet: "
+                            + "\(reason ?? "no reason reported")",
+                        fix: "check `edgevpn-swift cluster status`, then run this command again")
                 }
                 try await Task.sleep(for: .milliseconds(500))
             }
-            try output.show(removed) { "\(removed.name) is no part of the datastore any more" }
+            try output.show(removed) { "\(removed.name) was removed from the datastore" }
         }
 
         /// Asks for the same again, which does no harm.

@@ -9,7 +9,7 @@ extension ClusterCommand {
     struct Explain: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "explain",
-            abstract: "Say in words how the founding stands and who may do what next.")
+            abstract: "Explain the status of the cluster bootstrap and what you can do next.")
 
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
@@ -25,10 +25,11 @@ extension ClusterCommand {
         static let operations: [any NodeOperation.Type] = [CommandFounding.self]
         static let configuration = CommandConfiguration(
             commandName: "init",
-            abstract: "Found the cluster on this machine, without waiting for its turn.",
+            abstract: "Bootstrap the cluster on this machine without waiting for its turn.",
             discussion: """
-                It still takes a quorum of voters. Modes single and external found in no other \
-                way; in mode count it also overrules data of a datastore on other machines.
+                A quorum of voters must still agree. With `--genesis single` or `--genesis \
+                external`, this command is the only way to bootstrap the cluster. With `--genesis \
+                count`, it bootstraps even if other machines have existing datastore data.
                 """)
 
         @OptionGroup var node: NodeOptions
@@ -42,11 +43,11 @@ extension ClusterCommand {
     struct Takeover: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "takeover",
-            abstract: "Give up on a founder that is lost before it was ready.",
+            abstract: "Replace a founder that failed before the cluster was ready.",
             discussion: """
-                The voters agree only when nothing that the founder started can still run: twice \
-                the length of the hold that they gave it. If it comes back, its data is renamed \
-                and it joins what was founded in its place.
+                The voters agree only when nothing that the founder started can still be running, \
+                which takes twice the duration of the lease that they granted it. If the previous \
+                founder comes back, it renames its data and joins the new cluster.
                 """)
 
         @OptionGroup var node: NodeOptions
@@ -60,18 +61,21 @@ extension ClusterCommand {
     struct Reset: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "reset",
-            abstract: "Void everything that was founded and begin anew, with the admin key.",
+            abstract: "Discard the cluster and bootstrap a new one. Requires the admin key.",
             discussion: """
-                The way out when more voters are lost than the policy allows. Every machine stops \
-                its datastore and renames its data; nothing is deleted. The key signs here and \
-                is not sent anywhere.
+                Use this command when you have lost more voters than the bootstrap policy allows. \
+                Every node stops its datastore and renames the data. Nothing is deleted. The \
+                admin key signs the request locally and is never transmitted.
                 """)
 
         @Option(
-            name: .long, help: ArgumentHelp("The file of `token new`.", valueName: "file"))
+            name: .long,
+            help: ArgumentHelp(
+                "Read the admin key from this file, which `token new --admin-key` created.",
+                valueName: "file"))
         var adminKey: String
 
-        @Flag(name: .long, help: "Also when a cluster is ready.")
+        @Flag(name: .long, help: "Reset even if the cluster is ready.")
         var evenIfReady = false
 
         @OptionGroup var node: NodeOptions
@@ -82,20 +86,20 @@ extension ClusterCommand {
             let status = try await node.ask(ShowCluster())
             guard status.meshID == admin.meshID.hex else {
                 throw CommandFailure.mistake(
-                    "--admin-key", "this key is another mesh's",
-                    fix: "use the file that was made together with the token")
+                    "--admin-key", "this admin key belongs to a different mesh",
+                    fix: "use the admin key that was created with this mesh's token")
             }
             guard let digits = status.policyHash, let bytes = [UInt8](hex: digits),
                 let policyHash = Bytes32(bytes), let generation = status.cluster.generation
             else {
                 throw CommandFailure.refused(
-                    "this mesh has no founding policy", fix: "there is nothing to reset")
+                    "this mesh has no bootstrap policy", fix: "there is nothing to reset")
             }
             let isReady = status.certificates.contains { $0.value.hasPrefix("ready") }
             guard evenIfReady || !isReady else {
                 throw CommandFailure.refused(
-                    "a cluster is ready, and a reset stops it on every machine",
-                    fix: "say --even-if-ready if that is what you want")
+                    "the cluster is ready, and a reset would stop it on every machine",
+                    fix: "pass --even-if-ready to reset it anyway")
             }
             let reset = FoundingReset(
                 generation: UInt32(generation) + 1, meshID: admin.meshID, policyHash: policyHash

@@ -33,7 +33,7 @@ extension ClusterCommand {
                 try await Task.sleep(for: .milliseconds(500))
                 status = try await client.ask(ShowCluster())
             }
-            try output.show(status) { "this machine is a working part of the cluster again" }
+            try output.show(status) { "this machine has rejoined the cluster" }
         }
     }
 }

@@ -26,7 +26,8 @@ extension ClusterCommand {
         @Option(
             name: .long,
             help: ArgumentHelp(
-                "A server that is stopped or lost; once for each.", valueName: "machine"))
+                "Continue without this stopped or lost server. Repeat for each server.",
+                valueName: "machine"))
         var without: [String] = []
 
         @Flag(name: .long, help: "Accept a snapshot of another cluster. Plain etcd only.")
@@ -43,7 +44,8 @@ extension ClusterCommand {
                     snapshot: try snapshot.map { try absolutePath($0, option: "SNAPSHOT") },
                     without: without, allowForeign: allowForeign))
             try await OperationWatch(output: output).follow(
-                begun, fix: "the other servers go on with their data; nothing was deleted"
+                begun,
+                fix: "the other servers continue with their existing data; nothing was deleted"
             ) {
                 try await client.ask(ShowRestore())
             }
@@ -56,7 +58,7 @@ func absolutePath(_ path: String, option: String) throws -> String {
     guard let real = realpath(path, nil) else {
         throw CommandFailure.mistake(
             option, "\(path): \(String(cString: strerror(errno)))",
-            fix: "give a file of this machine")
+            fix: "specify a file on this machine")
     }
     defer { free(real) }
     return String(cString: real)
@@ -87,11 +89,12 @@ struct OperationWatch {
                 if output.json { try output.show(state) { "" } }
                 return
             case .failed:
-                throw CommandFailure.operating(state.problem ?? "it failed", fix: fix)
+                throw CommandFailure.operating(state.problem ?? "the operation failed", fix: fix)
             case .none:
                 throw CommandFailure.operating(
-                    "the node was started again meanwhile",
-                    fix: "it goes on or back by itself; see `edgevpn-swift cluster status`")
+                    "the node restarted during the operation",
+                    fix: "the node resumes or rolls back automatically; check "
+                        + "`edgevpn-swift cluster status`")
             }
             try await Task.sleep(for: .milliseconds(500))
             state = try await ask()

@@ -17,12 +17,14 @@ extension ClusterCommand {
 
         @Option(
             name: .customLong("k3s"),
-            help: ArgumentHelp("The new program, on every machine.", valueName: "file"))
+            help: ArgumentHelp(
+                "Install this K3s binary, which must be at the same path on every machine.",
+                valueName: "file"))
         var file: String
 
         @Flag(
             name: .long,
-            help: "Also back over a minor version, or ahead over more than one.")
+            help: "Allow a downgrade to an earlier minor version, or skipping a minor version.")
         var anyVersion = false
 
         @OptionGroup var node: NodeOptions
@@ -36,8 +38,8 @@ extension ClusterCommand {
             try await OperationWatch(output: output).follow(
                 begun,
                 fix:
-                    "the upgrade has stopped there; mend that machine and say it again, or go back "
-                    + "with --k3s and the file k3s.previous"
+                    "the upgrade stopped at that machine; fix it and run this command "
+                    + "again, or roll back by passing the k3s.previous file to --k3s"
             ) {
                 try await client.ask(ShowUpgrade())
             }

@@ -60,18 +60,18 @@ extension APIClientFailure {
         switch self {
         case .unreachable(let address):
             (
-                "no node answers at \(address)",
-                "start it with `\(nodeStartCommand)`, or name its socket with --api"
+                "cannot connect to a node at \(address)",
+                "start it with `\(nodeStartCommand)`, or specify its socket with --api"
             )
         case .forbidden(let address):
             (
-                "only root, or the user who started it, may ask the node at \(address)",
+                "only root or the user running the node can access the node at \(address)",
                 "use sudo: `\(commandWithSudo)`"
             )
         case .timedOut(let address):
             (
-                "the node at \(address) did not answer in time",
-                "look at its log; if it stays so, start it again"
+                "the node at \(address) did not respond in time",
+                "check its log, and restart it if the problem persists"
             )
         case .unintelligible(let what): (what, "use the same version for the command and the node")
         case .answered(let problem): (problem.message, problem.fix)

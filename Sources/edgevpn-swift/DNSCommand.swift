@@ -5,17 +5,19 @@ import Operations
 
 struct DNSCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "dns", abstract: "Names of the mesh.",
+        commandName: "dns", abstract: "List and manage the mesh's DNS records.",
         discussion: """
-            Machines have their names by themselves. Further records are published by machines: \
-            every member sees them, and only their author can withdraw them.
+            Every node gets a DNS name automatically. You can publish additional records from any \
+            node. All members see them, and only the node that published a record can delete it. \
+            Names are relative to the mesh's zone. End a name with a dot if it is outside the \
+            zone.
+
+            Examples:
 
               edgevpn-swift dns add printer 192.168.7.9
               edgevpn-swift dns add www CNAME alpha
               edgevpn-swift dns add '*.apps' A 10.1.0.7
-              edgevpn-swift dns service add _http._tcp 80 --name 'Our wiki' --text path=/wiki
-
-            Names are relative to the zone; a name outside of it ends with a dot.
+              edgevpn-swift dns service add _http._tcp 80 --name Wiki --text path=/wiki
             """,
         subcommands: [List.self, Add.self, Remove.self, DNSServiceCommand.self, Counters.self],
         defaultSubcommand: List.self)
@@ -24,7 +26,7 @@ struct DNSCommand: AsyncParsableCommand {
         static let operations: [any NodeOperation.Type] = [ListNames.self, ListRecords.self]
         static let configuration = CommandConfiguration(
             commandName: "list",
-            abstract: "List the machines' names and the records that members publish.")
+            abstract: "List the nodes' DNS names and all published records.")
 
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
@@ -58,28 +60,30 @@ struct DNSCommand: AsyncParsableCommand {
     struct Add: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [PublishRecord.self]
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Publish a record as this machine's.")
+            commandName: "add", abstract: "Publish a DNS record from this node.")
 
-        @Argument(help: "Relative to the zone, @, *.NAME, or a pattern: /web-[0-9]+/.")
+        @Argument(
+            help: "A name relative to the zone, @, *.NAME, or a pattern such as /web-[0-9]+/.")
         var name: String
         @Argument(
             help: ArgumentHelp(
                 """
-                An address, or several; or A, AAAA, CNAME, PTR, MX, TXT, SRV, NAPTR, CAA, TLSA, SVCB, \
-                HTTPS, TYPEn.
+                One or more IP addresses, or a record type: A, AAAA, CNAME, PTR, MX, TXT, SRV, \
+                NAPTR, CAA, TLSA, SVCB, HTTPS or TYPEn.
                 """, valueName: "address|type"))
         var type: String
-        @Argument(parsing: .remaining, help: "What the type needs, as in a zone file.")
+        @Argument(parsing: .remaining, help: "The record data, in zone file format.")
         var data: [String] = []
-        @Option(name: .long, help: "Seconds that others may keep it. Default 20.") var ttl: UInt32?
+        @Option(name: .long, help: "Set the record's TTL in seconds. (default: 20)") var ttl:
+            UInt32?
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
 
         func validate() throws {
             if data.isEmpty, IPAddress(type) == nil {
                 throw ValidationError(
-                    "\(quoted(type)) is no address; give one, or a type with its data: "
-                        + "`dns add \(name) CNAME alpha`")
+                    "\(quoted(type)) is not an IP address; specify an address, or a record "
+                        + "type and its data: `dns add \(name) CNAME alpha`")
             }
         }
 
@@ -103,11 +107,11 @@ struct DNSCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [WithdrawRecord.self]
         static let configuration = CommandConfiguration(
-            commandName: "rm", abstract: "Withdraw this machine's own records.")
+            commandName: "rm", abstract: "Delete DNS records that this node published.")
 
-        @Argument(help: "As it was published.") var name: String
-        @Argument(help: "Only records of this type.") var type: String?
-        @Argument(parsing: .remaining, help: "Only the record with this data.")
+        @Argument(help: "The record's name, as it was published.") var name: String
+        @Argument(help: "Delete only records of this type.") var type: String?
+        @Argument(parsing: .remaining, help: "Delete only the record with this data.")
         var data: [String] = []
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
@@ -116,7 +120,7 @@ struct DNSCommand: AsyncParsableCommand {
             let wanted = type.flatMap { self.data.isEmpty ? nil : recordText($0, self.data) }
             let records = try await node.ask(WithdrawRecord(name, type: type, data: wanted))
             try output.show(records) {
-                "withdrawn: " + counted(records.count, "record")
+                "deleted: " + counted(records.count, "record")
             }
         }
     }
@@ -124,7 +128,8 @@ struct DNSCommand: AsyncParsableCommand {
     struct Counters: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [ShowNameCounters.self]
         static let configuration = CommandConfiguration(
-            commandName: "counters", abstract: "What the name server counted since it started.")
+            commandName: "counters",
+            abstract: "Show the DNS server's query statistics since it started.")
 
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
@@ -139,11 +144,11 @@ struct DNSCommand: AsyncParsableCommand {
                         ("from the zone", counters.ownAnswers),
                         ("from the cache", counters.cacheHits),
                         ("stale", counters.staleAnswers),
-                        ("asked upstream", counters.upstreamQueries),
-                        ("of those hedges", counters.hedges),
-                        ("of those prefetches", counters.prefetches),
+                        ("sent upstream", counters.upstreamQueries),
+                        ("upstream hedges", counters.hedges),
+                        ("upstream prefetches", counters.prefetches),
                         ("filtered", counters.filteredReplies), ("failed", counters.failures),
-                        ("rejected", counters.rejected), ("over the rate", counters.rateLimited),
+                        ("rejected", counters.rejected), ("rate limited", counters.rateLimited),
                         ("ignored", counters.dropped),
                     ].map { [$0.0, "\($0.1)"] }
                         + [["upstreams", counters.upstreams.joined(separator: ", ")]])

@@ -4,18 +4,20 @@ import Operations
 /// Services that browsers find (DNS-SD, RFC 6763).
 struct DNSServiceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "service", abstract: "Services that browsers of the zone find.",
+        commandName: "service", abstract: "Manage services for DNS service discovery (DNS-SD).",
         subcommands: [Add.self, Remove.self])
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Publish a service of this machine.")
+            commandName: "add", abstract: "Publish a DNS-SD service from this node.")
 
         @OptionGroup var service: ServiceOptions
-        @Argument(help: "The port.") var port: UInt16
-        @Option(name: .long, help: "KEY=VALUE for clients; may be repeated.") var text: [String] =
+        @Argument(help: "The port that the service listens on.") var port: UInt16
+        @Option(name: .long, help: "Add a KEY=VALUE pair to the TXT record. Can be repeated.")
+        var text: [String] =
             []
-        @Option(name: .long, help: "The machine that serves. Default: this one.") var host: String?
+        @Option(name: .long, help: "Set the host that runs the service. (default: this machine)")
+        var host: String?
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
 
@@ -38,7 +40,7 @@ struct DNSServiceCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "rm", abstract: "Withdraw a service of this machine.")
+            commandName: "rm", abstract: "Delete a DNS-SD service that this node published.")
 
         @OptionGroup var service: ServiceOptions
         @OptionGroup var node: NodeOptions
@@ -50,23 +52,26 @@ struct DNSServiceCommand: AsyncParsableCommand {
             let records =
                 try await client.ask(WithdrawRecord(service.type, type: "PTR", data: instance))
                 + client.ask(WithdrawRecord(instance))
-            try output.show(records) { "withdrawn: " + counted(records.count, "record") }
+            try output.show(records) { "deleted: " + counted(records.count, "record") }
         }
     }
 }
 
 /// Which service is meant.
 struct ServiceOptions: ParsableArguments {
-    @Argument(help: "For example _http._tcp.") var type: String
-    @Option(name: .long, help: "What people see. Default: this machine's name.") var name: String?
+    @Argument(help: "The service type, for example _http._tcp.") var type: String
+    @Option(name: .long, help: "Set the service's display name. (default: this node's hostname)")
+    var name: String?
 
     func validate() throws {
         let parts = type.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 2, parts[0].hasPrefix("_"), parts[0].count > 1,
-            parts[1] == "_tcp" || parts[1] == "_udp"
-        else { throw ValidationError("\(type) is no type of service: give _NAME._tcp or _udp") }
+            ["_tcp", "_udp"].contains(parts[1].lowercased())
+        else {
+            throw ValidationError("\(type) is not a service type; use _NAME._tcp or _NAME._udp")
+        }
         if let name, !(1...63).contains(name.utf8.count) {
-            throw ValidationError("a service's name has 1 to 63 bytes")
+            throw ValidationError("a service name must be 1 to 63 bytes long")
         }
     }
 

@@ -26,17 +26,18 @@ struct ClusterSection: DoctorSection {
             let servers = counted(cluster.members?.count ?? 0, "server")
             let agents = counted(cluster.agents?.count ?? 0, "agent")
             return DoctorFinding(
-                section: "cluster", level: .good, text: "the cluster works: \(servers), \(agents)")
+                section: "cluster", level: .good,
+                text: "the cluster is healthy: \(servers), \(agents)")
         case .refused, .fenced, .alarm:
             return DoctorFinding(
                 section: "cluster", level: .problem,
-                text: "this machine founds and joins nothing\(reason)",
-                fix: "`edgevpn-swift cluster explain` says what to do")
+                text: "this node will not bootstrap or join a cluster\(reason)",
+                fix: "run `edgevpn-swift cluster explain` for the next step")
         case .waiting, .claiming, .starting, .joining:
             return DoctorFinding(
                 section: "cluster", level: .note,
-                text: "this machine is not in a cluster yet (\(cluster.phase.rawValue))\(reason)",
-                fix: "`edgevpn-swift cluster explain` says what it waits for")
+                text: "this node has not joined a cluster yet (\(cluster.phase.rawValue))\(reason)",
+                fix: "run `edgevpn-swift cluster explain` to see what it is waiting for")
         }
     }
 }

@@ -11,8 +11,8 @@ struct DHTSection: DoctorSection {
             return [
                 finding(
                     .note, "the DHT is off",
-                    fix: "members behind routers meet by it alone: --dht public, or private with "
-                        + "--dht-bootstrap")
+                    fix: "nodes behind NAT need the DHT to discover each other; set --dht "
+                        + "public, or --dht private with --dht-bootstrap")
             ]
         }
         return [nodes(dht, status), service(dht), address(dht)].compactMap { $0 }
@@ -22,32 +22,33 @@ struct DHTSection: DoctorSection {
         let count = dht.nodesIPv4 + dht.nodesIPv6
         guard count == 0 else {
             return finding(
-                .good, "\(dht.mode), \(dht.nodesIPv4) nodes by IPv4 and \(dht.nodesIPv6) by IPv6")
+                .good, "\(dht.mode), \(dht.nodesIPv4) IPv4 and \(dht.nodesIPv6) IPv6 nodes")
         }
         if dht.mode == "private", !status.peers.contains(where: { $0.state == .alive }) {
             return finding(
-                .note, "private, and no member is known to begin with",
-                fix: "give --peer or --dht-bootstrap ADDRESS:PORT of a member")
+                .note, "private, with no known member to bootstrap from",
+                fix: "set --peer or --dht-bootstrap to the ADDRESS:PORT of a member")
         }
         // On a network without Internet the members that are there need none.
         let isAlone = !status.peers.contains { $0.state == .alive }
         return finding(
-            isAlone ? .problem : .note, "\(dht.mode), and no node answers",
-            fix: "let UDP out of this network, or give --dht-bootstrap ADDRESS:PORT of a node")
+            isAlone ? .problem : .note, "\(dht.mode), but no DHT node responds",
+            fix: "allow outbound UDP on this network, or set --dht-bootstrap to the "
+                + "ADDRESS:PORT of a DHT node")
     }
 
     /// Only in the open there is something to prove.
     private func service(_ dht: DHTModel) -> DoctorFinding? {
         guard dht.mode == "public" else { return nil }
         return dht.reachable
-            ? finding(.good, "answers others, and keeps \(dht.storedItems) values for them")
-            : finding(.good, "asks only, since nobody from outside has reached this machine yet")
+            ? finding(.good, "serving queries and storing \(counted(dht.storedItems, "value"))")
+            : finding(.good, "client only, because no inbound query has arrived yet")
     }
 
     private func address(_ dht: DHTModel) -> DoctorFinding? {
         let seen = [dht.observedIPv4, dht.observedIPv6].compactMap { $0 }
         guard !seen.isEmpty else { return nil }
-        return finding(.good, "others see this machine at \(seen.joined(separator: " and "))")
+        return finding(.good, "this node's external address is \(seen.joined(separator: " and "))")
     }
 
     private func finding(_ level: DoctorFinding.Level, _ text: String, fix: String? = nil)

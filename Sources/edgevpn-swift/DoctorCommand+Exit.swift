@@ -11,7 +11,7 @@ struct ExitSection: DoctorSection {
             findings.append(
                 DoctorFinding(
                     section: "exit", level: .good,
-                    text: "members may reach the Internet through this machine, by "
+                    text: "this machine is an exit node for "
                         + families.joined(separator: " and ")))
         }
         if let exit = status.exit { findings.append(finding(about: exit)) }
@@ -24,7 +24,7 @@ struct ExitSection: DoctorSection {
         }
         var finding = DoctorFinding(
             section: "exit", level: .problem, text: exit.words,
-            fix: "or name another member with --exit-node, or leave it out")
+            fix: "select another member with --exit-node, or remove that option")
         guard exit.isBlocking, exit.state != .refused else { return finding }
         let bypass = "run `edgevpn-swift exit-node bypass` and sign in with a browser"
         if CaptivePortal.isPresent() {

@@ -10,13 +10,14 @@ struct ExposedSection: DoctorSection {
             let (level, fix): (DoctorFinding.Level, String?) =
                 switch port.state {
                 case .open: (.good, nil)
-                case .idle: (.note, "start the program, or close the port with \(removal)")
+                case .idle: (.note, "start the application, or close the port with \(removal)")
                 case .taken:
                     (
                         .problem,
-                        "have that program listen on 127.0.0.1 only, or close the port with \(removal)"
+                        "bind that application to 127.0.0.1 only, or close the port with \(removal)"
                     )
-                case .failed: (.problem, "close the port with \(removal), and expose another one")
+                case .failed:
+                    (.problem, "close the port with \(removal) and expose a different port")
                 }
             return DoctorFinding(section: "ports", level: level, text: port.words, fix: fix)
         }

@@ -12,13 +12,15 @@ struct GuestsSection: DoctorSection {
             var text = guest.words
             var fix: String?
             if isGone {
-                text += ", which is gone"
+                text += ", which is offline"
                 fix =
-                    "`edgevpn-swift guest show \(guest.name)` prints what its app needs to come by "
-                    + "this machine"
+                    "run `edgevpn-swift guest show \(guest.name)` for the settings that connect "
+                    + "the guest through this machine"
             } else if guest.ipv4 == nil {
-                text += " without IPv4: its address is a machine's, or not the mesh's any more"
-                fix = "remove it with \(remove), and add it anew"
+                text +=
+                    " without IPv4: its address belongs to a node or is outside the mesh's "
+                    + "address range"
+                fix = "remove the guest with \(remove) and add it again"
             }
             return DoctorFinding(
                 section: "guests", level: fix == nil ? .good : .note, text: text, fix: fix)

@@ -12,7 +12,7 @@ struct NamesSection: DoctorSection {
         guard let client else { return findings }
         let status = try? await client.ask(ShowStatus())
         if status?.proxy?.address != nil {
-            findings.append(finding(.good, "the proxy knows the names of the mesh"))
+            findings.append(finding(.good, "the proxy resolves mesh hostnames"))
             return findings
         }
         guard let counters = try? await client.ask(ShowNameCounters()),
@@ -21,7 +21,9 @@ struct NamesSection: DoctorSection {
             })
         else {
             findings.append(
-                finding(.note, "this node answers no names", fix: "start it without --dns off"))
+                finding(
+                    .note, "this node's DNS server is off",
+                    fix: "restart the node without --dns off"))
             return findings
         }
         findings.append(upstreams(counters.upstreams))
@@ -32,50 +34,55 @@ struct NamesSection: DoctorSection {
     private func upstreams(_ servers: [String]) -> DoctorFinding {
         guard !servers.isEmpty else {
             return finding(
-                .problem, "the node knows nobody whom it could ask for other names",
-                fix: "give --dns-upstream ADDRESS, or a nameserver line in resolv.conf")
+                .problem, "no upstream DNS server is configured",
+                fix: "set --dns-upstream ADDRESS, or add a nameserver line to /etc/resolv.conf")
         }
         let silent = NameServerProbe.silent(servers)
         guard !silent.isEmpty else {
-            return finding(.good, "the node asks \(servers.joined(separator: ", ")) for others")
+            return finding(.good, "upstream DNS: \(servers.joined(separator: ", "))")
         }
         let names = silent.joined(separator: ", ")
         guard silent.count == servers.count else {
-            return finding(.note, "of the name servers that the node asks, \(names) is silent")
+            return finding(.note, "no response from upstream DNS server \(names)")
         }
         return finding(
-            .problem, "no name outside the mesh is found: no answer from the name server \(names)",
-            fix: "name one that answers in /etc/resolv.conf, or start the node with "
+            .problem,
+            "names outside the mesh do not resolve: no response from upstream DNS server "
+                + "\(names)",
+            fix: "put a working server in /etc/resolv.conf, or restart the node with "
                 + "`edgevpn-swift up --dns-upstream ADDRESS`")
     }
 
     private func machine(_ report: ResolverReport?) -> DoctorFinding {
         guard let report else {
             return finding(
-                .problem, "/etc/resolv.conf is missing or leads nowhere",
-                fix: "programs ask 127.0.0.1 then; write one, or start what should write it")
+                .problem, "/etc/resolv.conf is missing or is a broken symlink",
+                fix: "applications fall back to 127.0.0.1; create the file, or start the "
+                    + "service that manages it")
         }
         let servers =
             report.nameServers.isEmpty
-            ? "names nobody" : "names \(report.nameServers.joined(separator: ", "))"
+            ? "lists no DNS server" : "lists \(report.nameServers.joined(separator: ", "))"
         let who =
             switch report.owner {
-            case .systemdResolved: "is systemd-resolved's (\(report.path)) and \(servers)"
-            case .resolvconf: "is written by resolvconf (\(report.path)) and \(servers)"
-            case .networkManager: "is written by NetworkManager (\(report.path)) and \(servers)"
-            case .edgevpn: "is covered by the node's own file while it runs, and \(servers)"
-            case .nobody: "is an ordinary file (\(report.path)) that \(servers)"
+            case .systemdResolved: "is managed by systemd-resolved (\(report.path)) and \(servers)"
+            case .resolvconf: "is managed by resolvconf (\(report.path)) and \(servers)"
+            case .networkManager: "is managed by NetworkManager (\(report.path)) and \(servers)"
+            case .edgevpn: "is overridden while the node runs and \(servers)"
+            case .nobody: "is a regular file (\(report.path)) that \(servers)"
             }
         switch report.owner {
         case .systemdResolved where !report.hasMessageBus:
             return finding(
-                .problem, "resolv.conf \(who), and the system's message bus does not answer",
-                fix: "start dbus and systemd-resolved; without the bus nothing can tell resolved")
+                .problem, "resolv.conf \(who), but the system D-Bus does not respond",
+                fix: "start dbus and systemd-resolved; the node needs D-Bus to configure "
+                    + "systemd-resolved")
         case .networkManager:
             return finding(
                 .note, "resolv.conf \(who)",
-                fix: "--dns-integration lays a file over it until the node ends, and follows "
-                    + "NetworkManager's upstreams; or let NetworkManager use systemd-resolved")
+                fix: "--dns-integration overrides this file until the node stops and follows "
+                    + "NetworkManager's upstream servers; alternatively, configure "
+                    + "NetworkManager to use systemd-resolved")
         default: return finding(.good, "resolv.conf \(who)")
         }
     }
@@ -102,14 +109,14 @@ struct NamesSection: DoctorSection {
             entry = current.pointee.ai_next
         }
         if status == 0, found.contains(where: own.addresses.contains) {
-            return finding(.good, "programs of this machine find \(own.name)")
+            return finding(.good, "programs of this machine can resolve \(own.name)")
         }
         return finding(
             .note,
             status == 0
-                ? "programs of this machine get another answer for \(own.name)"
-                : "programs of this machine do not find \(own.name)",
-            fix: "start the node with --dns-integration auto, or point the machine's resolver at "
+                ? "programs of this machine resolve \(own.name) to the wrong address"
+                : "programs of this machine cannot resolve \(own.name)",
+            fix: "restart the node with --dns-integration auto, or set the system's DNS server to "
                 + own.addresses.joined(separator: " or "))
     }
 

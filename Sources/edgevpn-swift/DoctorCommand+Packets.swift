@@ -14,8 +14,9 @@ struct PacketsSection: DoctorSection {
         return (ciphers ?? []).map { cipher in
             DoctorFinding(
                 section: "packets", level: .good,
-                text: "\(cipher.library) \(client == nil ? "would do" : "does") \(cipher.suite), "
-                    + "1,420 bytes in \(cipher.sealNs) ns, and back in \(cipher.openNs) ns")
+                text: "\(cipher.suite) \(client == nil ? "would use" : "uses") "
+                    + "\(cipher.library): \(cipher.sealNs) ns to encrypt 1,420 bytes, "
+                    + "\(cipher.openNs) ns to decrypt")
         }
     }
 }

@@ -20,40 +20,42 @@ struct PathsSection: DoctorSection {
         let names = peers.map { $0.hostname ?? shortID($0.id) }.joined(separator: ", ")
         return finding(
             .note,
-            "datagrams to \(names) leave one by one, since joined ones (UDP_SEGMENT) do not arrive: "
-                + "this machine's kernel or network card damages them",
-            fix: "full speed comes back with a newer kernel, or with `ethtool -K CARD "
-                + "tx-udp-segmentation off` for the network card that leads there")
+            "UDP segmentation offload (UDP_SEGMENT) is off for \(names), because this machine's "
+                + "kernel or network card corrupts such packets",
+            fix: "to restore full throughput, upgrade the kernel or run `ethtool -K INTERFACE "
+                + "tx-udp-segmentation off` for the outgoing interface")
     }
 
     private func nat(_ status: StatusModel) -> DoctorFinding {
         let seen = status.node.observed.map {
-            ", and others see it at \($0.joined(separator: ", "))"
+            "; external address: \($0.joined(separator: ", "))"
         }
         switch status.node.nat {
         case nil:
             return finding(
                 .note,
-                "too few members on other networks have answered to tell how the NAT behaves"
+                "NAT type unknown: too few peers on other networks have responded"
                     + (seen ?? ""))
-        case "none": return finding(.good, "no NAT is in front of this machine" + (seen ?? ""))
+        case "none": return finding(.good, "this machine is not behind a NAT" + (seen ?? ""))
         case let nat? where nat.hasPrefix("symmetric"):
             return finding(
-                .note, "the NAT gives each connection another port (\(nat))" + (seen ?? ""),
-                fix: "members behind such NATs stay relayed; switch on UPnP, NAT-PMP or PCP in the "
-                    + "router, forward UDP port \(port(status)) to this machine, or start both ends "
-                    + "with --birthday-punching on")
-        case let nat?: return finding(.good, "the NAT lets ports be found (\(nat))" + (seen ?? ""))
+                .note, "the NAT maps each connection to a different port (\(nat))" + (seen ?? ""),
+                fix: "traffic to peers behind such NATs stays relayed; enable UPnP, NAT-PMP "
+                    + "or PCP on the router, forward \(port(status)) to this machine, or set "
+                    + "--birthday-punching on for both nodes")
+        case let nat?: return finding(.good, "the NAT allows hole punching (\(nat))" + (seen ?? ""))
         }
     }
 
     private func gateway(_ status: StatusModel) -> DoctorFinding? {
         if let mapped = status.node.mapped {
             return finding(
-                .good, "the gateway sends \(mapped) here (\(status.node.mappedBy ?? "by request"))")
+                .good,
+                "the gateway forwards \(mapped) to this node "
+                    + "(\(status.node.mappedBy ?? "port mapping"))")
         }
         guard status.node.nat != "none" else { return nil }
-        return finding(.note, "no gateway sends a port here (--port-mapping auto asks for one)")
+        return finding(.note, "no port mapping on the gateway (--port-mapping auto requests one)")
     }
 
     /// Whether UDP goes through at all.
@@ -63,10 +65,10 @@ struct PathsSection: DoctorSection {
             return [
                 // The first machine of a mesh is well.
                 finding(
-                    .note, "no other member was found",
+                    .note, "no peers discovered",
                     fix:
-                        "give --peer HOST:PORT of one that runs, or let --dht or multicast find it; "
-                        + "UDP port \(port(status)) must get out")
+                        "set --peer to the HOST:PORT of a running member, or use --dht or "
+                        + "multicast discovery; allow outbound traffic from \(port(status))")
             ]
         }
         let streams = alive.filter { $0.via != nil }
@@ -74,17 +76,18 @@ struct PathsSection: DoctorSection {
         if alive.isEmpty {
             return [
                 finding(
-                    .problem, "no member answers, neither by UDP nor by TCP",
-                    fix: "look whether this network lets UDP port \(port(status)) out, and whether "
-                        + "the others run")
+                    .problem, "no peer responds over UDP or TCP",
+                    fix: "check that the other nodes are running and that this network allows "
+                        + "outbound traffic from \(port(status))")
             ]
         }
         guard direct.isEmpty, !streams.isEmpty else { return [] }
         let names = streams.map { $0.hostname ?? shortID($0.id) }.joined(separator: ", ")
         return [
             finding(
-                .note, "this network drops UDP; packets go by TCP through \(names)",
-                fix: "let UDP out (any port) for direct ways; TCP is slower where packets are lost")
+                .note, "this network blocks UDP; traffic uses TCP through \(names)",
+                fix: "allow outbound UDP (any port) for direct connections; TCP is slower on "
+                    + "lossy links")
         ]
     }
 
@@ -94,28 +97,32 @@ struct PathsSection: DoctorSection {
         var others = peer.ways ?? []
         let used = others.firstIndex { $0.address == peer.endpoint ?? "relayed" }
         if let used { others.remove(at: used) }
-        let rest =
-            others.isEmpty ? "" : "; also " + others.map { $0.address }.joined(separator: ", ")
+        let relays = others.count { $0.address == "relayed" }
+        var spares = others.map(\.address).filter { $0 != "relayed" }
+        if relays > 0 { spares.append(counted(relays, "relay")) }
+        let rest = spares.isEmpty ? "" : "; other paths: " + spares.joined(separator: ", ")
         let why = peer.pathReason.map { " (\($0))" } ?? ""
         switch (peer.path, peer.via) {
         case (.direct?, nil):
             return finding(
-                .good, "\(name) directly at \(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
+                .good, "\(name) is direct at \(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
         case (.direct?, let via?):
             return finding(
-                .note, "\(name) by \(via) at \(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
+                .note,
+                "\(name) is connected over \(via.uppercased()) at "
+                    + "\(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
         case (.relay?, _):
             let tried = (peer.candidates ?? []).prefix(4).joined(separator: ", ")
             return finding(
                 .note,
-                "\(name) through \(peer.relay ?? "a relay")\(speed)\(why)\(rest)"
-                    + (tried.isEmpty ? "" : "; no answer from \(tried)"))
-        case (nil, _): return finding(.note, "\(name) has not answered")
+                "\(name) is relayed through \(peer.relay ?? "a relay")\(speed)\(why)\(rest)"
+                    + (tried.isEmpty ? "" : "; no response from \(tried)"))
+        case (nil, _): return finding(.note, "\(name) has not responded")
         }
     }
 
     private func port(_ status: StatusModel) -> String {
-        status.node.port.map(String.init) ?? "of the node"
+        status.node.port.map { "UDP port \($0)" } ?? "the node's UDP port"
     }
 
     private func finding(_ level: DoctorFinding.Level, _ text: String, fix: String? = nil)

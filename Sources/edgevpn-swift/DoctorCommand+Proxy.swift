@@ -20,8 +20,8 @@ struct ProxySection: DoctorSection {
             + lost.map {
                 DoctorFinding(
                     section: "proxy", level: .note,
-                    text: "\($0.listen) leads nowhere: no member is called \($0.host) now",
-                    fix: "`edgevpn-swift dns` lists the names; then change --forward")
+                    text: "cannot forward \($0.listen): no member is named \($0.host)",
+                    fix: "run `edgevpn-swift dns` to list the hostnames, then correct --forward")
             }
     }
 }

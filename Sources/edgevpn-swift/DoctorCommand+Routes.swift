@@ -9,13 +9,13 @@ struct RoutesSection: DoctorSection {
             let option = "`edgevpn-swift up --accept-routes \(route.network)`"
             var fix: String?
             if route.state == .ignored {
-                fix = "to reach it, start this machine's node with \(option)"
+                fix = "to use this route, restart this node with \(option)"
             } else if route.state == .offered, route.acceptedBy == [] {
-                fix = "start the nodes of those who shall reach it with \(option)"
+                fix = "restart each node that needs this route with \(option)"
             } else if route.state == .refused {
                 fix =
-                    "if it overlaps a network here, advertise it under another prefix on its router: "
-                    + "`--route \(route.lan ?? route.network)=PREFIX`"
+                    "if it overlaps a local network, advertise it under another prefix on its "
+                    + "router: `--route \(route.lan ?? route.network)=PREFIX`"
             }
             let isGood = fix == nil && [.offered, .accepted].contains(route.state)
             return DoctorFinding(

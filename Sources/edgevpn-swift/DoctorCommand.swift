@@ -6,10 +6,11 @@ import Operations
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Examine this machine and its node, and say what to do about what is wrong.",
+        abstract: "Diagnose problems with this machine and its node, and suggest fixes.",
         discussion:
-            "Exit code 1 when something is wrong, as when no node runs. What is wrong stands "
-            + "first, and commands stand between backticks: paste them as they are.")
+            "Problems are listed first. Suggested commands appear between backticks, ready to "
+            + "paste. Exits with status 1 if there is a problem, for example if the node is "
+            + "not running.")
 
     @OptionGroup var node: NodeOptions
     @OptionGroup var output: OutputOptions
@@ -55,7 +56,7 @@ struct DoctorCommand: AsyncParsableCommand {
         try output.show(findings, isProse: true) {
             let verdict =
                 problems.isEmpty
-                ? "\(hostname) is well" : "\(hostname) sees \(counted(problems.count, "problem"))"
+                ? "\(hostname) is healthy" : "\(hostname) has \(counted(problems.count, "problem"))"
             return (["\(verdict):"] + findings.map(\.line)).joined(separator: "\n")
         }
         if !problems.isEmpty { exitProgram(.operatingFailure) }

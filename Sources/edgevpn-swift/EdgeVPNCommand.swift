@@ -4,32 +4,57 @@ import Glibc
 import HTTPAPI
 import HostNetwork
 import LinuxIO
+import MeshNode
 import Runtime
 
 /// The program: one file per subcommand beside this one.
 struct EdgeVPNCommand: AsyncParsableCommand {
-    static let version = "0.1.0"
+    /// The bare number, as JSON, metrics and package names use it.
+    static let version: String = "0.2.0"
 
     static let configuration = CommandConfiguration(
         commandName: "edgevpn-swift",
-        abstract: "A peer-to-peer mesh VPN that founds one cluster, from one token.",
+        abstract: "A peer-to-peer mesh VPN that bootstraps a cluster from one token.",
         discussion: """
-            Make a token once, give it to every machine, and start `up` on each:
+            Create a token once, copy it to every machine, and start a node on each:
 
               edgevpn-swift token new --nodes 3 > token
-              edgevpn-swift up --token-file token --cluster etcd
+              sudo edgevpn-swift up --token-file token --cluster etcd
 
-            Exit codes: 0 done, 1 operating failure, 2 user mistake, 3 refused for safety.
+            Then check the result:
+
+              sudo edgevpn-swift status
+
+            Exit codes: 0 success, 1 operating failure, 2 usage error, 3 refused for safety.
             """,
-        version: version,
-        subcommands: [
-            TokenCommand.self, PairCommand.self, IdentityCommand.self, UpCommand.self,
-            TunnelCommand.self,
-            StatusCommand.self, PeersCommand.self, PingCommand.self, DNSCommand.self,
-            GuestCommand.self, ExposeCommand.self, ExitCommand.self,
-            DoctorCommand.self, ClusterCommand.self, ElectCommand.self, LockCommand.self,
-            WaitForCommand.self, LedgerCommand.self, WithdrawCommand.self, DemoCommand.self,
-            SimulateCommand.self, InstallCommand.self, UninstallCommand.self,
+        version: "\(version) (protocol release \(ProtocolRelease.current.rawValue))",
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Get started",
+                subcommands: [
+                    DemoCommand.self, TokenCommand.self, PairCommand.self, UpCommand.self,
+                    InstallCommand.self, UninstallCommand.self,
+                ]),
+            CommandGroup(
+                name: "Inspect",
+                subcommands: [
+                    StatusCommand.self, PeersCommand.self, PingCommand.self, DoctorCommand.self,
+                    IdentityCommand.self,
+                ]),
+            CommandGroup(
+                name: "Network",
+                subcommands: [
+                    DNSCommand.self, ExposeCommand.self, ExitCommand.self, GuestCommand.self,
+                    WithdrawCommand.self,
+                ]),
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    ClusterCommand.self, ElectCommand.self, LockCommand.self, WaitForCommand.self,
+                ]),
+            CommandGroup(
+                name: "Advanced",
+                subcommands: [LedgerCommand.self, TunnelCommand.self, SimulateCommand.self]),
         ])
 }
 
@@ -57,11 +82,12 @@ enum Program {
         let input = ProcessInput.current
         if input.hadTokenArgument {
             printError(
-                "warning: other users could read the token on the command line; use --token-file")
+                "warning: other users can read a token on the command line; use --token-file")
         }
         do {
-            var command = try EdgeVPNCommand.parseAsRoot(
-                protectingDashedValues(EdgeVPNCompatibility.arguments(input)))
+            let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
+            try checkSubcommands(in: arguments)
+            var command = try EdgeVPNCommand.parseAsRoot(arguments)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {

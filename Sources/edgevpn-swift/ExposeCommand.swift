@@ -6,35 +6,36 @@ import Operations
 struct ExposeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "expose",
-        abstract: "Let members reach a port that a program opens on 127.0.0.1 only.",
+        abstract: "Make a service that listens on 127.0.0.1 reachable from the mesh.",
         discussion: """
-            Members then reach it at this machine's name:
+            Members connect to the service at this node's DNS name. The port stays exposed until \
+            you remove it, even across restarts. A service that listens on all addresses is \
+            reachable without this command.
 
-              edgevpn-swift expose tcp/8080       members use port 8080, too
-              edgevpn-swift expose tcp/80=8080    members use port 80
+            Examples:
+
+              edgevpn-swift expose tcp/8080       # members connect to port 8080
+              edgevpn-swift expose tcp/80=8080    # members connect to port 80
               edgevpn-swift expose list
               edgevpn-swift expose rm tcp/80
-
-            It holds until you remove it, also over restarts. What listens on all addresses of the \
-            machine is reached without this.
             """,
         subcommands: [Add.self, List.self, Remove.self], defaultSubcommand: Add.self)
 
     struct Add: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [ExposePort.self]
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Expose a port. The word add may be left out.")
+            commandName: "add", abstract: "Expose a port. You can omit `add`.")
 
         @Argument(
             help: ArgumentHelp(
-                "tcp/PORT or udp/PORT, with =PORT behind it where the program has another one.",
+                "tcp/PORT or udp/PORT. Append =PORT if the service listens on a different port.",
                 valueName: "port"))
         var ports: [String]
         @Flag(
             name: .long,
             help: """
-                Begin each connection with a line that tells the program who made it (PROXY \
-                protocol, version 1): it sees all of them come from 127.0.0.1 otherwise.
+                Send the client's address to the service in a PROXY protocol version 1 header. \
+                Without it, all connections appear to come from 127.0.0.1.
                 """)
         var proxyProtocol = false
         @OptionGroup var node: NodeOptions
@@ -44,9 +45,10 @@ struct ExposeCommand: AsyncParsableCommand {
             let wanted = try ports.map { text in
                 guard var port = ExposedPort(text) else {
                     throw CommandFailure.mistake(
-                        "PORT", "\(quoted(text)) is no port to expose",
+                        "PORT", "\(quoted(text)) is not a valid port",
                         fix:
-                            "give one such as tcp/8080, or tcp/80=8080 for port 80 in front of 8080"
+                            "use a value such as tcp/8080, or tcp/80=8080 to forward port "
+                            + "80 to 8080"
                     )
                 }
                 port.announcesClients = proxyProtocol
@@ -62,7 +64,7 @@ struct ExposeCommand: AsyncParsableCommand {
 
         private func describe(_ port: ExposedPortModel) -> String {
             let place = "members reach it at \(port.address)"
-            let client = proxyProtocol ? "" : "; the program sees them come from 127.0.0.1"
+            let client = proxyProtocol ? "" : "; connections appear to come from 127.0.0.1"
             return port.state == .open || port.state == .idle
                 ? "\(port.words); \(place)\(client)" : port.words
         }
@@ -71,7 +73,7 @@ struct ExposeCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [ListExposedPorts.self]
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the ports that are exposed.")
+            commandName: "list", abstract: "List the exposed ports.")
 
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
@@ -94,19 +96,20 @@ struct ExposeCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [RemoveExposedPort.self]
         static let configuration = CommandConfiguration(
-            commandName: "rm", abstract: "Close a port to members, and end their connections.")
+            commandName: "rm", abstract: "Stop exposing a port and close its connections.")
 
-        @Argument(help: "As it was exposed: tcp/80.") var port: String
+        @Argument(help: "The exposed port, for example tcp/80.") var port: String
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             guard let exposed = ExposedPort(port) else {
                 throw CommandFailure.mistake(
-                    "PORT", "\(quoted(port)) is no port", fix: "give one such as tcp/8080")
+                    "PORT", "\(quoted(port)) is not a valid port",
+                    fix: "use a value such as tcp/8080")
             }
             let answer = try await node.ask(RemoveExposedPort(exposed.port))
-            try output.show(answer) { "\(exposed.port.text) is closed to members" }
+            try output.show(answer) { "\(exposed.port.text) is no longer exposed" }
         }
     }
 }

@@ -10,17 +10,19 @@ import Operations
 struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
     static let operations: [any NodeOperation.Type] = [AddGuest.self]
     static let configuration = CommandConfiguration(
-        commandName: "add", abstract: "Let a device in, and print its WireGuard configuration.",
+        commandName: "add", abstract: "Add a guest and print its WireGuard configuration.",
         discussion: """
-            Scan the QR code with the WireGuard app, or import the file. One configuration is for one \
-            device. Nothing keeps the private key: who loses it removes the guest and adds it anew.
+            Scan the QR code with the WireGuard app, or import the configuration file. Use each \
+            configuration on one device only. The private key is not stored: if you lose it, \
+            remove the guest and add it again.
             """)
 
-    @Argument(help: "The guest's name in the mesh: letters, digits and hyphens.") var name: String
+    @Argument(help: "The guest's hostname in the mesh: letters, digits and hyphens.") var name:
+        String
     @Option(
         name: [.long, .customShort("o")],
         help: ArgumentHelp(
-            "Write the configuration into this new file (0600) and print nothing of it.",
+            "Write the configuration to this new file (mode 0600) instead of printing it.",
             valueName: "file"))
     var file: String?
     @Flag(
@@ -45,7 +47,7 @@ struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
         if allowExit, access.guest.allowExit != true {
             _ = try await node.ask(RemoveGuest(access.guest.name))
             throw CommandFailure.operating(
-                "the running node is of an earlier release that does not support --allow-exit",
+                "the running node is an earlier release that does not support --allow-exit",
                 fix: "restart the node with this release, then add the guest again")
         }
         let configuration = GuestConfiguration(access, endpoint: try endpoint.value(for: access))
@@ -58,11 +60,11 @@ struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
                 throw CommandFailure.operating(
                     "\(file) cannot be written: \(String(cString: strerror(errno)))",
                     fix:
-                        "say `edgevpn-swift guest remove \(access.guest.name)`, and name a file on "
-                        + "another disk")
+                        "run `edgevpn-swift guest remove \(access.guest.name)`, then try "
+                        + "again with a file on another disk")
             }
             isWritten = true
-            printError("\(access.guest.name) may come in with the configuration in \(file)")
+            printError("added the guest \(access.guest.name); its configuration is in \(file)")
         } else {
             write(bytes: Array(text.utf8), to: STDOUT_FILENO)
             if isatty(STDOUT_FILENO) == 1 { showPicture(configuration, secret.base64) }
@@ -74,8 +76,8 @@ struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
             throw .operating(
-                "\(path) cannot be made: \(String(cString: strerror(errno)))",
-                fix: "name a file that does not exist yet, in a directory of yours")
+                "\(path) cannot be created: \(String(cString: strerror(errno)))",
+                fix: "specify a file that does not exist yet, in a directory that you can write to")
         }
         return descriptor
     }
@@ -83,10 +85,11 @@ struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
     private func showPicture(_ configuration: GuestConfiguration, _ secret: String) {
         if let picture = QRPicture(configuration.shortText(privateKey: secret), .large) {
             write(bytes: Array("\n\(picture.text)".utf8), to: STDOUT_FILENO)
-            printError("scan it with the WireGuard app; nothing shows this key again")
+            printError(
+                "scan the QR code with the WireGuard app; the private key is shown only once")
         } else {
             printError(
-                "the configuration is too long for a QR code on a terminal: copy the text above")
+                "the configuration is too long for a QR code in a terminal; copy the text above")
         }
     }
 
@@ -95,14 +98,15 @@ struct GuestAddCommand: AsyncParsableCommand, NodeCommand {
         if endpoint.endpoint == nil, access.isLocal {
             let port = access.endpoints.first?.split(separator: ":").last.map(String.init)
             notes.append(
-                "\(access.endpoints.first ?? "this machine") is reached from its own network alone; "
-                    + "for other places have the router send UDP port \(port ?? "") here, and name it "
-                    + "with `--endpoint NAME`")
+                "\(access.endpoints.first ?? "this machine") is reachable only from its "
+                    + "local network; for remote access, forward UDP port \(port ?? "") on your "
+                    + "router to this machine and pass the router's public name with `--endpoint "
+                    + "NAME`")
         }
         if !access.unreached.isEmpty {
             notes.append(
-                "\(access.guest.name) does not reach \(access.unreached.joined(separator: ", ")) "
-                    + "before these machines are updated")
+                "\(access.guest.name) cannot reach "
+                    + "\(access.unreached.joined(separator: ", ")) until you upgrade those nodes")
         }
         if !allowExit, let exits = access.openExits, !exits.isEmpty {
             notes.append(

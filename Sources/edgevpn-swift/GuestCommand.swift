@@ -4,12 +4,16 @@ import Operations
 struct GuestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "guest",
-        abstract: "Let phones and laptops with the stock WireGuard app into the mesh.",
+        abstract: "Connect phones and laptops that use the standard WireGuard app.",
         discussion: """
-              edgevpn-swift guest add phone
+            `guest add` prints a WireGuard configuration and, in a terminal, a QR code for the \
+            app. The private key is generated locally, shown once and never stored.
 
-            prints a configuration and, on a terminal, a QR code for the app. The private key in it is \
-            made here and kept nowhere: it is shown once.
+            Examples:
+
+              edgevpn-swift guest add phone
+              edgevpn-swift guest add laptop --file laptop.conf
+              edgevpn-swift guest remove phone
             """,
         subcommands: [GuestAddCommand.self, List.self, Show.self, Remove.self],
         defaultSubcommand: List.self)
@@ -17,8 +21,10 @@ struct GuestCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [ListGuests.self]
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the guests, and the machine that serves each.",
-            discussion: "Handshakes and bytes are known to the machine that serves the guest.")
+            commandName: "list",
+            abstract: "List the guests and the node that each guest connects to.",
+            discussion: "Handshake times and byte counts appear only on the node that the guest "
+                + "connects to.")
 
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
@@ -34,12 +40,14 @@ struct GuestCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show",
             abstract:
-                "Print the [Peer] section with which a guest comes by a machine.",
-            discussion: "The section replaces the one in the app; everything else stays.")
+                "Print the [Peer] section that connects a guest through a node.",
+            discussion: "Replace the [Peer] section in the app with this output, and leave the "
+                + "rest unchanged.")
 
         @Argument(help: "The guest's name.") var name: String
         @Option(
-            name: .long, help: "The machine to come by. Default: the one that is asked.")
+            name: .long,
+            help: "Connect the guest through this node. (default: the node that you query)")
         var via: String?
         @OptionGroup var endpoint: GuestEndpointOption
         @OptionGroup var node: NodeOptions
@@ -55,9 +63,10 @@ struct GuestCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [RemoveGuest.self]
         static let configuration = CommandConfiguration(
-            commandName: "remove", abstract: "Remove a guest, whichever machine let it in.",
+            commandName: "remove", abstract: "Remove a guest, regardless of which node added it.",
             discussion:
-                "It is out at once where machines are reached, and later elsewhere.",
+                "Reachable nodes disconnect the guest immediately. Other nodes do so when "
+                + "they reconnect.",
             aliases: ["rm"])
 
         @Argument(help: "The guest's name, or its public key.") var name: String

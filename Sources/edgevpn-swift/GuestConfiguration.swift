@@ -7,7 +7,8 @@ struct GuestEndpointOption: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Where the app finds the machine, such as a DNS name. Default: its own addresses.",
+            "Set the address or DNS name that the app connects to. (default: the node's "
+                + "own address)",
             valueName: "host[:port]"))
     var endpoint: String?
 
@@ -23,7 +24,7 @@ struct GuestEndpointOption: ParsableArguments {
         guard let first = access.endpoints.first else {
             throw .operating(
                 "no address of \(access.member) is known",
-                fix: "name one with `--endpoint HOST:PORT`")
+                fix: "specify one with `--endpoint HOST:PORT`")
         }
         return first
     }
@@ -31,8 +32,8 @@ struct GuestEndpointOption: ParsableArguments {
     private func place(_ text: String, port: UInt16) throws(CommandFailure) -> TunnelEndpoint {
         guard let place = TunnelEndpoint(text, port: port) else {
             throw .mistake(
-                "--endpoint", "\(text.prefix(80)) is no place on a network",
-                fix: "give HOST:PORT, such as home.example.org:41641")
+                "--endpoint", "\(text.prefix(80)) is not a valid endpoint",
+                fix: "use HOST:PORT, for example home.example.org:41641")
         }
         return place
     }
@@ -55,7 +56,7 @@ struct GuestConfiguration {
 
     /// The file, with comments that say what it is.
     func text(privateKey: String) -> String {
-        "# \(access.guest.name) in the mesh \(access.zone), by way of \(access.member)\n"
+        "# \(access.guest.name) in the mesh \(access.zone), via \(access.member)\n"
             + exitComment + "[Interface]\n"
             + lines(interface(privateKey), separator: " = ") + "\n" + peerSection + "\n"
     }

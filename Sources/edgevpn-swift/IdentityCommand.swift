@@ -5,9 +5,9 @@ import Storage
 struct IdentityCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "id",
-        abstract: "Print this machine's node id; the first time, make its identity.")
+        abstract: "Print this machine's node ID, creating its identity if needed.")
 
-    @Option(name: .long, help: ArgumentHelp("The state directory.", valueName: "dir"))
+    @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
     var stateDir: String?
 
     @OptionGroup var node: NodeOptions

@@ -12,14 +12,22 @@ struct ElectCommand: AsyncParsableCommand, NodeCommand {
     static let operations: [any NodeOperation.Type] = [RequestLease.self]
     static let configuration = CommandConfiguration(
         commandName: "elect",
-        abstract: "Run a command on one machine of the mesh at a time.",
+        abstract: "Run a command on one machine at a time, using leader election.",
         discussion: """
-            Start the same line on every machine: one is elected and runs the command; when that \
-            machine is lost, another one is. The command sees the fencing number of its election \
-            in EDGEVPN_LEASE_NUMBER; it is larger than every earlier one, so a store that refuses \
-            smaller numbers is safe from leftovers. The command and its process group are ended \
-            before another machine can be elected. When the command ends by itself, so does this, with \
-            its exit code, or 128 and the number of the signal that ended it.
+            Run the same command line on every machine. The elected leader runs the command. If \
+            the leader fails, another machine is elected. The command and its process group are \
+            stopped before another machine can be elected.
+
+            The command receives a fencing number in EDGEVPN_LEASE_NUMBER. The number increases \
+            with every election, so a store that rejects lower numbers is safe from writes by a \
+            previous leader.
+
+            When the command exits, `elect` exits with the same status, or with 128 plus the \
+            number of the signal that terminated the command.
+
+            Example:
+
+              edgevpn-swift elect scheduler -- /usr/local/bin/scheduler
             """)
 
     @OptionGroup var lease: LeaseOptions
@@ -30,7 +38,7 @@ struct ElectCommand: AsyncParsableCommand, NodeCommand {
             switch try await LeaseWork(lease, nodeIsKnown: isKnown).run() {
             case .ended(let code): Glibc.exit(code)
             case .lost:
-                printError("the election for \(lease.name) is lost; standing again")
+                printError("lost the leadership of \(lease.name); waiting to be elected again")
                 isKnown = true
             }
         }
@@ -41,12 +49,17 @@ struct ElectCommand: AsyncParsableCommand, NodeCommand {
 struct LockCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lock",
-        abstract: "Wait for a lock of the whole mesh, then run a command once.",
+        abstract: "Acquire a mesh-wide lock, then run a command once.",
         discussion: """
-            The command sees EDGEVPN_LEASE_NUMBER, a number larger than that of every earlier \
-            holder. Its exit code is this command's; after a signal that is 128 and the signal's \
-            number. If the lock is lost while it runs, it is \
-            ended before another one can have the lock, and the exit code is 1.
+            The command receives a fencing number in EDGEVPN_LEASE_NUMBER, which is higher than \
+            that of every previous lock holder. `lock` exits with the command's status, or with \
+            128 plus the number of the signal that terminated the command. If the lock is lost, \
+            the command is stopped before another machine can acquire the lock, and the exit \
+            status is 1.
+
+            Example:
+
+              edgevpn-swift lock upgrade -- apt-get -y upgrade
             """)
 
     @OptionGroup var lease: LeaseOptions
@@ -56,8 +69,8 @@ struct LockCommand: AsyncParsableCommand {
         case .ended(let code): Glibc.exit(code)
         case .lost:
             throw CommandFailure.operating(
-                "the lock \(lease.name) was lost and the command was ended",
-                fix: "see `edgevpn-swift cluster explain`; run it again")
+                "the lock \(lease.name) was lost and the command was stopped",
+                fix: "check `edgevpn-swift cluster explain`, then run the command again")
         }
     }
 }
@@ -65,19 +78,19 @@ struct LockCommand: AsyncParsableCommand {
 struct LeaseOptions: ParsableArguments {
     @OptionGroup var node: NodeOptions
 
-    @Argument(help: "The name, 1 to 64 bytes without spaces; the same on every machine.")
+    @Argument(help: "The lease name: 1 to 64 bytes without spaces, the same on every machine.")
     var name: String
 
-    @Argument(parsing: .postTerminator, help: "The command and its arguments.")
+    @Argument(parsing: .postTerminator, help: "The command to run and its arguments, after --.")
     var command: [String]
 
     func validate() throws {
         guard let program = command.first else {
-            throw ValidationError("give a command behind --")
+            throw ValidationError("specify a command after --")
         }
         // Nobody should win an election for what cannot be run.
         guard Self.isProgram(program) else {
-            throw ValidationError("\(program) is no program that can be run here")
+            throw ValidationError("\(program) was not found or is not executable")
         }
     }
 
@@ -153,7 +166,7 @@ private final class LeaseWork {
             lease.cause?.rawValue ?? lease.reason, lease.holder, lease.answering.map(String.init),
         ]
         guard told.count < LeaseWork.toldLimit, told.insert(subject).inserted else { return }
-        printError("\(options.name) has to wait: \(lease.reason)")
+        printError("\(options.name) is waiting: \(lease.reason)")
     }
 
     /// Holders change for as long as somebody waits, and a log need not name them all.
@@ -212,18 +225,29 @@ private final class LeaseWork {
 struct WaitForCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "wait-for",
-        abstract: "Wait until a condition of the mesh holds.",
+        abstract: "Wait until the node, its peers or the cluster are ready.",
         discussion: """
-            Conditions: node (a node answers here), peers:N (N other machines are alive), \
-            machine:NAME (that machine is alive), cluster (the datastore has responded since it \
-            started, has a quorum, and lists this machine), ledger:BUCKET/KEY (an entry exists). The \
-            exit code is 0 when it holds, 1 when the time is over.
+            Exits with status 0 when the condition is met, or 1 on timeout. Conditions:
+
+              node               the local node responds
+              peers:N            at least N peers are alive
+              machine:NAME       the machine NAME is alive
+              cluster            the datastore has responded since it started,
+                                 has a quorum, and lists this machine
+              ledger:BUCKET/KEY  the ledger entry exists
+
+            Example:
+
+              edgevpn-swift wait-for cluster --timeout 300
             """)
 
-    @Argument(help: "The condition.")
+    @Argument(help: "The condition to wait for.")
     var condition: String
 
-    @Option(name: .long, help: ArgumentHelp("Give up after; 0 is never.", valueName: "seconds"))
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Time out after this many seconds; 0 waits forever.", valueName: "seconds"))
     var timeout = 0
 
     @OptionGroup var node: NodeOptions
@@ -233,7 +257,7 @@ struct WaitForCommand: AsyncParsableCommand {
         let argument = words.count > 1 ? words[1] : ""
         let parts = argument.split(separator: "/", maxSplits: 1).map(String.init)
         let isKnown =
-            switch words.first {
+            switch words.first?.lowercased() {
             case "node", "cluster": words.count == 1
             case "peers": UInt(argument) != nil
             case "machine": !argument.isEmpty
@@ -242,18 +266,20 @@ struct WaitForCommand: AsyncParsableCommand {
             }
         guard isKnown, timeout >= 0 else {
             throw CommandFailure.mistake(
-                "CONDITION", "\(condition.prefix(60)) is no condition",
-                fix: "give node, peers:N, machine:NAME, cluster or ledger:BUCKET/KEY")
+                "CONDITION", "\(condition.prefix(60)) is not a valid condition",
+                fix: "use node, peers:N, machine:NAME, cluster or ledger:BUCKET/KEY")
         }
         let client = try node.client(timeout: .seconds(5))
         let begin = SystemClock.boot()
         while true {
-            if let holds = try? await holds(words[0], argument, parts, client), holds { return }
+            if let holds = try? await holds(words[0].lowercased(), argument, parts, client), holds {
+                return
+            }
             if timeout > 0, SystemClock.boot() - begin >= .seconds(timeout) {
                 throw CommandFailure.operating(
-                    "\(condition) did not come true in \(timeout) s",
-                    fix: "`edgevpn-swift status` and `edgevpn-swift cluster explain` say what is "
-                        + "missing")
+                    "timed out after \(timeout) s waiting for \(condition)",
+                    fix: "run `edgevpn-swift status` and `edgevpn-swift cluster explain` to "
+                        + "see what is missing")
             }
             try await Task.sleep(for: .milliseconds(300))
         }

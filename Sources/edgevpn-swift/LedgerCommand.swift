@@ -5,13 +5,21 @@ import Operations
 
 struct LedgerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ledger", abstract: "Signed entries that every machine sees.",
+        commandName: "ledger",
+        abstract: "Read and write the ledger, a signed key-value store shared by all nodes.",
+        discussion: """
+            Examples:
+
+              edgevpn-swift ledger put settings color blue
+              edgevpn-swift ledger get settings
+              edgevpn-swift ledger watch settings color
+            """,
         subcommands: [Get.self, Put.self, Delete.self, Watch.self])
 
     struct Get: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [ListEntries.self]
         static let configuration = CommandConfiguration(
-            commandName: "get", abstract: "Read entries: all, of one bucket, or of one key.")
+            commandName: "get", abstract: "List all entries, or the entries of one bucket or key.")
 
         @Argument(help: "The bucket.") var bucket: String?
         @Argument(help: "The key.") var key: String?
@@ -36,11 +44,12 @@ struct LedgerCommand: AsyncParsableCommand {
     struct Put: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [PutEntry.self]
         static let configuration = CommandConfiguration(
-            commandName: "put", abstract: "Write this node's entry under a key.")
+            commandName: "put", abstract: "Set this node's value for a key.")
 
         @Argument(help: "The bucket.") var bucket: String
         @Argument(help: "The key.") var key: String
-        @Argument(help: "The value, at most 4 KiB; - reads standard input.") var value: String
+        @Argument(help: "The value, at most 4 KiB. Use - to read it from standard input.")
+        var value: String
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
 
@@ -66,7 +75,7 @@ struct LedgerCommand: AsyncParsableCommand {
     struct Delete: AsyncParsableCommand, NodeCommand {
         static let operations: [any NodeOperation.Type] = [DeleteEntry.self]
         static let configuration = CommandConfiguration(
-            commandName: "delete", abstract: "Withdraw this node's own entry.")
+            commandName: "delete", abstract: "Delete this node's entry for a key.")
 
         @Argument(help: "The bucket.") var bucket: String
         @Argument(help: "The key.") var key: String
@@ -80,7 +89,7 @@ struct LedgerCommand: AsyncParsableCommand {
 
         func run() async throws {
             _ = try await node.ask(DeleteEntry(bucket: bucket, key: key))
-            try output.show(Answer(bucket: bucket, key: key)) { "\(bucket)/\(key) withdrawn" }
+            try output.show(Answer(bucket: bucket, key: key)) { "\(bucket)/\(key) deleted" }
         }
     }
 
@@ -88,21 +97,22 @@ struct LedgerCommand: AsyncParsableCommand {
         static let operations: [any NodeOperation.Type] = [WatchEntries.self]
         static let configuration = CommandConfiguration(
             commandName: "watch",
-            abstract: "Print what is there, then every change, a line each, until interrupted.",
+            abstract: "Print the current entries, then each change, until interrupted.",
             discussion: """
-                A line is `put` or `delete` with bucket, key, owner, version and value; with --json \
-                it is an object with `event` and `entry`. Control characters of a value are shown \
-                escaped; JSON has them as they are. A node that restarts is waited for.
+                Each line shows `put` or `delete`, followed by the bucket, key, owner, version \
+                and value. With --json, each line is an object with `event` and `entry`. Text \
+                output escapes control characters in values; JSON output preserves them. If the \
+                node restarts, the command waits for it.
                 """)
 
         @Argument(help: "The bucket.") var bucket: String?
         @Argument(help: "The key.") var key: String?
-        @Option(name: .long, help: "End after so many lines.") var count: Int?
+        @Option(name: .long, help: "Exit after printing this many lines.") var count: Int?
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
 
         func validate() throws {
-            if let count, count < 1 { throw ValidationError("--count is \(count); give 1 or more") }
+            if let count, count < 1 { throw ValidationError("--count is \(count); use 1 or more") }
         }
 
         func run() async throws {

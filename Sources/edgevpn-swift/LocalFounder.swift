@@ -19,7 +19,7 @@ struct LocalFounder {
     /// Opens the state directory in which `up` will run, and makes the machine's identity where it has
     /// none yet.
     static func find(stateDirectory: String?) throws(Obstacle) -> LocalFounder {
-        guard geteuid() == 0 else { throw Obstacle(text: "it was not made by root") }
+        guard geteuid() == 0 else { throw Obstacle(text: "the command was not run as root") }
         do throws(StorageError) {
             let directory = try StateDirectory(try StateLocation.find(chosen: stateDirectory))
             // Votes and what was founded must not be forgotten.
@@ -28,12 +28,12 @@ struct LocalFounder {
                     directory: directory, node: try MachineIdentity.node(in: directory))
             }
         } catch .locked {
-            throw Obstacle(text: "this machine is in a mesh already")
+            throw Obstacle(text: "this machine is already in a mesh")
         } catch {
             throw Obstacle(text: "\(error)")
         }
         throw Obstacle(
-            text: "the state directory is another mesh's, or does not survive a restart")
+            text: "the state directory belongs to another mesh or is not persistent")
     }
 }
 

@@ -8,7 +8,11 @@ extension NodeOption {
     fileprivate func argumentHelp(choices: String? = nil) -> ArgumentHelp {
         guard !help.isEmpty else { return .hidden }
         return ArgumentHelp(
-            "\(choices.map { "\(help): \($0)." } ?? help)", valueName: valueName)
+            "\(choices.map { self.help(listing: $0) } ?? help)", valueName: valueName)
+    }
+
+    fileprivate var flagNames: NameSpecification {
+        NameSpecification(names.map { NameSpecification.Element.customLong($0) })
     }
 
     fileprivate func setting(_ text: String) -> Setting {
@@ -19,7 +23,7 @@ extension NodeOption {
 extension Option where Value == Setting? {
     init(_ option: NodeOption, choices: String? = nil) {
         self.init(
-            name: .customLong(option.rawValue), help: option.argumentHelp(choices: choices),
+            name: option.flagNames, help: option.argumentHelp(choices: choices),
             transform: option.setting)
     }
 }
@@ -29,7 +33,7 @@ extension Option where Value == [Setting] {
         wrappedValue: [Setting], _ option: NodeOption, parsing: ArrayParsingStrategy = .singleValue
     ) {
         self.init(
-            wrappedValue: wrappedValue, name: .customLong(option.rawValue), parsing: parsing,
+            wrappedValue: wrappedValue, name: option.flagNames, parsing: parsing,
             help: option.argumentHelp(), transform: option.setting)
     }
 }
@@ -37,6 +41,6 @@ extension Option where Value == [Setting] {
 extension Flag where Value == Bool? {
     init(_ option: NodeOption) {
         self.init(
-            name: .customLong(option.rawValue), inversion: .prefixedNo, help: option.argumentHelp())
+            name: option.flagNames, inversion: .prefixedNo, help: option.argumentHelp())
     }
 }

@@ -27,7 +27,7 @@ struct NodeOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Where the node's API is: unix:PATH or ADDRESS:PORT. Also EDGEVPN_API.",
+            "Connect to the node's API at unix:PATH or ADDRESS:PORT. You can also set EDGEVPN_API.",
             valueName: "address"))
     var api: String?
 
@@ -38,7 +38,7 @@ struct NodeOptions: ParsableArguments {
         let text = api ?? (fromEnvironment.isEmpty ? "\(UsualAPI.ofClient)" : fromEnvironment)
         guard let address = APIAddress(text) else {
             throw CommandFailure.mistake(
-                path, "this is not an address of an API", fix: "give unix:/PATH or ADDRESS:PORT")
+                path, "this is not a valid API address", fix: "use unix:/PATH or ADDRESS:PORT")
         }
         return APIClient(address, timeout: timeout, bearer: try APIToken.forClient(of: address))
     }

@@ -10,10 +10,10 @@ func choosePacketCiphers(_ library: CipherLibrary?) throws(CommandFailure) -> [C
         return try CipherChoice.make(library)
     } catch {
         throw .mistake(
-            "--packet-cipher", "\(error.library.rawValue) is not on this machine",
+            "--packet-cipher", "\(error.library.rawValue) is not available on this machine",
             fix: error.library == .ipsecMB
-                ? "install it where the processor is Intel's or AMD's (Debian: libipsec-mb1), or say auto"
-                : "say auto")
+                ? "install it (Intel and AMD processors only; Debian: libipsec-mb1), or use auto"
+                : "use auto")
     }
 }
 

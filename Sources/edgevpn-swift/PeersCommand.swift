@@ -6,11 +6,17 @@ import Operations
 struct PeersCommand: AsyncParsableCommand, NodeCommand {
     static let operations: [any NodeOperation.Type] = [ListPeers.self]
     static let configuration = CommandConfiguration(
-        commandName: "peers", abstract: "List the other machines of the mesh.")
+        commandName: "peers", abstract: "List this node's peers and the path to each.",
+        discussion: """
+            Examples:
+
+              edgevpn-swift peers
+              edgevpn-swift peers --watch
+            """)
 
     @OptionGroup var node: NodeOptions
     @OptionGroup var output: OutputOptions
-    @Flag(name: .long, help: "Show the list again every second, until interrupted.")
+    @Flag(name: .long, help: "Refresh the list every second until interrupted.")
     var watch = false
 
     func run() async throws {

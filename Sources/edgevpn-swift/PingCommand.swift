@@ -4,22 +4,26 @@ import Operations
 struct PingCommand: AsyncParsableCommand, NodeCommand {
     static let operations: [any NodeOperation.Type] = [PingMachine.self]
     static let configuration = CommandConfiguration(
-        commandName: "ping", abstract: "Probe a machine through its tunnel.",
+        commandName: "ping", abstract: "Ping a peer through its tunnel.",
         discussion: """
-            The probe travels inside the tunnel and needs neither a TUN device nor root. The exit \
-            code is 0 when at least one answer came, else 1.
+            The probes are sent inside the tunnel and need neither a TUN interface nor root. \
+            Exits with status 0 if the peer responds at least once, and 1 otherwise.
+
+            Example:
+
+              edgevpn-swift ping beta --count 10
             """)
 
-    @Argument(help: "A node id, the beginning of one, a hostname, or an overlay address.")
+    @Argument(help: "The peer's hostname, mesh IP address, node ID or node ID prefix.")
     var target: String
 
-    @Option(name: .long, help: "How many probes to send.")
+    @Option(name: .long, help: "Send this many probes.")
     var count = 4
 
-    @Option(name: .long, help: "Milliseconds from one probe to the next.")
+    @Option(name: .long, help: "Wait this many milliseconds between probes.")
     var interval = 1_000
 
-    @Option(name: .long, help: "Milliseconds to wait for each answer.")
+    @Option(name: .long, help: "Wait this many milliseconds for each response.")
     var timeout = 1_000
 
     @OptionGroup var node: NodeOptions
@@ -31,7 +35,7 @@ struct PingCommand: AsyncParsableCommand, NodeCommand {
             ("timeout", timeout, 1...60_000),
         ] where !range.contains(value) {
             throw ValidationError(
-                "--\(name) is \(value); give a number from \(range.lowerBound) to "
+                "--\(name) is \(value); use a number from \(range.lowerBound) to "
                     + "\(range.upperBound)")
         }
     }
@@ -50,7 +54,7 @@ struct PingCommand: AsyncParsableCommand, NodeCommand {
         if !output.json { print(summary(answered, sent: replies.count)) }
         if answered.isEmpty {
             throw CommandFailure.operating(
-                "no answer from \(target)", fix: "see `edgevpn-swift peers` for its state")
+                "no answer from \(target)", fix: "run `edgevpn-swift peers` to check its state")
         }
     }
 
@@ -63,7 +67,7 @@ struct PingCommand: AsyncParsableCommand, NodeCommand {
     }
 
     private func summary(_ times: [Double], sent: Int) -> String {
-        let counts = "\(sent) sent, \(times.count) answered"
+        let counts = "\(sent) sent, \(times.count) received"
         guard let least = times.min(), let most = times.max() else { return counts }
         let mean = times.reduce(0, +) / Double(times.count)
         let figures = [least, mean, most].map { rounded($0, 3) }.joined(separator: "/")

@@ -7,39 +7,39 @@ import Simulator
 struct SimulateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
-        abstract: "Development: play the founding, leases or whole nodes in a simulated site.",
+        abstract: "Simulate cluster bootstrap, leases or whole nodes (for developers).",
         discussion: """
-            One seed is one story, always the same:
+            Run one scenario. The same seed always produces the same run:
 
               edgevpn-swift simulate --seed 42
 
-            Its events can be written to a file, changed there, and played again:
+            Write the events to a file, which you can edit and replay:
 
               edgevpn-swift simulate --seed 42 --log run.log
               edgevpn-swift simulate --replay run.log
 
-            So can what a node wrote of its own founding (`up --founding-log FILE`):
+            Replay the bootstrap log of a real node (`up --bootstrap-log FILE`):
 
               edgevpn-swift simulate --replay FILE
 
-            A campaign runs many seeds and goes on where an earlier run stopped:
+            Run many seeds, resuming where an earlier run stopped:
 
-              edgevpn-swift simulate --seeds 1000000 --progress campaign
+              edgevpn-swift simulate --seeds 1000000 --progress progress.txt
 
-            The exit code is 1 when a rule was broken, or a node's log would be another today.
+            Exits with status 1 if an invariant is violated or a replay differs from a node's log.
             """)
 
-    @Option(name: .long, help: "The number that decides the whole run.")
+    @Option(name: .long, help: "Run the scenario that this seed generates.")
     var seed: UInt64?
 
-    @Option(name: .long, help: "Stop after so many events.")
+    @Option(name: .long, help: "Stop after this many events.")
     var steps: Int?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Which world: founding (registers and planners), crowds (the same with more machines than "
-                + "the policy counts on), leases, or nodes (everything).",
+            "Select the kind of scenario: founding (cluster bootstrap), crowds (bootstrap with "
+                + "more machines than the policy allows), leases, or nodes (complete nodes).",
             valueName: "kind"))
     var world = WorldKind.founding
 
@@ -48,23 +48,23 @@ struct SimulateCommand: AsyncParsableCommand {
     var log: String?
 
     @Option(
-        name: .long, help: ArgumentHelp("Play the events of this file.", valueName: "file"))
+        name: .long, help: ArgumentHelp("Replay the events in this file.", valueName: "file"))
     var replay: String?
 
-    @Option(name: .long, help: "Run so many seeds and tell which of them break a rule.")
+    @Option(name: .long, help: "Run this many seeds and list those that violate an invariant.")
     var seeds: UInt64?
 
-    @Option(name: .long, help: "The first seed of a campaign.")
+    @Option(name: .long, help: "Start --seeds at this seed.")
     var first: UInt64 = 0
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Note finished parts of the campaign in this file, and skip them next time.",
+            "Record finished batches of --seeds in this file, and skip them next time.",
             valueName: "file"))
     var progress: String?
 
-    @Option(name: .long, help: "How many worlds run at a time.")
+    @Option(name: .long, help: "Run this many scenarios in parallel.")
     var threads = 2
 
     @OptionGroup var output: OutputOptions
@@ -72,24 +72,27 @@ struct SimulateCommand: AsyncParsableCommand {
     func validate() throws {
         let wishes = [seed != nil, replay != nil, seeds != nil].count { $0 }
         guard wishes == 1 else {
-            throw ValidationError("give one of --seed, --seeds and --replay")
+            throw ValidationError("specify exactly one of --seed, --seeds and --replay")
         }
-        if steps.map({ $0 < 1 }) == true { throw ValidationError("--steps is at least 1") }
-        if !(1...1_024).contains(threads) { throw ValidationError("--threads is 1 to 1024") }
+        if steps.map({ $0 < 1 }) == true { throw ValidationError("--steps must be at least 1") }
+        if !(1...1_024).contains(threads) {
+            throw ValidationError("--threads must be between 1 and 1024")
+        }
         if let seeds, seeds == 0 || seeds > .max - first {
-            throw ValidationError("--seeds is at least 1 and not beyond the last number")
+            throw ValidationError(
+                "--seeds must be at least 1, and --first plus --seeds must fit in 64 bits")
         }
         if log != nil, seed == nil || world != .founding {
-            throw ValidationError("--log belongs to --seed in a world of foundings")
+            throw ValidationError("--log requires --seed and --world founding")
         }
         if replay != nil, world != .founding {
-            throw ValidationError("--replay plays worlds of foundings")
+            throw ValidationError("--replay requires --world founding")
         }
         if steps != nil, seeds != nil || world == .nodes {
-            throw ValidationError("--steps belongs to one founding or lease world")
+            throw ValidationError("--steps cannot be used with --seeds or --world nodes")
         }
         if progress != nil, seeds == nil {
-            throw ValidationError("--progress belongs to --seeds")
+            throw ValidationError("--progress requires --seeds")
         }
     }
 
@@ -121,12 +124,12 @@ struct SimulateCommand: AsyncParsableCommand {
             var world = LeaseWorld(seed: seed, tellsStory: true)
             world.run(steps: steps ?? .max)
             told = SimulatedStory(
-                headline: "seed \(seed): six machines and one name", lines: world.story,
+                headline: "seed \(seed): six machines and one lease", lines: world.story,
                 events: world.events, violation: world.violation)
         case .nodes:
             let trial = Trial(.hostile(seed: seed))
             told = SimulatedStory(
-                headline: "seed \(seed): \(trial.simulation.options.machines) whole nodes",
+                headline: "seed \(seed): \(trial.simulation.options.machines) complete nodes",
                 lines: trial.simulation.story, events: trial.simulation.steps,
                 violation: trial.problems.isEmpty ? nil : trial.problems.joined(separator: "; "))
         }
@@ -142,7 +145,8 @@ struct SimulateCommand: AsyncParsableCommand {
         } catch {
             throw CommandFailure.mistake(
                 "--replay", "\(file): \(error)",
-                fix: "write one with `simulate --seed N --log FILE` or `up --founding-log FILE`")
+                fix: "create a log with `simulate --seed N --log FILE` or `up --bootstrap-log "
+                    + "FILE`")
         }
         let (world, isSame) = log.replay(steps: steps ?? .max)
         var told = SimulatedStory(world)
@@ -158,7 +162,7 @@ struct SimulateCommand: AsyncParsableCommand {
         } catch {
             throw CommandFailure.mistake(
                 "--replay", "\(file): \(error)",
-                fix: "take it as the node wrote it, or change no more than a value")
+                fix: "use the log as the node wrote it, or edit only values")
         }
         try show(SimulatedStory(replay))
     }
@@ -181,12 +185,12 @@ struct SimulateCommand: AsyncParsableCommand {
             return try readFile(file, limit: 1 << 28)
         } catch {
             throw CommandFailure.mistake(
-                option, "\(file) cannot be read", fix: "name a file that is there")
+                option, "cannot read \(file)", fix: "specify a readable file")
         }
     }
 
     private func unwritable(_ file: String, option: String) -> CommandFailure {
-        .mistake(option, "\(file) cannot be written", fix: "name a file in a directory of yours")
+        .mistake(option, "cannot write \(file)", fix: "specify a file in a writable directory")
     }
 
     // MARK: - Many runs
@@ -204,7 +208,8 @@ struct SimulateCommand: AsyncParsableCommand {
                 decoding: try contents(of: progress, option: "--progress"), as: UTF8.self)
             guard let found = SeedProgress(kind: world, first: first, text: text) else {
                 throw CommandFailure.mistake(
-                    "--progress", "\(progress) is of another campaign", fix: "name another file")
+                    "--progress", "\(progress) belongs to a different run",
+                    fix: "specify another file")
             }
             done = found
             // What was cut off in the middle of a line is written anew.
@@ -237,7 +242,11 @@ struct SimulateCommand: AsyncParsableCommand {
     }
 }
 
-extension WorldKind: ExpressibleByArgument {}
+extension WorldKind: ExpressibleByArgument {
+    package init?(argument: String) {
+        self.init(rawValue: argument.lowercased())
+    }
+}
 
 /// One run as it is shown.
 private struct SimulatedStory: Encodable {
@@ -269,7 +278,7 @@ extension SimulatedStory {
     }
 
     init(_ replay: NodeLogReplay) {
-        headline = "what a node wrote" + (replay.isFull ? ", until the log was full" : "")
+        headline = "bootstrap log of a node" + (replay.isFull ? ", up to its size limit" : "")
         lines = replay.story
         standing = replay.standing
         events = replay.steps
@@ -283,18 +292,18 @@ extension SimulatedStory {
     var text: String {
         var all = [headline] + lines + standing
         if let difference {
-            all.append("line \(difference.line) was written as \(difference.written)")
-            all.append("and would be today          \(difference.replayed)")
+            all.append("line \(difference.line) in the log:    \(difference.written)")
+            all.append("line \(difference.line) in the replay: \(difference.replayed)")
         }
         if let replaysExactly {
             all.append(
                 replaysExactly
-                    ? "the same run as the one that was written"
-                    : "another run than the one that was written")
+                    ? "the replay matches the log"
+                    : "the replay differs from the log")
         }
         all.append(
             "\(counted(events, "event")); "
-                + (violation.map { "BROKEN: \($0)" } ?? "every rule holds"))
+                + (violation.map { "BROKEN: \($0)" } ?? "all invariants hold"))
         return all.joined(separator: "\n")
     }
 }
@@ -320,16 +329,19 @@ private struct CampaignSummary: Encodable {
 
     var text: String {
         let mean = seeds == 0 ? 0 : events / seeds
-        var text = "\(seeds) worlds, \(events) events, \(mean) each"
+        var text = "\(seeds) scenarios, \(events) events, \(mean) each"
         if world == WorldKind.founding.rawValue {
-            text += "; \(decided) decided after healing, \(whole) with all servers and agents"
+            text +=
+                "; \(decided) decided after the faults ended, \(whole) with all servers and "
+                + "agents"
         } else if world == WorldKind.crowds.rawValue {
             text +=
-                "; \(decided) decided after healing, in \(whole) two groups founded that could "
-                + "not know of each other"
+                "; \(decided) decided after the faults ended, \(whole) with two isolated groups "
+                + "that each bootstrapped a cluster"
         }
         return text + "; "
             + (broken.isEmpty
-                ? "every rule holds" : "BROKEN: \(broken.map(String.init).joined(separator: " "))")
+                ? "all invariants hold"
+                : "BROKEN: \(broken.map(String.init).joined(separator: " "))")
     }
 }

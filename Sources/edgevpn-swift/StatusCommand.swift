@@ -4,7 +4,13 @@ import Operations
 struct StatusCommand: AsyncParsableCommand, NodeCommand {
     static let operations: [any NodeOperation.Type] = [ShowStatus.self]
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Show the node, its peers and its cluster.")
+        commandName: "status", abstract: "Show the status of this node, its peers and its cluster.",
+        discussion: """
+            Examples:
+
+              edgevpn-swift status
+              edgevpn-swift status --json
+            """)
 
     @OptionGroup var node: NodeOptions
     @OptionGroup var output: OutputOptions
@@ -19,7 +25,7 @@ struct StatusCommand: AsyncParsableCommand, NodeCommand {
         var rows = [
             ["node", status.node.id],
             ["hostname", status.node.hostname],
-            ["ipv4", status.node.ipv4 ?? "not claimed"],
+            ["ipv4", status.node.ipv4 ?? "not assigned"],
             ["ipv6", status.node.ipv6 ?? "unknown"],
             ["udp port", status.node.port.map(String.init) ?? "unknown"],
             ["version", status.node.version],
@@ -34,7 +40,7 @@ struct StatusCommand: AsyncParsableCommand, NodeCommand {
         if let dht = status.dht { rows.insert(["dht", describe(dht)], at: rows.count - 1) }
         if let exit = status.exit { rows.append(["exit", exit.words]) }
         if let families = status.node.exit, !families.isEmpty {
-            rows.append(["exit", "offered to members, " + families.joined(separator: " and ")])
+            rows.append(["exit", "advertised to members, " + families.joined(separator: " and ")])
         }
         for route in status.routes ?? [] { rows.append(["route", route.words]) }
         for guest in status.guests ?? [] { rows.append(["guest", guest.words]) }
@@ -64,7 +70,7 @@ struct StatusCommand: AsyncParsableCommand, NodeCommand {
 
     private func describe(_ dht: DHTModel) -> String {
         guard dht.mode != "off" else { return "off" }
-        let role = dht.mode == "public" && !dht.reachable ? ", only asking" : ""
+        let role = dht.mode == "public" && !dht.reachable ? ", client only" : ""
         return "\(dht.mode), \(dht.nodesIPv4 + dht.nodesIPv6) nodes\(role)"
     }
 }

@@ -6,12 +6,19 @@ import MeshNode
 
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Make a token, see what one grants, make it weaker.",
+        commandName: "token", abstract: "Create, inspect and restrict tokens.",
+        discussion: """
+            Examples:
+
+              edgevpn-swift token new --nodes 3 > token
+              edgevpn-swift token show --token-file token
+            """,
         subcommands: [TokenNewCommand.self, Show.self, Grow.self, Voter.self])
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "show", abstract: "Show what a token grants, without its secrets.")
+            commandName: "show",
+            abstract: "Show a token's settings and permissions, without its secrets.")
 
         @OptionGroup var token: TokenOptions
         @OptionGroup var output: OutputOptions
@@ -25,10 +32,11 @@ struct TokenCommand: AsyncParsableCommand {
     struct Grow: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "grow",
-            abstract: "Print the token for machines that come later: they join and never vote.",
+            abstract: "Print a token that lets additional machines join but not vote.",
             discussion: """
-                The founding policy counts the machines that may ever vote. Give the first ones \
-                the founding token, and every later one what this prints.
+                The bootstrap policy limits how many machines can ever vote. Use the original \
+                token on the first machines, and the token that this command prints on every \
+                machine that you add later.
                 """)
 
         @OptionGroup var token: TokenOptions
@@ -43,19 +51,26 @@ extension TokenCommand {
     struct Voter: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "voter",
-            abstract: "Print a token that names one machine a voter, in mode voters.",
+            abstract: "Print a token that makes one machine a voter. Requires the admin key.",
             discussion: """
-                In mode voters no key in the token can make a voter; the admin key names each one. \
-                Run `id` on the machine, then this where the admin key is. Give the machine what \
-                it prints, or name all voters one after the other and give every machine the \
-                last one: only the named machines can use it to vote.
+                With `--genesis voters`, the token alone cannot make a machine a voter: you \
+                authorize each voter with the admin key. Run `edgevpn-swift id` on the machine, \
+                then run this command where you keep the admin key, and copy the printed token to \
+                the machine.
+
+                You can also add all voters in turn, passing each printed token to the next \
+                command, and copy the last token to every machine. Only the listed machines can \
+                vote with it.
                 """)
 
-        @Argument(help: ArgumentHelp("The machine's node id.", valueName: "id"))
+        @Argument(help: ArgumentHelp("The machine's node ID.", valueName: "id"))
         var id: String
 
         @Option(
-            name: .long, help: ArgumentHelp("The file of `token new`.", valueName: "file"))
+            name: .long,
+            help: ArgumentHelp(
+                "Read the admin key from this file, which `token new --admin-key` created.",
+                valueName: "file"))
         var adminKey: String
 
         @OptionGroup var token: TokenOptions
@@ -63,15 +78,15 @@ extension TokenCommand {
         func run() throws {
             guard let bytes = [UInt8](hex: id), let key = Bytes32(bytes) else {
                 throw CommandFailure.mistake(
-                    "ID", "a node id has 64 hexadecimal digits",
+                    "ID", "a node ID must have 64 hexadecimal digits",
                     fix: "run `edgevpn-swift id` on that machine")
             }
             let token = try token.read()
             guard token.policy?.mode == .voters else {
                 throw CommandFailure.mistake(
-                    "--token-file", "this token's machines vote without being named",
-                    fix: "make one with `edgevpn-swift token new --genesis voters --nodes T "
-                        + "--admin-key FILE`")
+                    "--token-file", "this token does not use a list of voters",
+                    fix: "create one with `edgevpn-swift token new --genesis voters --nodes "
+                        + "COUNT --admin-key FILE`")
             }
             let admin = try AdminKeyFile.read(adminKey)
             let granted: NetworkToken
@@ -79,17 +94,19 @@ extension TokenCommand {
                 granted = try token.granting(voter: NodeID(key), rootKey: admin.rootKey)
             } catch .badField {
                 throw CommandFailure.refused(
-                    "the token names as many voters as a policy can have",
-                    fix: "begin with the token of `edgevpn-swift token new` again")
+                    "the token already lists the maximum number of voters",
+                    fix: "start again from the token that `edgevpn-swift token new` printed")
             } catch {
                 throw CommandFailure.mistake(
-                    "--admin-key", "this key is another mesh's",
-                    fix: "use the file that was made together with the token")
+                    "--admin-key", "this admin key belongs to a different mesh",
+                    fix: "use the admin key that was created with this mesh's token")
             }
             if let policy = token.policy, granted.voterGrants.count > policy.identityLimit {
                 throw CommandFailure.refused(
-                    "the policy lets \(policy.identityLimit) machines vote, replaced ones included",
-                    fix: "name fewer voters; more would stop the founding with an alarm")
+                    "the bootstrap policy allows \(policy.identityLimit) voters, including "
+                        + "replaced machines",
+                    fix: "list fewer voters; exceeding the limit would stop the bootstrap "
+                        + "with an alarm")
             }
             print(granted.text)
         }
@@ -165,7 +182,8 @@ struct TokenSummary: Codable {
 
     var text: String {
         var rows = [
-            ["mesh", "\(name) (\(meshID))"], ["root key", root], ["ipv4 plan", ipv4Plan],
+            ["mesh", "\(name) (\(meshID))"], ["admin public key", root],
+            ["address range", ipv4Plan],
             ["mtu", "\(mtu)"], ["dht", dht], ["epoch", "\(epoch)"],
             ["peers", peers.isEmpty ? "none" : peers.joined(separator: ", ")],
             ["grants", grants.joined(separator: ", ")],
@@ -173,25 +191,27 @@ struct TokenSummary: Codable {
         for issuer in issuers { rows.append(["issuer", issuer]) }
         if let founder {
             rows.append([
-                "founding",
-                "machine \(founder.prefix(8)) founds the cluster, every other one joins",
+                "bootstrap",
+                "node \(founder.prefix(8)) bootstraps the cluster, and all other nodes join it",
             ])
         } else if let policy {
             rows.append([
-                "founding",
+                "bootstrap",
                 "\(policy.mode), \(policy.nodes) voters of which \(policy.quorum) must agree, "
                     + "\(policy.diskLosses) may lose their disk, \(policy.servers) servers",
             ])
         } else {
-            rows.append(["founding", "refused: the token has no policy (token new --nodes N)"])
+            rows.append([
+                "bootstrap", "disabled: the token has no bootstrap policy (see token new --nodes)",
+            ])
         }
         if let voters {
-            rows.append(["voters", voters.isEmpty ? "none named" : voters.joined(separator: ", ")])
+            rows.append(["voters", voters.isEmpty ? "none listed" : voters.joined(separator: ", ")])
         }
         if isPredecessors == true {
             rows.append([
-                "made from",
-                "a token of edgevpn; there is no admin key, since every holder could derive it",
+                "derived from",
+                "an edgevpn token; there is no admin key, because any token holder could derive it",
             ])
         }
         rows.append(["secrets", "discovery, admission, issuer keys (not shown)"])

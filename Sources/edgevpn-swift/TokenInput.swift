@@ -9,14 +9,16 @@ struct TokenOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The token. Better: --token-file or EDGEVPN_TOKEN, which no other user can read.",
+            "Use this token. Prefer --token-file or EDGEVPN_TOKEN, because other users can "
+                + "read the command line.",
             valueName: "token"))
     var token: String?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "A file that holds the token; /dev/fd/N and /dev/stdin work.", valueName: "file"))
+            "Read the token from this file. /dev/fd/N and /dev/stdin also work.", valueName: "file")
+    )
     var tokenFile: String?
 
     /// The token that the user means, from the flags or the environment.
@@ -27,8 +29,8 @@ struct TokenOptions: ParsableArguments {
         if let tokenFile {
             guard text == nil else {
                 throw .mistake(
-                    "--token-file", "both a token and a token file are given",
-                    fix: "give one of them")
+                    "--token-file", "both a token and a token file are specified",
+                    fix: "use only one of them")
             }
             return try parseToken(inFile: tokenFile, path: "--token-file")
         }
@@ -39,9 +41,9 @@ struct TokenOptions: ParsableArguments {
         }
         guard let text else {
             throw .mistake(
-                "--token-file", "no token is given",
-                fix: "give --token-file FILE or EDGEVPN_TOKEN; `edgevpn-swift token new` makes a "
-                    + "token")
+                "--token-file", "no token is specified",
+                fix: "pass --token-file FILE or set EDGEVPN_TOKEN; to create a token, run "
+                    + "`edgevpn-swift token new --nodes 3 > token`")
         }
         return try parseToken(text, path: path)
     }
@@ -75,10 +77,11 @@ func tokenText(inFile file: String, path: String) throws(CommandFailure) -> Stri
     } catch {
         if (try? parseToken(file, path: path)) != nil || file.contains(NetworkToken.prefix) {
             throw .mistake(
-                path, "this is a token, and a file's name belongs here",
-                fix: "save the token in a file and name that, or give it in EDGEVPN_TOKEN")
+                path, "expected a file name, but this is a token",
+                fix: "save the token in a file and pass its path, or set EDGEVPN_TOKEN")
         }
-        throw .mistake(path, "\(file) cannot be read: \(error.reason)", fix: "name a readable file")
+        throw .mistake(
+            path, "\(file) cannot be read: \(error.reason)", fix: "specify a readable file")
     }
 }
 

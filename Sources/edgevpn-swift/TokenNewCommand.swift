@@ -11,88 +11,118 @@ import Storage
 
 struct TokenNewCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "new", abstract: "Make a mesh: prints exactly one line, its token.",
+        commandName: "new", abstract: "Create a mesh and print its token on one line.",
         discussion: """
-            Run it as root on a machine that will be a member: that machine founds the cluster, and \
-            any number of others join it with the same token. Elsewhere say --nodes COUNT: the \
-            machines then elect the founder.
+            Pass --nodes COUNT to let the machines elect the founder, which is the node that \
+            bootstraps the cluster. You can then run this command anywhere.
+
+            Without --nodes, run it as root on a machine that will join the mesh. That machine \
+            becomes the founder, and any number of other machines can join with the same token.
+
+            Examples:
+
+              edgevpn-swift token new --nodes 3 > token
+              edgevpn-swift token new --nodes 3 --admin-key admin.key > token
+              edgevpn-swift token new --no-bootstrap --dht off > token
             """)
 
-    @Option(name: .long, help: "The mesh's name, the first label of its DNS zone.")
+    @Option(name: .long, help: "Set the mesh name, which is the first label of its DNS zone.")
     var name = "mesh"
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Elect the founder among so many machines, instead of naming this one.",
+            "Elect the founder among this many machines, instead of using this machine.",
             valueName: "count"))
     var nodes: String?
 
-    @Flag(name: .long, help: "This machine founds no cluster with the token.")
+    @Flag(
+        name: [.customLong("no-bootstrap"), .customLong("no-found")],
+        help: "Do not make this machine the founder. Without --nodes, the mesh has no cluster.")
     var noFound = false
 
     @Option(
         name: .long,
-        help: ArgumentHelp("The state directory that `up` will use here.", valueName: "dir"))
+        help: ArgumentHelp(
+            "Store the founder's identity in this state directory. Pass the same one to `up`.",
+            valueName: "dir"))
     var stateDir: String?
 
     @Option(
         name: .long,
-        help: ArgumentHelp("Servers of the datastore: odd. Default 3, or 1 with --nodes 1 or 2."))
+        help: ArgumentHelp(
+            "Set the number of datastore servers, which must be odd. (default: 3, or 1 "
+                + "with --nodes 1 or 2)"))
     var servers: String?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Voters that may lose their disk, in the mesh's whole life until it has a cluster. "
-                + "Default 1, or 0 for one node.", valueName: "count"))
+            "Tolerate this many voters losing their disk, in total, before the cluster is "
+                + "bootstrapped. (default: 1, or 0 with --nodes 1)", valueName: "count"))
     var diskLosses: String?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "When voters give up on a silent founder: manual, or after MINUTES.",
+            "Replace an unresponsive founder manually, or automatically after this many minutes.",
             valueName: "manual|minutes"))
     var takeover = "manual"
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Who may found: count, voters, designated:ID, single or external.",
+            "Select which nodes can bootstrap the cluster: count, voters, designated:ID, "
+                + "single or external.",
             valueName: "mode"))
     var genesis: String?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The overlay's IPv4 block. Default: one of 10.0.0.0/8 that few networks use.",
+            "Set the mesh's IPv4 address range. (default: a rarely used range in 10.0.0.0/8)",
             valueName: "prefix"))
     var cidr: String?
 
-    @Option(name: .long, help: ArgumentHelp("Bytes, 1280 to 9000.", valueName: "bytes"))
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Set the mesh's MTU, from 1280 to 9000.", valueName: "bytes"))
     var mtu = "1420"
 
-    @Option(name: .long, help: "How machines may find each other far away: off, private, public.")
+    @Option(
+        name: .long,
+        help: """
+            Select the DHT for discovering nodes on other networks: off, private or public (the \
+            BitTorrent DHT).
+            """)
     var dht = "public"
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Where members may be found; may be repeated.", valueName: "host:port"))
+            "Add the address of a known member to the token. Can be repeated.",
+            valueName: "host:port"))
     var peer: [String] = []
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Keep the root key in this new file (0600).", valueName: "file"))
+            "Save the admin key to this new file (mode 0600).", valueName: "file"))
     var adminKey: String?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "A token of edgevpn or Kairos to derive the mesh from; everybody with it gets the same.",
+            "Derive the mesh from the edgevpn or Kairos token in this file. The same token "
+                + "always gives the same mesh.",
             valueName: "file"))
     var edgevpnToken: String?
+
+    mutating func validate() {
+        takeover = takeover.lowercased()
+        genesis = genesis?.lowercased()
+        dht = dht.lowercased()
+    }
 
     func run() throws {
         var problems: [ConfigProblem] = []
@@ -102,8 +132,9 @@ struct TokenNewCommand: ParsableCommand {
         if edgevpnToken != nil, adminKey != nil {
             problems.append(
                 ConfigProblem(
-                    path: "--admin-key", message: "a mesh from edgevpn's token has no admin key",
-                    fix: "leave one of the two out"))
+                    path: "--admin-key",
+                    message: "a mesh derived from an edgevpn token has no admin key",
+                    fix: "remove either --admin-key or --edgevpn-token"))
         }
         guard problems.isEmpty else { throw CommandFailure.mistakes(problems) }
         if let edgevpnToken {
@@ -120,7 +151,8 @@ struct TokenNewCommand: ParsableCommand {
                     try NetworkToken.make(request, random: &random)
                 }
         } catch {
-            throw CommandFailure.mistake("token new", "\(error)", fix: "see `token new --help`")
+            throw CommandFailure.mistake(
+                "token new", "\(error)", fix: "see `edgevpn-swift token new --help`")
         }
         try keep(made.rootKey, of: made.token)
         if let founder { try announce(founder, of: made.token) }
@@ -134,14 +166,15 @@ struct TokenNewCommand: ParsableCommand {
         } catch {
             throw CommandFailure.mistake(
                 "--edgevpn-token", "\(file) cannot be read: \(error.reason)",
-                fix: "name a readable file")
+                fix: "specify a readable file")
         }
         defer { zeroize(&bytes) }
         let text = String(decoding: bytes, as: UTF8.self)
         guard let token = try PredecessorToken.token(from: text, request: request) else {
             throw CommandFailure.mistake(
-                "--edgevpn-token", "\(file) holds no token of edgevpn or Kairos",
-                fix: "name a file with what `edgevpn -g -b` or `kairosctl generate-token` printed")
+                "--edgevpn-token", "\(file) does not contain an edgevpn or Kairos token",
+                fix: "specify a file with the output of `edgevpn -g -b` or `kairosctl "
+                    + "generate-token`")
         }
         return token
     }
@@ -151,12 +184,14 @@ struct TokenNewCommand: ParsableCommand {
         do throws(LocalFounder.Obstacle) {
             return try LocalFounder.find(stateDirectory: stateDir)
         } catch {
-            let problem = "no cluster is founded with this token, since \(error.text)"
-            let fix = "make it as root on a machine that will be a member, or add --nodes COUNT"
+            let problem = "this token cannot bootstrap a cluster, because \(error.text)"
+            let fix =
+                "add --nodes COUNT, or create the token as root on a machine that will "
+                + "join the mesh"
             guard servers == nil else {
                 throw CommandFailure.mistake("--servers", problem, fix: fix)
             }
-            printError("note: \(problem); for one, \(fix)")
+            printError("note: \(problem); if you need a cluster, \(fix)")
             return nil
         }
     }
@@ -170,8 +205,9 @@ struct TokenNewCommand: ParsableCommand {
             throw CommandFailure.operating("\(error)", fix: error.fix)
         }
         printError(
-            "note: this machine founds the cluster: start it with this token, too. Should it be "
-                + "installed anew before the cluster is ready, make a new token")
+            "note: this machine bootstraps the cluster, so start a node here with this "
+                + "token too. If you reinstall this machine before the cluster is ready, create "
+                + "a new token")
         printError(
             "note: leave \(founder.directory.path) out of disk images: it holds the founder's key, "
                 + "and copies that cannot reach each other would each bootstrap a cluster. For an "
@@ -186,13 +222,15 @@ struct TokenNewCommand: ParsableCommand {
         request.name = name
         if !NetworkToken.isValidName(name) {
             refuse(
-                "--name", "this cannot be a DNS label of at most 32",
-                "use lower-case letters, digits and inner hyphens")
+                "--name", "this is not a valid DNS label of at most 32 characters",
+                "use lowercase letters, digits and hyphens, with no hyphen at either end")
         }
         if let cidr {
             request.ipv4Plan = IPPrefix(cidr).flatMap { NetworkToken.isValidPlan($0) ? $0 : nil }
             if request.ipv4Plan == nil {
-                refuse("--cidr", "this is not an IPv4 block of 8 to 28 bits", "such as 10.1.0.0/16")
+                refuse(
+                    "--cidr", "this is not an IPv4 range from /8 to /28",
+                    "use a range such as 10.1.0.0/16")
             }
         } else if edgevpnToken == nil {
             // Everybody derives the same from a token of edgevpn.
@@ -203,18 +241,22 @@ struct TokenNewCommand: ParsableCommand {
         if let number = UInt16(mtu), (1_280...9_000).contains(number) {
             request.mtu = number
         } else {
-            refuse("--mtu", "this is not a number from 1280 to 9000", "1420 fits most networks")
+            refuse("--mtu", "this is not a number from 1280 to 9000", "1420 works on most networks")
         }
         if let mode = DHTMode.allCases.first(where: { "\($0)" == dht }) {
             request.dht = mode
         } else {
-            refuse("--dht", "this is not a mode", "give off, private or public")
+            refuse("--dht", "this is not a valid mode", "use off, private or public")
         }
         request.peerHints = peer
         for hint in peer where splitHostPort(hint) == nil || hint.utf8.count > 255 {
-            refuse("--peer", "\(hint.prefix(60)) is not HOST:PORT", "such as vpn.example.org:7777")
+            refuse(
+                "--peer", "\(hint.prefix(60)) is not HOST:PORT",
+                "use a value such as vpn.example.org:7777")
         }
-        if peer.count > 16 { refuse("--peer", "more than 16 hints", "a few are enough") }
+        if peer.count > 16 {
+            refuse("--peer", "a token can list at most 16 peers", "remove some; a few are enough")
+        }
         request.policy = isFounder ? nil : policy(&problems)
         if isFounder { checkFounderOptions(&problems) }
         return request
@@ -233,8 +275,9 @@ struct TokenNewCommand: ParsableCommand {
         ] where isGiven {
             problems.append(
                 ConfigProblem(
-                    path: option, message: "this is about machines that elect the founder",
-                    fix: "add --nodes COUNT, or leave it out"))
+                    path: option,
+                    message: "this option applies only when the machines elect the founder",
+                    fix: "add --nodes COUNT, or remove the option"))
         }
     }
 
@@ -243,7 +286,8 @@ struct TokenNewCommand: ParsableCommand {
             guard let text else { return nil }
             if let value = Int(text) { return value }
             problems.append(
-                ConfigProblem(path: option, message: "this is not a number", fix: "such as 3"))
+                ConfigProblem(
+                    path: option, message: "this is not a number", fix: "use a number such as 3"))
             return nil
         }
         let before = problems.count
@@ -261,7 +305,8 @@ struct TokenNewCommand: ParsableCommand {
                     ConfigProblem(
                         path: "--takeover",
                         message: "this is neither manual nor a number of minutes up to "
-                            + "\(GenesisPolicy.takeoverMaximum)", fix: "such as 30"))
+                            + "\(GenesisPolicy.takeoverMaximum)",
+                        fix: "use manual, or a number such as 30"))
             }
         }
         guard areNumbers else { return nil }
@@ -273,7 +318,7 @@ struct TokenNewCommand: ParsableCommand {
             for (option, _) in given {
                 problems.append(
                     ConfigProblem(
-                        path: option, message: "a founding policy needs the number of machines",
+                        path: option, message: "a bootstrap policy needs the number of machines",
                         fix: "add --nodes COUNT"))
             }
             return nil
@@ -285,20 +330,22 @@ struct TokenNewCommand: ParsableCommand {
             problems.append(
                 ConfigProblem(
                     path: "--takeover",
-                    message: "all \(limit) voters must agree, the silent founder included",
-                    fix: "allow fewer --disk-losses or more --nodes, or say manual"))
+                    message: "a takeover would need all \(limit) voters, including the "
+                        + "unresponsive founder",
+                    fix: "lower --disk-losses, raise --nodes, or use --takeover manual"))
         }
         if mode == .voters, adminKey == nil {
             problems.append(
                 ConfigProblem(
-                    path: "--admin-key", message: "in mode voters this key names every voter",
-                    fix: "name a new file for it"))
+                    path: "--admin-key",
+                    message: "--genesis voters needs an admin key to authorize each voter",
+                    fix: "add --admin-key FILE"))
         }
         for problem in policy.problems {
             problems.append(
                 ConfigProblem(
                     path: problem.option, message: problem.text,
-                    fix: "see docs/guides/bootstrap-policy.md"))
+                    fix: "see `edgevpn-swift token new --help`"))
         }
         return policy
     }
@@ -312,7 +359,7 @@ struct TokenNewCommand: ParsableCommand {
             }
             problems.append(
                 ConfigProblem(
-                    path: "--genesis", message: "a node id has 64 hexadecimal digits",
+                    path: "--genesis", message: "a node ID must have 64 hexadecimal digits",
                     fix: "run `edgevpn-swift id` on that machine"))
             return .count
         }
@@ -323,8 +370,8 @@ struct TokenNewCommand: ParsableCommand {
         default:
             problems.append(
                 ConfigProblem(
-                    path: "--genesis", message: "this is not a mode",
-                    fix: "give count, voters, designated:ID, single or external"))
+                    path: "--genesis", message: "this is not a valid mode",
+                    fix: "use count, voters, designated:ID, single or external"))
             return .count
         }
     }
@@ -333,15 +380,16 @@ struct TokenNewCommand: ParsableCommand {
     private func keep(_ rootKey: SigningKey, of token: NetworkToken) throws {
         guard let adminKey else {
             printError(
-                "warning: without --admin-key the root key is not kept; a reset of the founding "
-                    + "or the withdrawal of an issuer will need a new mesh")
+                "warning: the admin key is not saved without --admin-key; to reset the "
+                    + "cluster or revoke a machine or an issuer, you will have to create a new "
+                    + "mesh")
             return
         }
         let descriptor = open(adminKey, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
             throw CommandFailure.operating(
-                "\(adminKey) cannot be made: \(String(cString: strerror(errno)))",
-                fix: "name a file that does not exist yet, in a directory of yours")
+                "\(adminKey) cannot be created: \(String(cString: strerror(errno)))",
+                fix: "specify a file that does not exist yet, in a directory that you can write to")
         }
         defer { close(descriptor) }
         var text = Array(AdminKeyFile.text(rootKey: rootKey, meshID: token.meshID).utf8)
@@ -368,7 +416,7 @@ enum AdminKeyFile {
             bytes = try readFile(path, limit: 1_024)
         } catch {
             throw .mistake(
-                option, "\(path) cannot be read: \(error.reason)", fix: "name a readable file")
+                option, "\(path) cannot be read: \(error.reason)", fix: "specify a readable file")
         }
         defer { zeroize(&bytes) }
         let words = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace)
@@ -376,12 +424,13 @@ enum AdminKeyFile {
             var layout = [UInt8](base64URL: words[0].dropFirst(prefix.count)), layout.count == 53
         else {
             throw .mistake(
-                option, "\(path) holds no admin key",
-                fix: "name the file that `token new --admin-key` made")
+                option, "\(path) does not contain an admin key",
+                fix: "specify the file that `token new --admin-key` created")
         }
         defer { zeroize(&layout) }
         guard layout[0] == 1, sha256(Array(layout[..<49])).bytes.prefix(4) == layout[49...] else {
-            throw .mistake(option, "\(path) is garbled or cut off", fix: "use a copy of it")
+            throw .mistake(
+                option, "\(path) is corrupt or truncated", fix: "restore it from a backup")
         }
         let key = SigningKey(seed: SecretBytes(copying: Array(layout[17..<49])))
         return (key, Array(layout[1..<17]))

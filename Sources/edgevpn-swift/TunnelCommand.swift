@@ -9,39 +9,47 @@ struct TunnelCommand: ParsableCommand {
         commandName: "tunnel",
         abstract: "Run a plain WireGuard tunnel from a standard configuration file.",
         discussion: """
-            Takes what wg-quick(8) takes: default routes, DNS, Table, PreUp to PostDown. The file's \
-            lines for a shell run as root, so be sure whose file it is.
+            Accepts wg-quick(8) files, including default routes, DNS, Table, and the PreUp, \
+            PostUp, PreDown and PostDown hooks. The hooks run as root, so use only files that you \
+            trust.
+
+            Example:
+
+              edgevpn-swift tunnel --config /etc/wireguard/wg0.conf
             """)
 
-    @Option(name: .long, help: ArgumentHelp("The configuration file.", valueName: "file"))
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Read the WireGuard configuration from this file.", valueName: "file"))
     var config: String
 
-    @Option(name: .long, help: ArgumentHelp("The interface to make.", valueName: "name"))
+    @Option(
+        name: .long, help: ArgumentHelp("Create an interface with this name.", valueName: "name"))
     var interface = TunnelRuntime.usualInterfaceName
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Packet threads. Default 0: as many as suit this machine.", valueName: "count"))
+            "Set the number of packet threads; 0 selects it automatically.", valueName: "count"))
     var shards = "0"
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The library that encrypts packets: \(cipherLibraryWords). Default auto: the fastest "
-                + "here.", valueName: "library"))
+            "Select the packet encryption library: \(cipherLibraryWords). With auto, the "
+                + "fastest available library is used.", valueName: "library"))
     var packetCipher = "auto"
 
     func run() throws {
         guard let shards = shardCount(shards) else {
             throw CommandFailure.mistake(
-                "--shards", "\(self.shards) is no number of packet threads",
-                fix: "give 0 (automatic) to \(shardLimit)")
+                "--shards", "\(self.shards) is not a valid number of packet threads",
+                fix: "use a number from 0 (automatic) to \(shardLimit)")
         }
-        guard let library = cipherLibrary(packetCipher) else {
+        guard let library = cipherLibrary(packetCipher.lowercased()) else {
             throw CommandFailure.mistake(
-                "--packet-cipher", "\(packetCipher) is no library that encrypts packets",
-                fix: "give \(cipherLibraryWords)")
+                "--packet-cipher", "\(packetCipher) is not a supported encryption library",
+                fix: "use \(cipherLibraryWords)")
         }
         let bytes: [UInt8]
         do throws(ReadFailure) {
@@ -49,7 +57,7 @@ struct TunnelCommand: ParsableCommand {
         } catch {
             throw CommandFailure.mistake(
                 "--config", "\(config) cannot be read: \(error.reason)",
-                fix: "name a readable file")
+                fix: "specify a readable file")
         }
         let configuration: TunnelConfiguration
         do throws(ConfigProblems) {

@@ -9,9 +9,14 @@ struct UpCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "up", abstract: "Run this machine's node in the foreground.",
         discussion: """
-            Every option can also stand in the configuration file (without its dashes) and in the \
-            environment (EDGEVPN_ and its name in capitals). A flag beats the environment, and \
-            that beats the file.
+            Set each option as a flag (--log-level debug), an environment variable \
+            (EDGEVPN_LOG_LEVEL=debug) or a key in the configuration file (log-level: debug). \
+            Flags override the environment, and the environment overrides the file.
+
+            Examples:
+              edgevpn-swift up --token-file token
+              edgevpn-swift up --token-file token --cluster k3s
+              edgevpn-swift up --config /etc/edgevpn/config.yaml
             """)
 
     @OptionGroup var token: TokenOptions
@@ -64,7 +69,9 @@ struct UpCommand: AsyncParsableCommand {
     @Option(.cloudConfig, parsing: .upToNextOption) var cloudConfig: [Setting] = []
     @Option(
         name: .long,
-        help: ArgumentHelp("A YAML file with the same options.", valueName: "file"))
+        help: ArgumentHelp(
+            "Read options from this YAML file. (default: $EDGEVPN_CONFIG, if set)",
+            valueName: "file"))
     var config: String?
     @Option(.logLevel) var logLevel: Setting?
 
@@ -82,15 +89,17 @@ struct UpCommand: AsyncParsableCommand {
                 config.addressLength.map({ $0 >= token.ipv4Plan.length }) ?? true
             else {
                 throw CommandFailure.mistake(
-                    "--address", "the mesh's IPv4 plan is \(token.ipv4Plan)",
-                    fix: "choose an address of it, or leave it out")
+                    "--address",
+                    "the address is outside the mesh's address range \(token.ipv4Plan)",
+                    fix: "choose an address in that range, or remove --address")
             }
         }
         if config.interfaceName != nil, geteuid() != 0 {
             throw CommandFailure.operating(
-                "a TUN device needs root",
+                "creating a TUN interface requires root",
                 fix:
-                    "start as root; or say --interface none, and --proxy 127.0.0.1:1080 for programs"
+                    "run as root, or pass --interface none --proxy 127.0.0.1:1080 to reach "
+                    + "the mesh through a proxy"
             )
         }
         if config.api == NodeConfig.defaultAPI { config.api = UsualAPI.ofNode }
@@ -143,7 +152,7 @@ struct UpCommand: AsyncParsableCommand {
             return String(decoding: savedText(bytes), as: UTF8.self)
         } catch {
             throw CommandFailure.mistake(
-                place, "\(path) cannot be read: \(error.reason)", fix: "name a readable file")
+                place, "cannot read \(path): \(error.reason)", fix: "specify a readable file")
         }
     }
 
@@ -187,8 +196,9 @@ struct UpCommand: AsyncParsableCommand {
             return try parseToken(inFile: Installation.token, path: Installation.token)
         }
         throw CommandFailure.mistake(
-            "--token-file", "no token is given",
-            fix: "give --token-file FILE or EDGEVPN_TOKEN; `edgevpn-swift token new` makes a token")
+            "--token-file", "no token was provided",
+            fix: "pass --token-file FILE or set EDGEVPN_TOKEN; to create a token, run "
+                + "`edgevpn-swift token new --nodes 3 > token`")
     }
 }
 

@@ -10,41 +10,55 @@ import Operations
 struct WithdrawCommand: AsyncParsableCommand, NodeCommand {
     static let operations: [any NodeOperation.Type] = [RevokeMembership.self]
     static let configuration = CommandConfiguration(
-        commandName: "withdraw",
-        abstract: "Take membership back from machines, from an issuer, or from earlier epochs.",
+        commandName: "revoke",
+        abstract: "Revoke machines, issuers or earlier epochs. Requires the admin key.",
         discussion: """
-            Every node that hears of it ends its sessions with the machine, forgets its entries and \
-            its name, and tells others; it cannot be undone. A stolen machine that also holds the \
-            token can make itself a new identity: then withdraw the token's issuer as well.
-            """)
+            Every node that receives the revocation closes its sessions with the machine, deletes \
+            the machine's ledger entries and DNS name, and forwards the revocation to its peers. \
+            You cannot undo a revocation.
 
-    @Argument(help: "Machines: a node id, the beginning of one, or a hostname.")
+            A stolen machine that also has the token can create a new identity. In that case, \
+            revoke the token's issuer as well.
+
+            Example:
+
+              edgevpn-swift revoke laptop --admin-key admin.key
+            """,
+        aliases: ["withdraw"])
+
+    @Argument(help: "The machines to revoke, by hostname, node ID or node ID prefix.")
     var machines: [String] = []
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Only certificates up to this serial. Default: every one of the machine.",
+            "Revoke only certificates up to this serial number. (default: all of the "
+                + "machine's certificates)",
             valueName: "number"))
     var serial: UInt64?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "An issuer's public key: all whom it certified.", valueName: "id"))
+            "Revoke the issuer with this public key, and every machine that it certified.",
+            valueName: "id"))
     var issuer: [String] = []
 
     @Option(
         name: .long,
-        help: ArgumentHelp("All certificates of earlier epochs.", valueName: "number"))
+        help: ArgumentHelp(
+            "Revoke all certificates from epochs before this one.", valueName: "number"))
     var beforeEpoch: UInt32?
 
     @Option(
         name: .long,
-        help: ArgumentHelp("The file that `token new --admin-key` made.", valueName: "file"))
+        help: ArgumentHelp(
+            "Read the admin key from this file, which `token new --admin-key` created.",
+            valueName: "file"))
     var adminKey: String
 
-    @Flag(name: .long, help: "Also withdraw an issuer or an epoch, which may be everybody.")
+    @Flag(
+        name: .long, help: "Confirm --issuer or --before-epoch, which can lock out every machine.")
     var force = false
 
     @OptionGroup var node: NodeOptions
@@ -59,13 +73,13 @@ struct WithdrawCommand: AsyncParsableCommand, NodeCommand {
     func run() async throws {
         guard !machines.isEmpty || !issuer.isEmpty || beforeEpoch != nil else {
             throw CommandFailure.mistake(
-                "withdraw", "nothing to withdraw is named",
-                fix: "name machines, --issuer ID or --before-epoch NUMBER")
+                "revoke", "nothing to revoke is specified",
+                fix: "specify machines, --issuer ID or --before-epoch NUMBER")
         }
         guard force || (issuer.isEmpty && beforeEpoch == nil) else {
             throw CommandFailure.refused(
-                "an issuer or an epoch may be that of every machine, this one included",
-                fix: "add --force when that is what you mean")
+                "revoking an issuer or an epoch can lock out every machine, including this one",
+                fix: "add --force to revoke it anyway")
         }
         let key = try AdminKeyFile.read(adminKey)
         let client = try node.client()
@@ -81,7 +95,9 @@ struct WithdrawCommand: AsyncParsableCommand, NodeCommand {
         if let beforeEpoch { list.raiseMinimumEpoch(to: beforeEpoch) }
         guard list.serials.count + list.issuers.count <= RevocationList.limit else {
             throw CommandFailure.mistake(
-                "withdraw", "more than \(RevocationList.limit) names at once", fix: "call it twice")
+                "revoke",
+                "cannot revoke more than \(RevocationList.limit) machines and issuers at once",
+                fix: "split the list across several commands")
         }
         let value = list.encode()
         let entry = LedgerEntry.policy(
@@ -90,20 +106,20 @@ struct WithdrawCommand: AsyncParsableCommand, NodeCommand {
         _ = try await client.ask(RevokeMembership(signedEntry: entry.encode()))
         let answer = Answer(machines: withdrawn, issuers: issuer, beforeEpoch: beforeEpoch)
         try output.show(answer) {
-            (withdrawn.map { "machine \($0) withdrawn" }
-                + issuer.map { "issuer \($0) withdrawn" }
-                + (beforeEpoch.map { ["epochs before \($0) withdrawn"] } ?? []))
+            (withdrawn.map { "machine \($0) revoked" }
+                + issuer.map { "issuer \($0) revoked" }
+                + (beforeEpoch.map { ["epochs before \($0) revoked"] } ?? []))
                 .joined(separator: "\n")
         }
     }
 
     /// A machine that the node knows, or any by its full id.
     private func resolve(_ name: String, in status: StatusModel) throws(CommandFailure) -> NodeID {
-        if name.utf8.count == 64 { return try nodeID(name, option: "withdraw") }
+        if name.utf8.count == 64 { return try nodeID(name, option: "revoke") }
         guard name.lowercased() != status.node.hostname.lowercased() else {
             throw .mistake(
-                "withdraw", "\(name) is the machine that is asked",
-                fix: "ask another one with --api, or give the full node id")
+                "revoke", "\(name) is the node that this command is connected to",
+                fix: "connect to another node with --api, or specify the full node ID")
         }
         let matches = status.peers.filter {
             $0.hostname?.lowercased() == name.lowercased()
@@ -111,19 +127,20 @@ struct WithdrawCommand: AsyncParsableCommand, NodeCommand {
         }
         guard matches.count == 1, let match = matches.first else {
             throw .mistake(
-                "withdraw",
+                "revoke",
                 matches.isEmpty
-                    ? "no machine is known as \(name.prefix(80))"
-                    : "several machines are known as \(name.prefix(80))",
-                fix: "give the node id; `edgevpn-swift peers --json` lists them")
+                    ? "no known machine matches \(name.prefix(80))"
+                    : "several machines match \(name.prefix(80))",
+                fix: "specify the node ID; run `edgevpn-swift peers --json` to list the IDs")
         }
-        return try nodeID(match.id, option: "withdraw")
+        return try nodeID(match.id, option: "revoke")
     }
 
     private func nodeID(_ text: String, option: String) throws(CommandFailure) -> NodeID {
         guard let bytes = [UInt8](hex: text.lowercased()), let id = Bytes32(bytes) else {
             throw .mistake(
-                option, "\(text.prefix(80)) is not an id", fix: "an id has 64 hexadecimal digits")
+                option, "\(text.prefix(80)) is not a valid ID",
+                fix: "use an ID of 64 hexadecimal digits")
         }
         return NodeID(id)
     }

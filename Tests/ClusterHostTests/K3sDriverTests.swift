@@ -267,7 +267,8 @@ import Testing
                 == .foundingFailed(
                     generation: 1, reason: "k3s ended: panic: tocommit(14) is out of range"))
         machine.put("crash", "out of disk\n")
-        #expect(machine.found() == .foundingFailed(generation: 1, reason: "k3s ended: out of disk"))
+        #expect(
+            machine.found() == .foundingFailed(generation: 1, reason: "k3s exited: out of disk"))
     }
 
     @Test func onlyK3sGetsTheProxyAndItBypassesItForTheCluster() throws {

@@ -104,7 +104,7 @@ import Testing
         run(["/bin/rm", "-rf", mesh.path(0, "etcd")])
         mesh.crash(0)
         #expect(
-            mesh.run { $0.view(0).reason.contains("data on this machine is lost") },
+            mesh.run { $0.view(0).reason.contains("data is missing on this machine") },
             "\(mesh.story)")
         #expect(!mesh.view(0).isServing)
         #expect(record(of: 0, in: mesh).contains("phase=server"), "its disk may be mounted late")

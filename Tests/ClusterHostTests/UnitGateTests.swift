@@ -118,7 +118,8 @@ import Testing
             Issue.record("a later file changed what all servers share")
             return
         }
-        #expect(reason.contains("`cluster-cidr`") && reason.contains("genesis record"), "\(reason)")
+        #expect(
+            reason.contains("`cluster-cidr`") && reason.contains("certified settings"), "\(reason)")
         write(late, "")
         #expect(machine.mayStart())
         // What the founder left at K3s' default stays there.

@@ -84,7 +84,7 @@ import Testing
         mesh.foundByNode0()
         mesh.run(for: .seconds(120)) { _ in false }
         #expect(mesh.view(1).phase == .joining)
-        #expect(mesh.view(1).reason.contains("all places for servers are taken"))
+        #expect(mesh.view(1).reason.contains("all server slots are in use"))
         #expect(mesh.view(0).members.count == 1)
     }
 
@@ -110,7 +110,7 @@ import Testing
         #expect(mesh.store.running[1] != nil)
         mesh.run(for: .seconds(20)) { _ in false }
         #expect(mesh.store.running[1] == nil, "the datastore ran past the deadline")
-        #expect(mesh.view(0).reason.contains("READY was not certified in time"))
+        #expect(mesh.view(0).reason.contains("the bootstrap was not certified in time"))
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 2, agents: 0) })
         #expect(mesh.hosts[0].setAside == [])

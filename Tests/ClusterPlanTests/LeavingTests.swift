@@ -106,7 +106,7 @@ import Testing
         mesh.hosts[1].local = .foreign(caHash: foreign)
         mesh.foundByNode0()
         let told = mesh.run(for: .seconds(120)) { mesh in
-            mesh.view(0).reason.contains("this mesh did not found")
+            mesh.view(0).reason.contains("this mesh did not bootstrap")
                 && mesh.view(0).members.count == 1
         }
         #expect(told, "\(mesh.story)")
@@ -118,6 +118,6 @@ import Testing
         mesh.restart(1)
         let joined = mesh.run(for: .seconds(300)) { $0.isComplete(servers: 2, agents: 0) }
         #expect(joined, "\(mesh.story)")
-        #expect(!mesh.view(0).reason.contains("did not found"), "\(mesh.view(0).reason)")
+        #expect(!mesh.view(0).reason.contains("did not bootstrap"), "\(mesh.view(0).reason)")
     }
 }

@@ -57,7 +57,7 @@ import Testing
         _ = silent.advance(view(.check, .done), at: begin)
         #expect(silent.advance(view(.replace, .working), at: begin + .seconds(899)) == nil)
         #expect(silent.advance(view(.replace, .working), at: begin + .seconds(901))?.phase == .over)
-        #expect(silent.stage == .failed("n2 does not come back"))
+        #expect(silent.stage == .failed("n2 did not become ready again"))
 
         var broken = run()
         _ = broken.advance(view(.check, .done), at: begin)

@@ -22,16 +22,16 @@ import Testing
             ("one snapshot is late", report { $0.newestSnapshot = now - 24 * 3_600 }, []),
             (
                 "two are missing", report { $0.newestSnapshot = now - 3 * day },
-                ["the last snapshot of the datastore on n1 is 3 days old"]
+                ["the latest datastore snapshot on n1 is 3 days old"]
             ),
             ("just founded", report { ($0.newestSnapshot, $0.since) = (nil, now - 3_600) }, []),
             (
                 "never one", report { $0.newestSnapshot = nil },
-                ["the last snapshot of the datastore on n1 is missing"]
+                ["the latest datastore snapshot on n1 is missing"]
             ),
             (
                 "switched off", report { $0.takesSnapshots = false },
-                ["n1 takes no snapshots of the datastore"]
+                ["datastore snapshots are disabled on n1"]
             ),
             (
                 "once a week",
@@ -41,19 +41,19 @@ import Testing
             ("in 31 days", report { $0.certificatesEnd = now + 31 * day }, []),
             (
                 "in 29 days", report { $0.certificatesEnd = now + 29 * day },
-                ["certificates of K3s on n1 end in 29 days"]
+                ["K3s certificates on n1 expire in 29 days"]
             ),
             (
                 "over", report { $0.certificatesEnd = now - 1 },
-                ["certificates of K3s on n1 have ended"]
+                ["K3s certificates on n1 have expired"]
             ),
             (
                 "the authority", report { $0.authorityEnds = now + 2 * day },
-                ["the cluster's authority ends in 2 days"]
+                ["the cluster CA expires in 2 days"]
             ),
             (
                 "no images", report { $0.lacksImages = true },
-                ["K3s on n1 has no container images and can fetch none"]
+                ["K3s on n1 has no container images and cannot pull any"]
             ),
             ("an agent", report { ($0.newestSnapshot, $0.since) = (nil, nil) }, []),
             ("the clock says 1970", report { $0.newestSnapshot = now + 9 * day }, []),
@@ -68,7 +68,7 @@ import Testing
         #expect(UpkeepReport.versionFinding(same) == nil)
         #expect(
             UpkeepReport.versionFinding(same + [("d", "v1.31.1+k3s1")])?.problem
-                == "K3s is v1.31.1+k3s1 on d and v1.32.4+k3s1 on a, b")
+                == "K3s versions differ: v1.31.1+k3s1 on d and v1.32.4+k3s1 on a, b")
     }
 
     @Test func reportsSurviveLaterFieldsAndWildNumbers() throws {

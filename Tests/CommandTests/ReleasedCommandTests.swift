@@ -12,36 +12,13 @@ struct ReleasedCommandTests {
         }
     }
 
-    private struct Help: Decodable {
-        struct Command: Decodable {
-            var commandName: String
-            var arguments: [Argument]?
-            var subcommands: [Command]?
-        }
-
-        struct Argument: Decodable {
-            struct Name: Decodable {
-                var kind: String
-                var name: String
-            }
-
-            var kind: String
-            var names: [Name]?
-            var isOptional: Bool
-            var isRepeating: Bool
-        }
-
-        var command: Command
-    }
-
     @Test("Every command takes the flags and the arguments that it took")
     func flags() throws {
-        let dump = try Program.run(["--experimental-dump-help"])
-        let help = try JSONDecoder().decode(Help.self, from: Data(dump.output.utf8))
+        let root = try CommandHelp.root()
         for line in try Self.lines("commands.txt") {
-            var command = help.command
+            var command = root
             var words = line[...]
-            while let next = command.subcommands?.first(where: { $0.commandName == words.first }) {
+            while let next = words.first.flatMap(command.subcommand(named:)) {
                 command = next
                 words.removeFirst()
             }

@@ -7,20 +7,22 @@ struct SimulateCommandTests {
         try Program.withDirectory { directory in
             let log = "\(directory)/run.log"
             let first = try Program.run(["simulate", "--seed", "42", "--log", log])
-            #expect(first.code == 0 && first.output.contains("may found generation 1"))
-            #expect(first.lines.last?.hasSuffix("every rule holds") == true)
+            #expect(first.code == 0 && first.output.contains("may bootstrap generation 1"))
+            #expect(first.lines.last?.hasSuffix("all invariants hold") == true)
             let again = try Program.run(["simulate", "--replay", log])
-            #expect(again.code == 0 && again.output.contains("the same run"))
+            #expect(again.code == 0 && again.output.contains("the replay matches the log"))
             #expect(again.lines.dropLast(2) == first.lines.dropLast())
             let beginning = try Program.run(["simulate", "--seed", "42", "--steps", "100"])
-            #expect(beginning.lines.last == "100 events; every rule holds")
+            #expect(beginning.lines.last == "100 events; all invariants hold")
             let json = try Program.run(["simulate", "--seed", "42", "--json"])
             let read = try JSONSerialization.jsonObject(with: Data(json.output.utf8))
             #expect((read as? [String: Any])?["lines"] is [String])
         }
     }
 
-    @Test(arguments: ["leases", "nodes"]) func otherWorldsTellTheirStories(world: String) throws {
+    @Test(arguments: ["leases", "nodes", "Leases"]) func otherWorldsTellTheirStories(world: String)
+        throws
+    {
         let outcome = try Program.run(["simulate", "--seed", "3", "--world", world])
         #expect(outcome.code == 0 && outcome.lines.count > 10, "\(outcome.errors)")
     }
@@ -35,7 +37,7 @@ struct SimulateCommandTests {
             // A machine that stopped in the middle of a line.
             try Data(lines.dropLast(3).utf8).write(to: URL(fileURLWithPath: file))
             let resumed = try Program.run(begin + ["1600"])
-            #expect(resumed.code == 0 && resumed.output.hasPrefix("1600 worlds"))
+            #expect(resumed.code == 0 && resumed.output.hasPrefix("1600 scenarios"))
             #expect(try Program.run(begin + ["1600", "--world", "leases"]).code == 2)
         }
     }

@@ -36,7 +36,7 @@ import Testing
             (["192.168.1.0/24="], "LAN=ADVERTISED"),
             (["=10.201.1.0/24"], "LAN=ADVERTISED"),
             (["\(route)=10.201.2.0/24"], "LAN=ADVERTISED"),
-            (["192.168.1.0/24=127.0.0.0/24"], "a router can forward to"),
+            (["192.168.1.0/24=127.0.0.0/24"], "a routable subnet"),
             (["192.168.1.0/24=10.201.0.0/16"], "differ in length"),
             (["192.168.1.0/24=fd99::/24"], "between IPv4 and IPv6"),
             ([route, "192.168.2.0/24=10.201.1.0/24"], "advertised prefixes"),

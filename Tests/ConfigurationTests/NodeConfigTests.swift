@@ -84,23 +84,23 @@ struct NodeConfigTests {
 
     @Test(
         arguments: [
-            ([.offerExit: ["true"], .exitNode: ["rita"]], "cannot be one"),
-            ([.exitFallback: ["direct"]], "no exit node is named"),
+            ([.offerExit: ["true"], .exitNode: ["rita"]], "cannot both use and be"),
+            ([.exitFallback: ["direct"]], "requires an exit node"),
             ([.exitNode: ["rita"], .exitFallback: ["open"]], "block or direct"),
-            ([.exitNode: ["rita"], .interface: ["none"]], "there is no device"),
-            ([.route: ["0.0.0.0/0"]], "no default route"),
+            ([.exitNode: ["rita"], .interface: ["none"]], "requires a mesh interface"),
+            ([.route: ["0.0.0.0/0"]], "not a default route"),
             ([.route: ["127.0.0.0/8"]], "127.0.0.0/8"),
-            ([.acceptRoutes: ["some"]], "off, all or networks"),
-            ([.acceptRoutes: ["off", "10.0.0.0/8"]], "off stands beside others"),
-            ([.route: ["10.9.0.0/16"], .interface: ["none"]], "there is no device"),
-            ([.route: (0..<17).map { "10.9.\($0).0/24" }], "17 networks are offered"),
-            ([.routeDNS: ["home.lan=192.168.7.1"]], "192.168.7.1 is in no network"),
+            ([.acceptRoutes: ["some"]], "off, all or prefixes"),
+            ([.acceptRoutes: ["off", "10.0.0.0/8"]], "off cannot be combined"),
+            ([.route: ["10.9.0.0/16"], .interface: ["none"]], "requires a mesh interface"),
+            ([.route: (0..<17).map { "10.9.\($0).0/24" }], "advertised subnets (17)"),
+            ([.routeDNS: ["home.lan=192.168.7.1"]], "192.168.7.1 is not in a subnet"),
             ([.routeDNS: ["home.lan"], .route: ["192.168.7.0/24"]], "SUFFIX=ADDRESS"),
             (
                 [
                     .route: ["192.168.7.0/24"],
                     .routeDNS: (0..<20).map { "site\($0).home.lan=192.168.7.1" },
-                ], "so many suffixes"
+                ], "suffixes are too large"
             ),
         ] as [([NodeOption: [String]], String)])
     func aNetworkThatCannotBeSharedIsRefused(flags: [NodeOption: [String]], problem: String) {
@@ -306,7 +306,7 @@ struct NodeConfigTests {
             #expect(
                 found.count == 1
                     && found.first?.hasSuffix(
-                        "give none, etcd, k3s, k0s (experimental) or exec:/PATH") == true,
+                        "use none, etcd, k3s, k0s (experimental) or exec:/PATH") == true,
                 "\(found)")
         }
     }
@@ -361,10 +361,12 @@ struct NodeConfigTests {
             flags: [.api: ["nowhere"]])
         #expect(found.count == 7)
         for expected in [
-            "/etc/node.yaml:1: listen is \"high\"", "/etc/node.yaml:2: unknown key hostnam",
-            "/etc/node.yaml:3: unknown key mtu", "/etc/node.yaml:5: hostname stands twice",
-            "EDGEVPN_ROLE: role is \"boss\"", "EDGEVPN_DNS_ZON: unknown environment variable",
-            "--api: api is \"nowhere\"",
+            "/etc/node.yaml:1: invalid value \"high\" for listen",
+            "/etc/node.yaml:2: unknown key hostnam",
+            "/etc/node.yaml:3: unknown key mtu", "/etc/node.yaml:5: duplicate key \"hostname\"",
+            "EDGEVPN_ROLE: invalid value \"boss\" for role",
+            "EDGEVPN_DNS_ZON: unknown environment variable",
+            "--api: invalid value \"nowhere\" for api",
         ] {
             #expect(found.contains { $0.hasPrefix(expected) }, "\(expected) in \(found)")
         }

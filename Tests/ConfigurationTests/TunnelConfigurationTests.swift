@@ -117,22 +117,22 @@ struct TunnelConfigurationTests {
             """)
         #expect(
             found == [
-                #"1: "MTU" stands before any section"#,
+                #"1: "MTU" appears before the first section"#,
                 "2: [Interface] has no PrivateKey",
                 #"3: ListenPort: "70000" is not a port"#,
                 #"4: Address: "10.9.0.1/33" is not a list of addresses"#,
                 #"5: MTU: "12" is not an MTU"#,
-                #"6: DNS: "no name server" is not a list of name servers and domains"#,
+                #"6: DNS: "no name server" is not a list of DNS servers and domains"#,
                 #"7: FwMark: "-1" is not a firewall mark"#,
                 #"8: Table: "none" is not a routing table"#,
-                #"9: "Jc" is not a key of this section"#,
-                "10: the line is not KEY = VALUE",
-                #"11: "[Peers]" is not a section"#,
+                #"9: unknown key "Jc" in this section"#,
+                "10: invalid syntax",
+                #"11: unknown section "[Peers]""#,
                 "13: [Peer] has no PublicKey",
-                #"14: AllowedIPs: "10.0.0.0/8, nonsense" is not a list of address blocks"#,
+                #"14: AllowedIPs: "10.0.0.0/8, nonsense" is not a list of prefixes"#,
                 #"15: Endpoint: "host" is not a host and port"#,
                 #"16: PersistentKeepalive: "70000" is not an interval"#,
-                "18: PublicKey: the value is not a key of 32 bytes in base64",
+                "18: PublicKey: the value is not a 32-byte key in base64",
             ])
     }
 
@@ -152,7 +152,7 @@ struct TunnelConfigurationTests {
                 "4: an IPv6 address needs an MTU of at least 1280",
                 "6: this is the interface's own public key",
             ])
-        #expect(complaints("") == ["1: there is no [Interface]"])
+        #expect(complaints("") == ["1: the [Interface] section is missing"])
     }
 
     @Test func settingsOfTheWholeMachineAreRead() throws {

@@ -32,7 +32,7 @@ import Testing
         var mesh = site(2)
         mesh.run(seconds: 300)
         #expect(mesh.voters.isEmpty)
-        #expect(mesh.view(0)?.reason.contains("2 of 3 machines are here") == true)
+        #expect(mesh.view(0)?.reason.contains("2 of 3 machines are online") == true)
     }
 
     @Test func whoComesAfterTheFoundingDoesNotVote() {

@@ -97,7 +97,7 @@ import Testing
         mesh.announceAll()
         mesh.run(seconds: 60)
         #expect(mesh.view(0)?.phase == .waiting)
-        #expect(mesh.view(0)?.reason == "2 of 3 voters answer, 3 have to agree")
+        #expect(mesh.view(0)?.reason == "2 of 3 voters are responding; 3 must agree")
         mesh.unreachable = []
         mesh.refresh()
         mesh.run(seconds: 10)
@@ -110,7 +110,7 @@ import Testing
         mesh.announceAll()
         mesh.run(seconds: 9)
         #expect(mesh.view(0)?.phase == .waiting)
-        #expect(mesh.view(0)?.reason == "4 of 5 voters answer, waiting for the others")
+        #expect(mesh.view(0)?.reason == "4 of 5 voters are responding; waiting for the others")
         mesh.run(seconds: 12)
         #expect(mesh.view(0)?.phase == .ready)
     }

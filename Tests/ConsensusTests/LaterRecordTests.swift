@@ -67,6 +67,6 @@ struct LaterRecordTests {
         founding.timeout(at: now + .seconds(60), random: &random, into: &actions)
         #expect(
             !actions.contains { if case .persist = $0 { true } else { false } }, "\(actions)")
-        #expect(founding.view.votingProblem?.contains("later release") == true)
+        #expect(founding.view.votingProblem?.contains("newer release") == true)
     }
 }

@@ -126,7 +126,7 @@ import Testing
         mesh.refresh()
         mesh.run(seconds: 200)
         #expect(mesh.nodes.allSatisfy { mesh.members[$0]?.decided.isEmpty == true })
-        #expect(mesh.view(5)?.reason.contains("6 have to agree") == true)
+        #expect(mesh.view(5)?.reason.contains("6 must agree") == true)
     }
 
     @Test func votersThatComeAfterwardsHarmNothing() {
@@ -208,7 +208,7 @@ import Testing
         mesh.run(seconds: 60)
         #expect(mesh.view(0)?.phase == .refused)
         #expect(mesh.view(1)?.phase == .waiting)
-        #expect(mesh.view(1)?.reason.contains("has data of a datastore") == true)
+        #expect(mesh.view(1)?.reason.contains("already has datastore data") == true)
     }
 
     @Test func anotherPolicyIsRefusedAndAlarmed() {

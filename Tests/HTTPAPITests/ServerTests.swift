@@ -216,7 +216,8 @@ struct ServerTests {
                 ] {
                     let refused = try await asNobody(path, words)
                     #expect(
-                        refused.hasPrefix("403 ") && refused.contains("only read"), "\(refused)")
+                        refused.hasPrefix("403 ") && refused.contains("read-only access"),
+                        "\(refused)")
                 }
                 _ = try await client.ask(Write(Entry(bucket: "users", key: "x", value: "y")))
             }

@@ -347,9 +347,10 @@ struct CloudConfigTests {
               enabled: 3
             """)
         let expected = [
-            "2: p2p.dns is \"maybe\"; write true or false", "3: p2p.minimum_nodes is \"two\"",
-            "5: p2p.vpn is a text", "6: p2p.network_token is a list", "8: p2p.auto.ha.master_nodes",
-            "10: k3s.args is a section", "11: k3s.enabled is \"3\"",
+            "2: p2p.dns is \"maybe\"; use true or false", "3: p2p.minimum_nodes is \"two\"",
+            "5: p2p.vpn is a string", "6: p2p.network_token is a list",
+            "8: p2p.auto.ha.master_nodes",
+            "10: k3s.args is a mapping", "11: k3s.enabled is \"3\"",
         ]
         #expect(found.count == expected.count, "\(found)")
         for text in expected {
@@ -358,7 +359,7 @@ struct CloudConfigTests {
         let strange = try settings("p2p:\n  network_tokn: x\n  ha: {master_nodes: 2}\n")
         let warnings = strange.warnings.map(\.description)
         #expect(warnings.count == 2 && warnings[0].contains("did you mean network_token?"))
-        #expect(warnings[1].contains("ha belongs below p2p.auto"))
+        #expect(warnings[1].contains("move ha under p2p.auto"))
     }
 
     @Test("A token that is none is not repeated, and the message says what to write")

@@ -8,7 +8,7 @@ import Testing
     private static let calledByOthers: Set<String> = [
         "InboundIn", "channelRead", "userInboundEventTriggered", "errorCaught",  // NIO
         "checkIsolated", "unownedExecutor", "debugDescription",  // Swift
-        "PlaceHolder",  // a field that Kairos reads
+        "Default", "PlaceHolder",  // fields that Kairos reads
         "Program",  // @main
     ]
 

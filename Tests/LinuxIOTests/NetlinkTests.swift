@@ -255,7 +255,7 @@ struct NetlinkTests {
             let netlink = try Netlink()
             let refusal = #expect(throws: NetlinkError.self) { try netlink.bringUp(4_000_000) }
             let text = try #require(refusal).description
-            #expect(text.hasPrefix("cannot take interface 4000000 up: "))
+            #expect(text.hasPrefix("cannot bring interface 4000000 up: "))
             #expect(text.count > 40)
             #expect(throws: NetlinkError.self) {
                 try netlink.add(

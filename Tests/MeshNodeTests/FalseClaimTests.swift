@@ -260,7 +260,7 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         try renewAddress(in: world)
         let node = try #require(world.node(of: 1))
         #expect(node.ipv4 == nil)
-        #expect(node.warnings.contains { $0.contains("is taken") }, "\(node.warnings)")
+        #expect(node.warnings.contains { $0.contains("is full") }, "\(node.warnings)")
         try withdraw(try #require(claimants[former]), in: world)
         #expect(Set([0, 1].compactMap { world.node(of: $0)?.ipv4 }).count == 2)
     }

@@ -107,7 +107,7 @@ private func makeToken(
 
     var otherPolicy = token
     otherPolicy.policy = GenesisPolicy(voterLimit: 5)
-    #expect(throws: TokenProblem.badSignature("founding policy")) {
+    #expect(throws: TokenProblem.badSignature("bootstrap policy")) {
         _ = try NetworkToken(parsing: otherPolicy.text)
     }
 
@@ -200,9 +200,9 @@ private func makeToken(
         #expect(problem { $0.name = name } == .badField("name"), "\(name)")
     }
     for plan in ["10.0.0.0/7", "10.0.0.0/29", "fd00::/16", "127.0.0.0/8", "224.0.0.0/8"] {
-        #expect(problem { $0.ipv4Plan = IPPrefix(plan) } == .badField("IPv4 plan"), "\(plan)")
+        #expect(problem { $0.ipv4Plan = IPPrefix(plan) } == .badField("IPv4 range"), "\(plan)")
     }
-    #expect(problem { $0.ipv4Plan = nil } == .badField("IPv4 plan"))
+    #expect(problem { $0.ipv4Plan = nil } == .badField("IPv4 range"))
     for mtu in [UInt16(0), 1_279, 9_001, .max] {
         #expect(problem { $0.mtu = mtu } == .badField("MTU"), "\(mtu)")
     }

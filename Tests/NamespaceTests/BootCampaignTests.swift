@@ -126,7 +126,9 @@ struct SiteBoot {
 
     /// One machine founded, and one authority exists, also among what was set aside.
     func expectOneFounding() throws {
-        let founders = cluster.nodes.filter { $0.log.contains("this node founds the cluster") }
+        let founders = cluster.nodes.filter {
+            $0.log.contains("this node is bootstrapping the cluster")
+        }
         #expect(founders.count == 1, "\(founders.map(\.name)) founded: \(story)")
         var authorities: Set<String> = []
         for node in cluster.nodes {

@@ -126,7 +126,7 @@ import Testing
                 config, "--state-dir", "\(lab.directory)/state", "--api", api, "--dht", "off",
                 "--cluster", "etcd",
             ])
-            try await node.prints("it is a plain member, and never votes")
+            try await node.prints("joins the mesh but not the cluster, and never votes")
             try await eventually("it answers\n\(node.output)") {
                 let answer = try await host.attempt([
                     try Lab.binary(), "status", "--json", "--api", api,
@@ -347,6 +347,6 @@ import Testing
             ["#cloud-config\np2p:\n  network_token: \(try await token())\n"], commandLine: line,
             then: "ls /run /mnt/etc | grep -e calls -e edgevpn || true")
         #expect(answers.count == 1 && answers[0].error.isEmpty)
-        #expect(answers.first?.state.contains("nobody votes here") == true && rest.isEmpty)
+        #expect(answers.first?.state.contains("this machine does not vote") == true && rest.isEmpty)
     }
 }

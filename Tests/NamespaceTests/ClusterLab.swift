@@ -212,7 +212,7 @@ extension ClusterLab {
     func firstFounder() async throws -> ClusterNode {
         var founder: ClusterNode?
         try await eventually("somebody founds", within: .seconds(60), every: .milliseconds(10)) {
-            founder = nodes.first { $0.log.contains("this node founds the cluster") }
+            founder = nodes.first { $0.log.contains("this node is bootstrapping the cluster") }
             return founder != nil
         }
         return try #require(founder)
@@ -221,7 +221,8 @@ extension ClusterLab {
     /// The datastore of `founder` works, and nobody may know it yet.
     func expectUncertifiedDatastore(on founder: ClusterNode) async throws {
         try await eventually("the founder waits for its certificate", within: .seconds(30)) {
-            try await founder.status()?.cluster.reason?.contains("certificate of READY") ?? false
+            try await founder.status()?.cluster.reason?.contains("voters to certify the bootstrap")
+                ?? false
         }
         #expect(founder.datastore() != nil)
         let status = try #require(try await founder.status())

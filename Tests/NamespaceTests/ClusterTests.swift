@@ -53,7 +53,8 @@ import Testing
             measured("four nodes after their founder died half-way", since: begin)
             let id = try #require(try await founder.status()).node.id
             #expect(Set(statuses.map(\.cluster.founder)) == [id])
-            #expect(others.allSatisfy { !$0.log.contains("this node founds the cluster") })
+            #expect(
+                others.allSatisfy { !$0.log.contains("this node is bootstrapping the cluster") })
         }
     }
 
@@ -93,7 +94,7 @@ import Testing
                     let answer = try await node.ask(["cluster", "status"] + option)
                     #expect(answer.status == 0)
                     #expect(answer.output.contains("refused"), "\(answer.output)")
-                    #expect(answer.output.contains("no founding policy"), "\(answer.output)")
+                    #expect(answer.output.contains("no bootstrap policy"), "\(answer.output)")
                     #expect(answer.output.contains("token new --nodes"), "\(answer.output)")
                 }
                 #expect(node.datastore() == nil)
@@ -123,7 +124,7 @@ struct ClusterStory {
         try FoundingTimes(cluster.nodes, since: start).tell()
         #expect(
             Set(statuses.map(\.cluster.founder)).count == 1, "\(statuses.map(\.cluster.founder))")
-        let founders = nodes.filter { $0.log.contains("this node founds the cluster") }
+        let founders = nodes.filter { $0.log.contains("this node is bootstrapping the cluster") }
         #expect(
             founders.count == 1, "\(founders.map(\.name)) founded; started as \(order.map(\.name))")
         #expect(Set(statuses.map(\.cluster.members)).count == 1)
@@ -169,7 +170,7 @@ struct ClusterStory {
             let told = try await node.host.attempt(replay + [node.foundingLog])
             #expect(told.status == 0, "\(node.name): \(told.output.suffix(2_000))")
             #expect(told.output.contains("is ready (4 votes)"))
-            #expect(told.output.contains("the same run"))
+            #expect(told.output.contains("the replay matches the log"))
         }
         let lines = nodes[0].text(of: nodes[0].foundingLog).split(separator: "\n").map(String.init)
         let vote = try #require(lines.lastIndex { $0.contains(" founding message ") })
@@ -178,7 +179,7 @@ struct ClusterStory {
         let file = try cluster.lab.file("changed.log", changed.joined(separator: "\n") + "\n")
         let told = try await nodes[0].host.attempt(replay + [file])
         #expect(told.status == 1)
-        #expect(told.output.contains("line \(vote + 2) was written as"), "\(told.output)")
+        #expect(told.output.contains("line \(vote + 2) in the log: "), "\(told.output)")
         #expect(told.output.contains("badSignature"), "\(told.output)")
     }
 
@@ -258,7 +259,7 @@ struct ClusterStory {
         #expect(new.cluster.role == "server")
         #expect(Set(seen.map(\.cluster.founder)) == [old.node.id])
         let lines = founder.log.split(separator: "\n")
-        #expect(lines.count { $0.contains("this node founds the cluster") } == 1)
+        #expect(lines.count { $0.contains("this node is bootstrapping the cluster") } == 1)
     }
 
     /// Same nodes, addresses, founder and members as at the founding.

@@ -140,15 +140,15 @@ extension ClusterLab {
         let begin = ContinuousClock.now
         try await eventually("the doctor sees it", within: .seconds(60)) {
             let words = try await last.ask(["doctor"]).output
-            return words.contains("1 of 3 servers answer")
-                && dead.allSatisfy { words.contains("the server \($0.name) is down") }
+            return words.contains("1 of 3 servers are responding")
+                && dead.allSatisfy { words.contains("server \($0.name) is down") }
         }
         measured("the doctor sees that the majority is dead", since: begin)
         for words in [["doctor"], ["status"], ["cluster", "status"], ["cluster", "explain"]] {
             let answer = try await last.ask(words)
             #expect(answer.status == (words == ["doctor"] ? 1 : 0), "\(answer.output)")
             for node in dead {
-                #expect(answer.output.contains("the server \(node.name) is down"), "\(words)")
+                #expect(answer.output.contains("server \(node.name) is down"), "\(words)")
             }
             // Members change with a quorum only.
             #expect(!answer.output.contains("cluster remove"), "\(words)")
@@ -166,7 +166,7 @@ extension ClusterLab {
         try await eventually("the last one says so", within: .seconds(90)) {
             let cluster = try #require(try await last.status()).cluster
             #expect(["ready", "joined"].contains(cluster.phase))
-            return cluster.reason?.contains("does not answer") ?? false
+            return cluster.reason?.contains("is not responding") ?? false
         }
         for node in dead { try node.start() }
         try await eventually("the datastore serves again", within: .seconds(60)) {

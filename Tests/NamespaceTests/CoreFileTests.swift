@@ -78,7 +78,7 @@ import Testing
             #expect(other.leftCore && !daemon.leftCore)
             #expect(!daemon.output.contains("rashed"), "\(daemon.output)")
             let next = try host.start(command)
-            try await next.prints("the last run ended by a fault of this program")
+            try await next.prints("the previous run crashed")
         }
     }
 }

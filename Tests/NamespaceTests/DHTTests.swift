@@ -47,7 +47,7 @@ extension MeshTests {
                 #expect(dht.storedItems > 0)
                 let doctor = try await world.anna.ask(["doctor"]).output
                 #expect(doctor.contains("dht: private, "), "\(doctor)")
-                #expect(doctor.contains("dht: others see this machine at 10.91.0.2:"))
+                #expect(doctor.contains("dht: this node's external address is 10.91.0.2:"))
                 let shown = try await world.anna.ask(["status"]).output
                 #expect(shown.contains("private, "), "\(shown)")
                 #expect(

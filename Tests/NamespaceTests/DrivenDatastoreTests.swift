@@ -33,7 +33,7 @@ func datastoreStandIn(_ name: String) -> String {
             let before = try await cluster.settle(
                 nodes, servers: 3, agents: 1, within: .seconds(240))
             #expect(Set(before.map(\.cluster.founder)).count == 1)
-            #expect(nodes.count { $0.log.contains("this node founds the cluster") } == 1)
+            #expect(nodes.count { $0.log.contains("this node is bootstrapping the cluster") } == 1)
             let servers = nodes.indices.filter { before[$0].cluster.role == "server" }
             #expect(servers.count == 3)
             for index in servers {
@@ -69,7 +69,7 @@ func datastoreStandIn(_ name: String) -> String {
                 nodes, servers: 3, agents: 1, within: .seconds(150))
             #expect(last.map(\.cluster.founder) == before.map(\.cluster.founder))
             #expect(last.map(\.cluster.role) == before.map(\.cluster.role))
-            #expect(nodes.count { $0.log.contains("this node founds the cluster") } == 1)
+            #expect(nodes.count { $0.log.contains("this node is bootstrapping the cluster") } == 1)
         }
     }
 

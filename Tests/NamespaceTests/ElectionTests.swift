@@ -45,7 +45,7 @@ import Testing
             _ = try await anna.up(["--interface", "none"])
             let lock = try anna.host.start(
                 [try Lab.binary(), "lock", "site", "--api", anna.api, "--", "true"])
-            try await lock.prints("site has to wait: ")
+            try await lock.prints("site is waiting: ")
             lock.send(SIGTERM)
             #expect(try await lock.end(within: waitLimit) == 128 + SIGTERM)
             #expect(lock.output.split(separator: "\n").count == 1, "\(lock.output)")

@@ -137,7 +137,7 @@ extension MeshTests {
 
                 try await rita.host.ip("-6 route del default")
                 try await eventually("rita has no IPv6 any more") {
-                    try await anna.ask(["status"]).output.contains("through rita, IPv4 alone")
+                    try await anna.ask(["status"]).output.contains("through rita, IPv4 only")
                 }
                 #expect(try await !anna.host.pings(Self.world[1]))
                 #expect(try await anna.host.pings(Self.world[0]))
@@ -147,7 +147,7 @@ extension MeshTests {
                 try await exit.end(within: .seconds(20))
                 try await scene.isShut("rita has just died")
                 try await eventually("anna knows that rita is dead") {
-                    try await anna.ask(["status"]).output.contains("rita does not answer")
+                    try await anna.ask(["status"]).output.contains("rita does not respond")
                 }
                 try await scene.isShut("rita is dead")
 

@@ -40,7 +40,7 @@ extension MeshTests {
                 _ = try await anna.up()
                 try await bert.asksProgram(of: "anna", at: addresses)
                 let status = try await anna.ask(["status"]).output
-                #expect(status.contains("tcp/7000 leads to port 5300 of the loopback"), "\(status)")
+                #expect(status.contains("tcp/7000 forwards to loopback port 5300"), "\(status)")
 
                 #expect(try await anna.ask(["expose", "rm", "tcp/7000"]).status == 0)
                 #expect(try await bert.program(at: address, "+tcp") != "192.0.2.7")

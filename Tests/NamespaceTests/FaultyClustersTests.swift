@@ -96,7 +96,7 @@ extension FaultyWorldsTests {
             for name in ["n2-", "n3-"] { try await removeLost(name, by: operators[0]) }
             try await cluster.nodes[0].k3sServes()
             let note = try await operators[0].reads("edgevpn-swift doctor")
-            #expect(note.words.contains("start another machine"), "\(note.words)")
+            #expect(note.words.contains("add a machine"), "\(note.words)")
             try cluster.nodes[1].wipe()
             try cluster.nodes[1].start(Self.options)
             try await cluster.settle(
@@ -133,7 +133,7 @@ extension FaultyWorldsTests {
             try await one.starts()
             let order = try await machine.diagnosis("edgevpn-swift cluster init")
             try await machine.types(machine.command("edgevpn-swift cluster init", in: order))
-            let words = try await machine.diagnosis("the clock says 197")
+            let words = try await machine.diagnosis("the system clock shows 197")
             try await machine.types(machine.command("timedatectl", in: words))
             try await machine.isWell()
         }

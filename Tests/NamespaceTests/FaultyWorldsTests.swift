@@ -130,7 +130,7 @@ import Testing
             let wrong = try await MeshLab.newToken(mesh.lab)
             _ = try mesh.lab.file("token-bert", wrong)
             let first = try await operators[1].starts()
-            let words = try await operators[1].diagnosis("192.168.60.1 is in another one")
+            let words = try await operators[1].diagnosis("192.168.60.1 is in a different mesh")
             let command = try operators[1].command(
                 "edgevpn-swift up", in: words, ["FILE": machines[0].tokenPath])
             try await stop(first)
@@ -149,7 +149,7 @@ import Testing
             var bert = operators[1]
             bert.settings["EDGEVPN_PEER"] = "anna.example:7001"
             let first = try await bert.starts()
-            let words = try await bert.diagnosis("anna.example:7001 has no address")
+            let words = try await bert.diagnosis("cannot resolve peer anna.example:7001")
             try await stop(first)
             try await bert.starts(
                 bert.command("edgevpn-swift up", in: words, ["ADDRESS": "192.168.60.1"]))
@@ -163,7 +163,7 @@ import Testing
             for index in pair.indices { pair[index].settings["EDGEVPN_HOSTNAME"] = "dora" }
             var processes: [LabProcess] = []
             for one in pair { processes.append(try await one.starts()) }
-            let words = try await pair[0].diagnosis("2 machines are called dora")
+            let words = try await pair[0].diagnosis("2 nodes use the hostname dora")
             let command = try pair[0].command("edgevpn-swift up --hostname", in: words)
             // The one that the mesh calls otherwise.
             let name = try #require(command.split(separator: " ").last)
@@ -213,7 +213,8 @@ import Testing
             bert.settings["EDGEVPN_DNS"] = nil
             bert.settings["EDGEVPN_DNS_UPSTREAM"] = "192.168.60.99"
             let first = try await bert.starts()
-            let words = try await bert.diagnosis("no answer from the name server 192.168.60.99")
+            let words = try await bert.diagnosis(
+                "do not resolve: no response from upstream DNS server 192.168.60.99")
             try await stop(first)
             try await bert.starts(
                 bert.command("edgevpn-swift up", in: words, ["ADDRESS": "192.168.60.1"]))
@@ -234,7 +235,7 @@ import Testing
             try await bert.types("cat /dev/zero >\(disk)/old-logs 2>/dev/null || true")
             // Somebody whom it wants to remember.
             try await operators[2].starts()
-            let words = try await bert.diagnosis("free space on the disk")
+            let words = try await bert.diagnosis("free up disk space")
             let largest = try await bert.types(bert.command("du ", in: words))
             let file = try #require(
                 largest.split(separator: "\n").compactMap { $0.split(separator: "\t").last }

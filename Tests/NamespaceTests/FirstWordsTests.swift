@@ -10,7 +10,7 @@ extension MeshTests {
                 let machines = try await mesh.lan(["anna", "bert"])
                 let process = try await machines[0].up()
                 try await process.prints(
-                    "waiting for another machine of this mesh", within: .seconds(40))
+                    "waiting for peers: none discovered yet", within: .seconds(40))
                 _ = try await machines[1].up()
                 try await process.prints("notice: ready", within: .seconds(40))
                 let told = process.output.split(separator: "\n").filter {
@@ -18,8 +18,8 @@ extension MeshTests {
                 }
                 var rest = told[...]
                 for word in [
-                    "starting anna in the mesh lab", "anna has 10.", "waiting for another machine",
-                    "--peer HOST:PORT", "bert answers at ", "ready",
+                    "starting anna in the mesh lab", "anna has 10.", "waiting for peers",
+                    "--peer HOST:PORT", "connected to bert at ", "ready",
                 ] {
                     let place = rest.firstIndex { $0.contains(word) }
                     #expect(place != nil, "\(word) is not in its place: \(process.output)")

@@ -34,7 +34,7 @@ import Testing
 
             let node = cluster.nodes[1]
             let story = try await node.ask(["cluster", "explain"])
-            #expect(story.output.contains("This is final"), "\(story.output)")
+            #expect(story.output.contains("The decision is final"), "\(story.output)")
             let hasty = try await node.ask(["cluster", "reset", "--admin-key", cluster.adminKey])
             #expect(hasty.status == 3 && node.datastore() != nil, "\(hasty.output)")
             #expect(try await node.ask(["cluster", "takeover"]).status == 3)
@@ -53,7 +53,7 @@ import Testing
                 return true
             }
             let later = try await node.ask(["cluster", "explain"])
-            #expect(later.output.contains("an operator reset the founding"), "\(later.output)")
+            #expect(later.output.contains("an operator reset the bootstrap"), "\(later.output)")
         }
     }
 
@@ -93,7 +93,7 @@ import Testing
                 try await node.status()?.cluster.phase == "refused"
             }
             let advice = try await node.ask(["cluster", "explain"])
-            #expect(advice.output.contains("Say `edgevpn-swift cluster init`"), "\(advice.output)")
+            #expect(advice.output.contains("Run `edgevpn-swift cluster init`"), "\(advice.output)")
             #expect(try await node.ask(["cluster", "init"]).status == 0)
             try await cluster.settle(cluster.nodes, servers: 1, agents: 0, within: .seconds(60))
         }

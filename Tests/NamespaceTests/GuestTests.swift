@@ -100,7 +100,7 @@ extension MeshTests {
                 }
                 let list = try await anna.ask(["guest", "list"]).output
                 #expect(list.contains("anna") && list.contains("192.168.60.9:"), "\(list)")
-                #expect(try await bert.ask(["status"]).output.contains("served by anna"))
+                #expect(try await bert.ask(["status"]).output.contains("connects through anna"))
 
                 // It roams.
                 try await phone.ip("addr add 192.168.60.10/24 dev lan0")
@@ -121,7 +121,7 @@ extension MeshTests {
                 try await eventually("anna reaches the phone through bert") {
                     try await anna.host.pings(own[0])
                 }
-                #expect(try await anna.ask(["status"]).output.contains("served by bert"))
+                #expect(try await anna.ask(["status"]).output.contains("connects through bert"))
 
                 // Whoever removes it, it is out everywhere.
                 #expect(try await anna.ask(["guest", "remove", "phone"]).status == 0)

@@ -27,7 +27,7 @@ import Testing
             let before = try await cluster.settle(
                 honest, servers: 3, agents: count - 3, within: .seconds(120))
             #expect(Set(before.map(\.cluster.founder)).count == 1)
-            #expect(honest.count { $0.log.contains("this node founds the cluster") } == 1)
+            #expect(honest.count { $0.log.contains("this node is bootstrapping the cluster") } == 1)
             try await HostileMember.goesOn(liar, by: 2_000)
 
             // What others wrote stays theirs.

@@ -20,7 +20,7 @@ import Testing
             let settled = try await cluster.settle(
                 pair, servers: 2, agents: 0, within: .seconds(240))
             let founder = try #require(
-                pair.first { $0.log.contains("this node founds the cluster") })
+                pair.first { $0.log.contains("this node is bootstrapping the cluster") })
             let joiner = cluster.nodes[2]
             #expect(Set(settled.map(\.cluster.founder)).count == 1)
 
@@ -36,7 +36,8 @@ import Testing
             // The joiner's own main file says a third thing, which the drop-in overrules.
             try joiner.configure("config.yaml", "cluster-cidr: 10.99.0.0/16\n")
             try joiner.start()
-            try await joiner.explains("the grant's settings are not those of the genesis record")
+            try await joiner.explains(
+                "the settings in the join grant differ from the cluster's certified settings")
             #expect(joiner.datastore() == nil)
 
             // One that knows what was certified grants nothing else.

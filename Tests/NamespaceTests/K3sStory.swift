@@ -19,7 +19,7 @@ struct K3sStory {
         measured("five machines, three servers of K3s, two agents", since: begin)
         try FoundingTimes(cluster.nodes, since: start).tell()
         #expect(Set(statuses.map(\.cluster.founder)).count == 1)
-        let founders = nodes.filter { $0.log.contains("this node founds the cluster") }
+        let founders = nodes.filter { $0.log.contains("this node is bootstrapping the cluster") }
         #expect(founders.count == 1, "\(founders.map(\.name))")
     }
 
@@ -100,7 +100,7 @@ struct K3sStory {
         ])
         #expect(answer.status == 0 && answer.output.contains("control-plane"), "\(answer.output)")
         let refused = try await agent.kubeconfig()
-        #expect(refused.status == 1 && refused.output.contains("no server"), "\(refused.output)")
+        #expect(refused.status == 1 && refused.output.contains("not a server"), "\(refused.output)")
     }
 
     /// Of the token's plan 10.1.0.0/16.
@@ -208,7 +208,7 @@ struct K3sStory {
         try await founder.daemon?.end(within: .seconds(5))
         try FileManager.default.removeItem(atPath: founder.k3sData)
         let gate = try await founder.mayStart()
-        #expect(gate.status == 3 && gate.output.contains("lost"), "\(gate.output)")
+        #expect(gate.status == 3 && gate.output.contains("data is missing"), "\(gate.output)")
         let begin = ContinuousClock.now
         try founder.start()
         // It learns that its member is lost, asks again under the same name, and joins.
@@ -221,7 +221,7 @@ struct K3sStory {
         #expect(!founder.text(of: founder.dropIn).contains("cluster-init"))
         #expect(
             founder.log.split(separator: "\n")
-                .count { $0.contains("this node founds the cluster") } == 1)
+                .count { $0.contains("this node is bootstrapping the cluster") } == 1)
     }
 
     /// Same nodes, addresses, founder, roles, and one authority.
@@ -290,7 +290,7 @@ extension ClusterLab {
         for other in nodes {
             try await eventually("\(other.name) tells", within: .seconds(60)) {
                 let reason = try await other.status()?.cluster.reason ?? ""
-                return reason.contains("this mesh did not found")
+                return reason.contains("this mesh did not bootstrap")
             }
         }
         let status = try #require(try await node.status())

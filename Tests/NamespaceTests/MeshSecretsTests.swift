@@ -84,7 +84,7 @@ extension MeshTests {
                 for (machine, process) in zip(machines, processes) {
                     process.send(SIGTERM)
                     try await process.end(within: waitLimit)
-                    #expect(process.output.contains("known"))
+                    #expect(process.output.contains("learned of member"))
                     places["\(machine.name): log"] = Data(process.output.utf8)
                 }
                 for (place, text) in places.sorted(by: { $0.key < $1.key }) {

@@ -210,7 +210,7 @@ extension MeshTests {
                     api,
                 ])
                 #expect(ping.status == 0, "\(ping.output)")
-                #expect(ping.output.contains("2 answered"))
+                #expect(ping.output.contains("2 received"))
                 let put = try await bert.host.attempt([
                     try Lab.binary(), "ledger", "put", "files", "greeting", "hello", "--api", api,
                 ])

@@ -57,7 +57,7 @@ extension MeshTests {
                         == ["192.168.7.9"]
                 }
                 let stray = try await rita.ask(["dns", "add", "stray", "192.168.99.9"])
-                #expect(stray.status == 0 && stray.output.contains("no machine offers a network"))
+                #expect(stray.status == 0 && stray.output.contains("no node advertises a subnet"))
             }
         }
     }

@@ -45,7 +45,7 @@ import Testing
             try FileManager.default.moveItem(atPath: node.k3sData, toPath: "\(node.k3sData).lost")
             kill(last, SIGKILL)
             try await eventually("OpenRC tried", within: .seconds(60)) {
-                try await machine.log().contains("the datastore's data is lost")
+                try await machine.log().contains("the datastore's data is missing")
             }
             #expect(node.k3s() == nil)
         }
@@ -68,7 +68,7 @@ import Testing
 
             try await machine.rc("mv /etc/conf.d/k3s /etc/conf.d/lost; rc-service k3s start")
             try await eventually("the gate rejects the start") {
-                try await machine.log().contains("the mesh has not decided")
+                try await machine.log().contains("has not been assigned a role")
             }
             #expect(node.k3s() == nil)
 

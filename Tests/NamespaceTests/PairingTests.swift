@@ -14,10 +14,10 @@ extension MeshTests {
                 let anna = try pairing.accept(new.code, at: pairing.anna)
                 try await anna.prints("type the four words")
                 let bert = try pairing.accept(new.code, at: pairing.bert)
-                try await bert.prints("anna pairs that machine already")
+                try await bert.prints("anna is already pairing with that machine")
                 try pairing.type("nothing", at: pairing.bert)
                 #expect(try await bert.end(within: waitLimit) == 3)
-                try await new.process.prints("bert of the mesh lab at 192.168.61.3 has this code")
+                try await new.process.prints("bert (mesh lab) at 192.168.61.3 also used this code")
                 try await anna.prints("1 other machine has used this code")
                 #expect(pairing.storedToken == nil)
 
@@ -85,13 +85,13 @@ extension MeshTests {
                     "unshare", "-m", "sh", "-c", "exec <\(systemctl); \(machine)", "sh",
                     try Lab.binary(), "pair",
                 ])
-                try await new.prints("The code counts for 10 minutes")
+                try await new.prints("The code is valid for 10 minutes")
                 let code = try #require(
                     new.output.split(whereSeparator: \.isWhitespace).first { $0.count == 60 })
                 try await pairing.anna.run(
                     try pairing.acceptCommand(String(code)), within: waitLimit)
                 #expect(try await new.end(within: waitLimit) == 0, "\(new.output)")
-                #expect(new.output.contains("the node runs"))
+                #expect(new.output.contains("the service is running"))
                 let told = Lab.contents(of: log) ?? ""
                 #expect(told.contains("restart edgevpn-swift\n\(pairing.token)\n"), "\(told)")
                 #expect(told.contains("\ncluster: \"etcd\"\n"))
@@ -127,7 +127,7 @@ extension MeshTests {
             }
         }
 
-        @Test("Other words than the new machine's send nothing, and the code still counts")
+        @Test("Other words than the new machine's send nothing, and the code is still valid")
         func wrongWords() async throws {
             try await withPairing { pairing in
                 let new = try await pairing.wait()
@@ -135,7 +135,7 @@ extension MeshTests {
                 try await anna.prints("type the four words")
                 try pairing.type("yes", at: pairing.anna)
                 #expect(try await anna.end(within: waitLimit) == 3)
-                try await new.process.prints("the code still counts")
+                try await new.process.prints("the code is still valid")
                 #expect(pairing.storedToken == nil)
 
                 let bert = try pairing.accept(new.code, at: pairing.bert)
@@ -153,7 +153,7 @@ extension MeshTests {
                 let console = "\(pairing.lab.directory)/console"
                 let command = try pairing.waitCommand.joined(separator: " ")
                 let new = try pairing.new.start(["script", "-qefc", command, console])
-                try await new.prints("The code counts for 10 minutes")
+                try await new.prints("The code is valid for 10 minutes")
                 let text = try await pairing.new.scan(console, lines: 20)
                 #expect(text.count == 60)
                 try await pairing.anna.run(try pairing.acceptCommand(text), within: waitLimit)
@@ -171,7 +171,7 @@ extension MeshTests {
                 try await pairing.drop("udp sport 61271", leaving: pairing.new)
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await anna.end(within: waitLimit) == 1)
-                #expect(anna.output.contains("its screen says whether it has everything"))
+                #expect(anna.output.contains("check its screen to see whether it saved the token"))
                 #expect(try await new.process.end(within: waitLimit) == 0)
                 #expect(pairing.storedToken == pairing.token)
             }
@@ -188,7 +188,7 @@ extension MeshTests {
                 try await pairing.drop("udp dport 61271", leaving: pairing.anna)
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await anna.end(within: waitLimit) == 1)
-                try await new.process.prints("silent now")
+                try await new.process.prints("the member stopped responding")
                 #expect(pairing.storedToken == nil)
                 #expect(!FileManager.default.fileExists(atPath: pairing.options))
 
@@ -272,7 +272,7 @@ private struct PairingLab {
 
     func wait() async throws -> Waiting {
         let process = try new.start(named(new, try waitCommand))
-        try await process.prints("The code counts for 10 minutes")
+        try await process.prints("The code is valid for 10 minutes")
         let words = process.output.split(whereSeparator: \.isWhitespace)
         let place = try #require(words.firstIndex(of: "accept"))
         return Waiting(process: process, code: String(words[place + 1]))

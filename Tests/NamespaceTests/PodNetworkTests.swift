@@ -106,7 +106,9 @@ extension MeshTests {
                 }
                 let addresses = try await eventualAddresses(machines)
                 for (index, machine) in machines.enumerated() {
-                    #expect(try await machine.ask(["doctor"]).output.contains("no route to them"))
+                    #expect(
+                        try await machine.ask(["doctor"]).output.contains(
+                            "no route to the pod subnet"))
                     try await machine.host.ip(
                         "route add 10.42.\(2 - index).0/24 via \(addresses[1 - index]) dev edgevpn0"
                     )
@@ -124,7 +126,7 @@ extension MeshTests {
                 try await machines[0].host.ip("route delete 10.42.2.0/24")
                 try await eventually("anna says what is missing") {
                     let output = try await machines[0].ask(["status"]).output
-                    return output.contains("on bert not reached: this machine has no route")
+                    return output.contains("on bert is unreachable: this machine has no route")
                 }
                 for machine in machines {
                     _ = try? await machine.host.ip("route flush root 10.42.0.0/16")

@@ -35,7 +35,7 @@ extension MeshTests {
                 try await trio.bert.becomesDirect(to: "anna")
                 try await trio.bert.reaches(trio.anna)
                 let doctor = try await trio.anna.ask(["doctor"]).output
-                #expect(doctor.contains("the gateway sends 45.18.2.2:"))
+                #expect(doctor.contains("the gateway forwards 45.18.2.2:"))
                 trio.annasNode.send(SIGTERM)
                 try await trio.annasNode.end(within: waitLimit)
                 try await eventually("the port is given back") {

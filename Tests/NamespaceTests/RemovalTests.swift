@@ -23,7 +23,8 @@ import Testing
 
             // What lives is not removed, and who serves nothing removes nobody.
             let hasty = try await asked.remove(dead.name)
-            #expect(hasty.status == 3 && hasty.output.contains("is alive"), "\(hasty.output)")
+            #expect(
+                hasty.status == 3 && hasty.output.contains("is still reachable"), "\(hasty.output)")
             let itself = try await asked.remove(asked.name)
             #expect(itself.status == 3 && itself.output.contains("leave"), "\(itself.output)")
             #expect(try await asked.remove("nobody").status == 2)

@@ -16,7 +16,7 @@ import Testing
             // Without a quorum of the others, the command changes nothing.
             let other = try #require(cluster.nodes.first { $0 !== server })
             other.killEverything()
-            _ = try await Operator(server).diagnosis("the server \(other.name) is down")
+            _ = try await Operator(server).diagnosis("server \(other.name) is down")
             try await eventually("the mesh has noticed") {
                 server.log.contains("\(other.name) (") && server.log.contains(") is dead")
             }
@@ -57,7 +57,7 @@ extension ClusterLab {
         }
         let one = Operator(server)
         let words = try await one.diagnosis("edgevpn-swift cluster rejoin")
-        #expect(words.contains("etcd ended: panic: ") && words.contains("database"), "\(words)")
+        #expect(words.contains("etcd exited: panic: ") && words.contains("database"), "\(words)")
         #expect(try await server.ask(["wait-for", "cluster", "--timeout", "1"]).status == 1)
         try await one.types(one.command("edgevpn-swift cluster", in: words))
         try await server.expectCurrentData(oldDataIn: ".fenced-g1-2", because: "cluster rejoin")

@@ -21,9 +21,9 @@ struct ResolverWorld: Sendable {
         /// How the doctor calls it while a node runs.
         var words: String {
             switch self {
-            case .resolved: "is systemd-resolved's"
-            case .openresolv, .debianResolvconf: "is written by resolvconf"
-            case .file, .networkManager: "is covered by the node's own file"
+            case .resolved: "is managed by systemd-resolved"
+            case .openresolv, .debianResolvconf: "is managed by resolvconf"
+            case .file, .networkManager: "is overridden while the node runs"
             }
         }
     }
@@ -272,7 +272,7 @@ struct ResolverWorld: Sendable {
     /// Starts the node; `how` is what `--dns-integration` says.
     func up(_ how: String) async throws -> LabProcess {
         let process = try start(try machine.upCommand + ["--no-mdns", "--dns-integration", how])
-        try await process.prints("the machine's names come through \(manager.method)")
+        try await process.prints("configured the system resolver (\(manager.method))")
         return process
     }
 

@@ -64,7 +64,7 @@ extension MeshTests {
                 try await trio.sites[1].router?.ip("link set wan2 down")
                 try await host.ip("route replace default via 45.18.9.1")
                 // No timer tells the node, the kernel does.
-                try await trio.annasNode.prints("packets leave this machine by another way")
+                try await trio.annasNode.prints("outbound network path changed")
             }
         }
 

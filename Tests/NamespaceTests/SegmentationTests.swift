@@ -26,7 +26,7 @@ extension MeshTests {
                 #expect(try await path.left.peer("right").refusesJoined == true)
                 #expect(try await path.right.peer("left").refusesJoined == nil)
                 let advice = try await path.left.ask(["doctor"])
-                #expect(advice.output.contains("datagrams to right leave one by one"))
+                #expect(advice.output.contains("(UDP_SEGMENT) is off for right,"))
             }
         }
     }

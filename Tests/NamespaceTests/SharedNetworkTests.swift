@@ -66,7 +66,7 @@ extension MeshTests {
                 nodes[first] = try await router(first).up(Self.offer)
                 try await eventually("both routers are there") {
                     try await anna.ask(["status"]).output.contains(
-                        "through \(second), else \(first)")
+                        "through \(second), standby \(first)")
                 }
                 let port = second == "rita" ? "port0" : "port1"
                 try await hub.ip("link set \(port) down")

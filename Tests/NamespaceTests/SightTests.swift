@@ -31,14 +31,15 @@ extension MeshTests {
                 let bert = try await trio.anna.peer("bert")
                 #expect(bert.path == "relay" && bert.endpoint == nil)
                 #expect(bert.relay == "rosa" || bert.relay == "sven")
-                #expect(bert.pathReason == "the only one that answers")
+                #expect(bert.pathReason == "only working path")
                 #expect(try await trio.anna.status().node.observed?.isEmpty == false)
 
                 let doctor = try await trio.anna.ask(["doctor"]).output
                 for words in [
-                    "the NAT gives each connection another port (symmetric)",
-                    "--birthday-punching on", "bert through ", "(the only one that answers)",
-                    "; no answer from ", "45.18.3.2:", "rosa directly at 45.18.1.2:7001",
+                    "the NAT maps each connection to a different port (symmetric)",
+                    "--birthday-punching on", "bert is relayed through ",
+                    "(only working path)",
+                    "; no response from ", "45.18.3.2:", "rosa is direct at 45.18.1.2:7001",
                 ] {
                     #expect(doctor.contains(words), "\(words) in\n\(doctor)")
                 }
@@ -46,7 +47,7 @@ extension MeshTests {
                 #expect(status.contains("symmetric") && status.contains("45.18.2.2:"), "\(status)")
                 let peers = try await trio.anna.ask(["peers"]).output
                 let line = peers.split(separator: "\n").first { $0.contains("bert") }
-                #expect(line?.contains("the only one that answers") == true, "\(peers)")
+                #expect(line?.contains("only working path") == true, "\(peers)")
             }
         }
 

@@ -105,7 +105,7 @@ extension MeshTests {
         private static func knowEachOther(_ routers: [MeshMachine]) async throws {
             for router in routers {
                 try await eventually("\(router.name) knows both routers of the other site") {
-                    try await router.ask(["status"]).output.contains(", else ")
+                    try await router.ask(["status"]).output.contains(", standby ")
                 }
             }
         }

@@ -39,7 +39,9 @@ import Testing
                 nodes, servers: 3, agents: 1, within: .seconds(180))
             #expect(Set(statuses.map(\.cluster.founder)).count == 1)
             #expect(Set(statuses.map(\.cluster.generation)) == [1])
-            let founders = nodes.filter { $0.log.contains("this node founds the cluster") }
+            let founders = nodes.filter {
+                $0.log.contains("this node is bootstrapping the cluster")
+            }
             #expect(founders.count == 1)
         }
     }

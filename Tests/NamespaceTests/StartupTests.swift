@@ -15,7 +15,7 @@ extension MeshTests {
                 let changed = token.replacingCharacters(in: middle...middle, with: other)
                 for (text, word) in [
                     (String(token.dropLast(40)), "checksum"), (changed, "checksum"),
-                    ("", "token"), ("evpn1", "garbled"), ("b3RwOgogIGRodDo=", "evpn1"),
+                    ("", "token"), ("evpn1", "corrupt"), ("b3RwOgogIGRodDo=", "evpn1"),
                 ] {
                     let path = try mesh.lab.file("garbled", text)
                     let told = try await machine.expectRefusal(
@@ -108,7 +108,7 @@ extension MeshTests {
                 // Another port is asked for as well: not even that may be written.
                 try await machine.expectRefusal(
                     ["--token-file", other, "--listen", "7001"], code: 3,
-                    mentions: [machine.state, "another mesh", "--state-dir"])
+                    mentions: [machine.state, "a different mesh", "--state-dir"])
                 #expect(try machine.snapshot() == before)
             }
         }
@@ -203,7 +203,7 @@ extension MeshMachine {
     fileprivate func meetDamage(of name: String, cutTo count: Int) async throws {
         let path = "\(state)/\(name)"
         let votes = [
-            "founding": "never votes again", "leases": "decides about leases no more",
+            "founding": "will never vote again", "leases": "can no longer vote on leases",
         ]
         // A torn record of the last run or of its hardware is only lost evidence.
         let isEvidence = ["trap", "hardware"].contains(name)
@@ -215,7 +215,7 @@ extension MeshMachine {
         let process = try await up(["--interface", "none"])
         process.send(SIGTERM)
         #expect(try await process.end(within: waitLimit) == 0)
-        let word = votes[name] ?? (isEvidence ? "" : "cut off")
+        let word = votes[name] ?? (isEvidence ? "" : "incomplete write")
         #expect(
             word.isEmpty || process.output.contains(word),
             "\(name) cut to \(count): \(process.output)")

@@ -26,9 +26,11 @@ extension MeshTests {
                 #expect(rosa.via == "tcp" && rosa.endpoint == "45.18.1.2:7001")
                 let doctor = try await trio.anna.ask(["doctor"]).output
                 #expect(
-                    doctor.contains("this network drops UDP; packets go by TCP through rosa"),
+                    doctor.contains("this network blocks UDP; traffic uses TCP through rosa"),
                     "\(doctor)")
-                #expect(doctor.contains("let UDP out (any port) for direct ways"), "\(doctor)")
+                #expect(
+                    doctor.contains("allow outbound UDP (any port) for direct connections"),
+                    "\(doctor)")
             }
         }
 

@@ -203,7 +203,7 @@ struct TunnelFileTests {
             let process = try await pair.connect(
                 "", "AllowedIPs = 10.9.0.0/24\nEndpoint = late.example:51820",
                 within: ["unshare", "--mount", "sh", "-c", mounts + " && exec \"$@\"", "-"])
-            #expect(process.output.contains("late.example has no address yet"))
+            #expect(process.output.contains("cannot resolve late.example yet"))
             _ = try lab.file("hosts", "127.0.0.1 localhost\n10.77.0.1 late.example\n")
             try await eventually("packets pass\n\(process.output)", within: .seconds(40)) {
                 try await pair.left.pings("10.9.0.1")

@@ -215,7 +215,7 @@ struct TunnelTests {
             let taken = try await left.host.attempt(
                 [program, "tunnel", "--config", left.configurationPath, "--interface", "other"])
             #expect(taken.status == 1)
-            #expect(taken.output.contains("UDP port 51820 is taken"), "\(taken.output)")
+            #expect(taken.output.contains("UDP port 51820 is already in use"), "\(taken.output)")
 
             let text = try #require(Lab.contents(of: left.configurationPath))
             let free = try left.host.lab.file(
@@ -223,7 +223,7 @@ struct TunnelTests {
             let again = try await left.host.attempt(
                 [program, "tunnel", "--config", free, "--interface", left.interface])
             #expect(again.status == 1)
-            #expect(again.output.contains("\(left.interface) exists already"), "\(again.output)")
+            #expect(again.output.contains("\(left.interface) already exists"), "\(again.output)")
             // The same routes again would take the running tunnel's traffic.
             let rival = try await left.host.attempt(
                 [program, "tunnel", "--config", free, "--interface", "other"])

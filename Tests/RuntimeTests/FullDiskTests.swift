@@ -30,7 +30,7 @@ struct FullDiskTests {
                 try store.write(.peerCache([10]))
                 store.append([[2]])
                 let fix = try #require(store.problem?.fix)
-                #expect(fix.hasPrefix("free space on the disk") && store.ledgerWaits)
+                #expect(fix.hasPrefix("free up disk space") && store.ledgerWaits)
                 store.writeWaiting(ledger: [[1], [2]])
                 #expect(store.problem != nil)
             }

@@ -44,7 +44,8 @@ import Testing
         }
         for index in 1...2 { world.writeImage(world.takeImage(of: 0), to: index) }
         try expectCluster(world, servers: 3, agents: 0)
-        #expect(count("this node founds the cluster", in: world) == 1, "\(world.storyTail())")
+        #expect(
+            count("this node is bootstrapping the cluster", in: world) == 1, "\(world.storyTail())")
         #expect(count("this machine is a copy", in: world) == 2)
         if delay >= 2_500 { #expect(count("n0 stops", in: world) == 0) }
     }
@@ -124,7 +125,7 @@ import Testing
         world.writeImage(world.takeImage(of: 0), to: 2)
         world.split([2])
         world.run(until: world.now + .seconds(60))
-        try #require(count("this node founds the cluster", in: world) == 2)
+        try #require(count("this node is bootstrapping the cluster", in: world) == 2)
         world.rejoin()
         let isOne = world.run(until: world.now + .seconds(120)) { world in
             count("n2 stops", in: world) == 1 && world.clusterMembers == (3, 0)

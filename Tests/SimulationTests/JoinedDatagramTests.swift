@@ -29,7 +29,7 @@ private func sendBulk(_ world: Simulation, for duration: Duration) {
     #expect(joins(world) == true, "nobody has sent anything")
     sendBulk(world, for: .seconds(8))
     #expect(joins(world) == false, "\(world.storyTail())")
-    #expect(world.storyTail().contains("leave one by one from now on"))
+    #expect(world.storyTail().contains("disabled UDP GSO"))
     #expect(world.status(of: 0)?.peers.first?.refusesJoined == true)
     #expect(world.status(of: 1)?.peers.first?.refusesJoined == false)
 

@@ -61,7 +61,7 @@ import Testing
         let isCaught = (UInt64(0)..<10_000).contains { seed in
             var world = LeaseWorld(seed: seed, rules: rules)
             world.run()
-            return world.violation?.contains("never heard of change") ?? false
+            return world.violation?.contains("never received change") ?? false
         }
         #expect(isCaught)
     }

@@ -28,7 +28,7 @@ import Testing
         }
         #expect(stories.contains("decided: n"))
         #expect(stories.contains("is ready (4 votes)"))
-        #expect(stories.contains("the datastore here is ready"))
+        #expect(stories.contains("the local datastore is ready"))
         #expect(stories.contains("to the host: start-joined"))
         #expect(stories.contains("to the host: start-agent"))
     }

@@ -101,7 +101,7 @@ import Testing
         status.founding.voters = []
         status.founding.present = 0
         let next = status.explanation.next
-        #expect(next.contains { $0.hasPrefix("Machines that are here and do not vote: 3.") })
-        #expect(!next.contains { $0.contains("never seen") }, "\(next)")
+        #expect(next.contains { $0.hasPrefix("Machines that are online but not voting: 3.") })
+        #expect(!next.contains { $0.contains("never been seen") }, "\(next)")
     }
 }

@@ -84,7 +84,7 @@ struct StateDirectoryTests {
             #expect(throws: refusal) {
                 try StateDirectory(StateLocation(path: "/s"), fileSystem: disk)
             }
-            #expect(refusal.fix == "say `chmod 0700 /s`")
+            #expect(refusal.fix == "run `chmod 0700 /s`")
             #expect(disk.steps == 0)
         }
         let foreign = CrashingDisk()
@@ -184,7 +184,7 @@ struct LinuxFileSystemTests {
             var first: StateDirectory? = try StateDirectory(location)
             let refusal = StorageError.locked(path: location.path, holder: Int(getpid()))
             #expect(throws: refusal) { try StateDirectory(location) }
-            #expect(refusal.description.contains("process \(getpid()) already uses"))
+            #expect(refusal.description.contains("is in use by process \(getpid())"))
             #expect(first != nil)
             first = nil
             _ = try StateDirectory(location)

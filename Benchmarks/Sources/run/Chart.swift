@@ -42,7 +42,7 @@ extension Report {
         return """
             <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 \(width) \(height)" \
             width="\(width)" height="\(height)" role="img">
-            <title>Our tunnel and our mesh beside wireguard-go</title>
+            <title>edgevpn-swift compared with wireguard-go</title>
             <style>
             .back { fill: #ffffff }
             text { fill: #24292f; font: 12px sans-serif }

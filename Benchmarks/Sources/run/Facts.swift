@@ -6,15 +6,15 @@ extension Lab {
         let rest = try membersAtRest(programs.binary, peers: 10)
         var facts = [
             (
-                "resident, a tunnel with 1,000 peers at rest, MiB",
+                "resident memory, idle tunnel with 1,000 peers, MiB",
                 String(format: "%.1f", try manyPeers(programs.binary, count: 1000))
             ),
             (
-                "resident, a member of a mesh with ten peers at rest, MiB",
+                "resident memory, idle node with ten peers, MiB",
                 String(format: "%.1f", rest[.idleMemory] ?? .nan)
             ),
             (
-                "CPU, the same, % of a core",
+                "CPU, idle node with ten peers, % of a core",
                 String(format: "%.3f", rest[.idleShare] ?? .nan)
             ),
         ]

@@ -23,7 +23,7 @@ enum Overview {
                 ? nil : ("[\(kind.rawValue)](\(directory.lastPathComponent)/\(kind).md)", page)
         }
         let table = markdown(
-            ["times wireguard-go"] + kinds.map(\.title),
+            ["Throughput relative to wireguard-go"] + kinds.map(\.title),
             rows.map { row in
                 [row.title] + kinds.map { span(of: row.metrics, column: row.column, in: $0.page) }
             })

@@ -94,7 +94,7 @@ struct Report {
     }
 
     func control() -> String {
-        beside(bareEngine, "the mesh, % of its engine") { (mesh, $0) }
+        beside(bareEngine, "node, % of the engine alone") { (mesh, $0) }
     }
 
     /// Our mesh, another column, and one of them in percent of the other.
@@ -117,7 +117,7 @@ struct Report {
     }
 
     func otherTunnels() -> String {
-        guard !others.isEmpty else { return "None is installed.\n" }
+        guard !others.isEmpty else { return "No other VPN was installed.\n" }
         let metrics: [Metric] = [
             .forward, .forwardWork, .reverse, .reverseWork, .floodSent, .floodDelivered,
             .steadyLoss, .pingMedian, .pingTail, .idleMemory,
@@ -155,12 +155,14 @@ struct Report {
         let span = String(format: "%.1f to %.1f", loads.min() ?? 0, loads.max() ?? 0)
         let steal = String(format: "%.1f", worst * 100)
         return """
-            One-minute load during the run, the benchmark's own included: \(span). Steal in the
-            worst sample that counts: \(steal) %. Samples taken again because of steal above 5 %:
-            \(repeats); samples that count in spite of more than 5 %: \(kept) of \(samples.count).
-            Nothing is taken again because of neighbours: their share of the CPU is missing in rows
-            of throughput, packet rate and ping, not evenly, and their ratios inherit it. The spread
-            below shows how much; work per CPU second is the steadiest.
+            - One-minute load average, including the benchmark: \(span).
+            - Highest CPU steal in a sample that was kept: \(steal)%.
+            - Samples repeated because steal exceeded 5%: \(repeats).
+            - Samples kept although steal exceeded 5%: \(kept) of \(samples.count).
+
+            Samples are not repeated when other processes compete for the CPU. Such load affects
+            throughput, packet rate, ping and their ratios unevenly; see [Sample ranges](#sample-ranges).
+            Throughput per CPU second is the most stable figure.
             """
     }
 

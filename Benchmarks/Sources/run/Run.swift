@@ -82,7 +82,7 @@ extension Lab {
         _ programs: Programs, other: String, edgevpn: String, rounds: Int, seconds: Int
     ) throws -> Report {
         let keys = [Side.a: try KeyPair(), .b: try KeyPair()]
-        let version = try execute([programs.binary, "--version"]).output.firstLine
+        let version = try versionNumber(of: programs.binary)
         let mesh = try mesh(binary: programs.binary, version: version)
         let candidates = [
             try tunnel(binary: programs.binary, version: version, keys: keys), mesh,
@@ -99,7 +99,7 @@ extension Lab {
             }
         }
         if edgevpn.isEmpty {
-            missing.append("edgevpn: `--edgevpn FILE` names it.")
+            missing.append("edgevpn: pass `--edgevpn FILE` to include it.")
         } else {
             others.append(try self.edgevpn(binary: edgevpn))
         }
@@ -169,4 +169,9 @@ extension Lab {
 
 func isInstalled(_ tool: String) -> Bool {
     (try? execute(["which", tool], mayFail: true))?.status == 0
+}
+
+/// The version of edgevpn-swift, without the protocol release that follows it.
+func versionNumber(of binary: String) throws -> String {
+    String(try execute([binary, "--version"]).output.firstLine.prefix { $0 != " " })
 }

@@ -51,7 +51,7 @@ final class KubeadmDriver: DatastoreDriver {
 
     func lossOfMember(_ record: HostRecord) -> String? {
         fileExists(KubeadmFiles.writeAheadLog)
-            ? removal(record) : "the etcd data on this machine is lost"
+            ? removal(record) : "the etcd data is missing on this machine"
     }
 
     /// A removed etcd member exits, and only the other members can tell why.
@@ -177,7 +177,7 @@ final class KubeadmDriver: DatastoreDriver {
     ) throws(HostFailure) -> [UInt8]? {
         let secret = try kubeadm.grant(record, to: joiner, role: role, kubectl(.server)).encoded
         guard secret.count <= DatastoreGrant.secretLimit else {
-            throw HostFailure("\(KubeadmFiles.authority) is too large for a grant")
+            throw HostFailure("\(KubeadmFiles.authority) is too large for a join grant")
         }
         return secret
     }

@@ -129,10 +129,10 @@ struct KubeadmSetup {
 
     func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure) {
         guard let grant = KubeadmGrant(decoding: secret, role: record.role) else {
-            throw HostFailure("the grant is malformed")
+            throw HostFailure("the join grant is malformed")
         }
         guard sha256(grant.authority) == record.cluster.caHash else {
-            throw HostFailure("the CA in the grant is not the one that the mesh certified")
+            throw HostFailure("the CA in the join grant does not match the certified CA")
         }
         if fileExists(joinFile) { try discardJoin() }
         try PodNetwork.store(subnet: "\(grant.podSubnet)", in: directory)

@@ -29,8 +29,8 @@ package struct ResolverEnvironment: Hashable, Sendable {
 
     /// Why the resolver is left alone, whatever resolv.conf says; `nil` when that may decide.
     package var objection: String? {
-        if !isRoot { return "that takes root" }
-        return view == .foreign ? "resolv.conf belongs to programs of another network" : nil
+        if !isRoot { return "changing it requires root" }
+        return view == .foreign ? "resolv.conf is shared with another network namespace" : nil
     }
 
     /// Why the resolver that `file` describes is left alone; `nil` when it can be joined.
@@ -39,20 +39,20 @@ package struct ResolverEnvironment: Hashable, Sendable {
         // They are told, and put the machine's resolver together themselves.
         case .systemdResolved: return nil
         case .resolvconf:
-            return view == .apart ? "resolvconf may belong to programs of another network" : nil
+            return view == .apart ? "resolvconf may be shared with another network namespace" : nil
         // Left by this node, or another one's, which is told from it later.
         case .edgevpn: return nil
         case .networkManager, .nobody: break
         }
-        if view == .own { return "the machine's programs read another resolv.conf than this node" }
+        if view == .own { return "other processes on this machine see a different resolv.conf" }
         // It may get its own upstreams from resolv.conf, and would ask in a circle.
         if let local = file.nameServers.first(where: { $0.isLoopback || addresses.contains($0) }) {
-            return "\(local) is a name server on this machine"
+            return "\(local) is a DNS server on this machine"
         }
         guard file.owner == .nobody else { return nil }
-        if file.path != ResolvConf.path { return "resolv.conf leads to \(file.path)" }
-        if let origin = file.origin { return "resolv.conf says \"\(origin)\"" }
-        return writers.first.map { "\($0) writes resolv.conf" }
+        if file.path != ResolvConf.path { return "resolv.conf is a symlink to \(file.path)" }
+        if let origin = file.origin { return "resolv.conf has the comment \"\(origin)\"" }
+        return writers.first.map { "\($0) manages resolv.conf" }
     }
 }
 

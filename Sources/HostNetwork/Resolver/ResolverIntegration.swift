@@ -89,7 +89,7 @@ package final class ResolverIntegration: Sendable {
             switch outcome {
             case .success(let method):
                 if isNew {
-                    tell("the machine's names come through \(method.rawValue)", false)
+                    tell("configured the system resolver (\(method.rawValue))", false)
                 } else if !plan.steps.isEmpty, session.logged?.goal == goal {
                     tell(
                         "restored the DNS settings (\(method.rawValue)) after an outside change",
@@ -98,7 +98,7 @@ package final class ResolverIntegration: Sendable {
                 return nil
             case .failure(let problem):
                 if isNew {
-                    tell("the machine's resolver stays as it is: \(problem)", problem.isFault)
+                    tell("not configuring the system resolver: \(problem)", problem.isFault)
                 }
                 return problem.retryDelay
             }

@@ -26,11 +26,13 @@ extension Cluster {
         case .send(let node, let message):
             context.emit(.frame(ControlFrame(kind: .founding, body: message), to: node))
         case .startDatastore(let generation, _):
-            context.log(.notice, "this node founds the cluster, generation \(generation)")
+            context.log(
+                .notice, "this node is bootstrapping the cluster (generation \(generation))")
         case .stopDatastore(let reason):
             context.log(.warning, "stopping the datastore: \(reason)")
         case .fenceDatastore(let generation):
-            context.log(.warning, "generation \(generation) was abandoned; fenced")
+            context.log(
+                .warning, "bootstrap generation \(generation) was abandoned; its data is fenced")
         case .decided(let certificate):
             publish(certificate, &context)
         case .reset(let reset):
@@ -95,7 +97,7 @@ extension Cluster {
         let statement = certificate.statement
         context.log(
             .notice,
-            "decided: \(statement.register) of generation \(statement.generation), "
+            "bootstrap vote decided: \(statement.register) of generation \(statement.generation), "
                 + "\(certificate.votes.count) signatures")
         let key = "\(Cluster.decisionPrefix)\(statement.register)/\(statement.generation)"
         context.emit(.clusterFact(key: key, value: certificate.encoded))
@@ -104,15 +106,15 @@ extension Cluster {
     private func publish(_ reset: FoundingReset, _ context: inout StepContext) {
         context.log(
             .warning,
-            "the founding was reset with the mesh's root key; generation "
-                + "\(reset.generation) begins")
+            "the bootstrap was reset with the admin key; starting generation \(reset.generation)")
         let key = "\(Cluster.resetPrefix)\(reset.generation)"
         context.emit(.clusterFact(key: key, value: reset.encoded))
     }
 
     private func publish(_ choice: FoundingChoice, _ context: inout StepContext) {
         context.log(
-            .warning, "the operator keeps the cluster that \(choice.founder.short) founded")
+            .warning,
+            "an operator chose to keep the cluster that \(choice.founder.short) bootstrapped")
         let key = "\(Cluster.choicePrefix)\(choice.generation)"
         context.emit(.clusterFact(key: key, value: choice.encoded))
         // One of the proofs that were refused as contradictions stands now.

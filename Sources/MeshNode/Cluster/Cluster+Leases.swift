@@ -13,7 +13,7 @@ extension Cluster {
                 context.emit(.frame(ControlFrame(kind: .lease, body: message), to: node))
             case .votersChanged(let epoch, let voters):
                 let names = voters.map(\.short).joined(separator: ", ")
-                context.log(.notice, "leases are decided by \(names) (change \(epoch - 1))")
+                context.log(.notice, "the lease voters are \(names) (change \(epoch - 1))")
             case .dropped(let reason): context.drop("lease \(reason)")
             }
         }

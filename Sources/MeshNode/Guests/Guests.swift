@@ -121,7 +121,7 @@ struct Guests: Sendable {
     /// A guest has used a session with this member: it is here now.
     private mutating func come(_ guest: Guest, _ context: inout StepContext) {
         guard server(of: guest.key) != node else { return }
-        context.log(.notice, "the guest \(guest.name) is here")
+        context.log(.notice, "guest \(guest.name) connected")
         arrivals[guest.key] = .next(after: latestMove(of: guest.key), to: node)
         updateServers()
         let now = context.now.boot

@@ -83,7 +83,7 @@ package struct ControlFrame: Hashable, Sendable {
     }
 
     package func encode() -> [UInt8] {
-        precondition(body.count <= kind.bodyLimit, "a control frame fits one datagram")
+        precondition(body.count <= kind.bodyLimit, "a control frame must fit in one datagram")
         var writer = ByteWriter(capacity: body.count + 7)
         writer.write(Self.marker | kind.rawValue)
         writer.write(requestID)

@@ -35,7 +35,7 @@ extension Members {
             }
             known[member] = Member(certificate: certificate, at: context.now.boot)
             swim.admit(member)
-            context.log(.debug, "member \(member.short) known")
+            context.log(.debug, "learned of member \(member.short)")
         }
         nodesByKey[certificate.staticKey] = member
         configureTunnel(with: member)
@@ -136,7 +136,7 @@ extension Members {
         let certificate = keyRivals.remove(at: index)
         if let holder = nodesByKey[certificate.staticKey] {
             context.log(
-                .warning, "member \(holder.short) came with the tunnel key of \(rival.short)")
+                .warning, "member \(holder.short) presented the tunnel key of \(rival.short)")
             forget(holder, &context)
         }
         context.emit(.keyRivalWon(certificate))
@@ -153,11 +153,11 @@ extension Members {
             guard let certificate = known[member]?.certificate, revoked.covers(certificate) else {
                 continue
             }
-            context.log(.notice, "member \(member.short) was withdrawn by the mesh's root")
+            context.log(.notice, "member \(member.short) was revoked with the admin key")
             forget(member, &context)
         }
         if isRevoked {
-            context.log(.error, "this machine's certificate was withdrawn by the mesh's root")
+            context.log(.error, "this machine's certificate was revoked with the admin key")
         }
         context.emit(.certificatesRevoked(revoked))
     }
@@ -175,7 +175,7 @@ extension Members {
         else { return }
         certificate = renewed
         context.act(.persist(.certificate(renewed.encode())))
-        context.log(.notice, "this machine votes on who founds the cluster")
+        context.log(.notice, "this node is a voter for the cluster bootstrap")
         context.emit(.certificateRenewed(renewed))
     }
 }

@@ -57,7 +57,8 @@ extension Members {
         guard let former = known[member]?.state, former != state else { return }
         known[member]?.state = state
         known[member]?.lastPresent = context.now.boot
-        context.log(.info, "member \(label(of: member)) is \(state)")
+        let change = state == .left ? "left the mesh" : "is \(state)"
+        context.log(.info, "member \(label(of: member)) \(change)")
         context.emit(.presenceChanged(member, state))
         switch state {
         case .alive:
@@ -83,7 +84,7 @@ extension Members {
     mutating func connect(_ member: NodeID, _ context: inout StepContext) {
         guard let found = known[member], !found.isConnected, found.sending != nil else { return }
         known[member]?.isConnected = true
-        context.log(.debug, "session with member \(member.short)")
+        context.log(.debug, "established a session with member \(member.short)")
         context.act(.persist(.peerCache(peerCache)))
         searchPathMTU(of: member, &context)
         context.emit(.memberConnected(member))

@@ -56,7 +56,7 @@ extension Members {
                 context.emit(.sendUnfragmented(probe.datagram, to: probe.endpoint))
             case .limitChanged(let limit):
                 context.act(.forwardingChanged)
-                context.log(.info, "the path to member \(member.short) carries \(limit) bytes")
+                context.log(.info, "path MTU to member \(member.short) is \(limit) bytes")
             }
         }
         pathMTUDeadline = earlier(pathMTUDeadline, known[member]?.pathMTU?.deadline)

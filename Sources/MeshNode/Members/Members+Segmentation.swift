@@ -82,12 +82,12 @@ extension Members {
         let name = label(of: member)
         if known[member]?.segmentation.isUsable == true {
             context.log(
-                .notice, "datagrams to member \(name) leave joined again: they arrive")
+                .notice, "re-enabled UDP GSO for member \(name): packets arrive intact")
         } else {
             context.log(
                 .warning,
-                "datagrams to member \(name) leave one by one from now on: joined ones "
-                    + "(UDP_SEGMENT) do not arrive whole, a fault of this machine's kernel or "
+                "disabled UDP GSO (UDP_SEGMENT) for member \(name): coalesced packets do "
+                    + "not arrive intact, because of a bug in this machine's kernel or "
                     + "network card")
         }
     }

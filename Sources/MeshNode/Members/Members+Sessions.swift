@@ -117,7 +117,7 @@ extension Members {
         case .unreachable(let key):
             guard let member = nodesByKey[key] else { return }
             known[member]?.waiting.removeAll()
-            context.log(.info, "member \(member.short) does not answer handshakes")
+            context.log(.info, "member \(member.short) does not respond to handshakes")
             disconnect(member, &context)
             context.emit(.memberMissing(member, isForced: true))
         case .reserveTimestamp, .send, .dropped:
@@ -175,13 +175,13 @@ extension Members {
             let kind =
                 address.isRelayed
                 ? "through a relay"
-                : (address.isStream ? "by TCP at " : "at ") + "\(path.remote)"
+                : (address.isStream ? "over TCP at " : "at ") + "\(path.remote)"
             // Which of its addresses answers soonest changes often, and says nothing.
             let former = found.endpoint
             let isNews =
                 address.isRelayed != (former?.isRelayed ?? false)
                 || address.isStream != (former?.isStream ?? false)
-            context.log(isNews ? .info : .debug, "member \(label(of: member)) is reached \(kind)")
+            context.log(isNews ? .info : .debug, "member \(label(of: member)) is reachable \(kind)")
         }
         moveEndpoint(of: member, to: address, &context)
         tunnels.setEndpoint(found.certificate.staticKey, address)

@@ -189,7 +189,7 @@ extension Reachability {
 
     /// Others see this machine elsewhere, and what led to them may lead nowhere now.
     mutating func defaultRouteChanged(_ context: inout StepContext) {
-        context.log(.info, "packets leave this machine by another way")
+        context.log(.info, "this machine's outbound network path changed")
         context.emit(.defaultRouteChanged)
         var results: [PathAction] = []
         paths.defaultRouteChanged(at: context.now.boot, random: &context.random, into: &results)

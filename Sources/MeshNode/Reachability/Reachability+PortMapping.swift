@@ -68,9 +68,9 @@ extension Reachability {
     private mutating func mappingChanged(_ context: inout StepContext) {
         let address = portMapper?.mapped
         if let address, let method = portMapper?.mappedBy {
-            context.log(.info, "the gateway sends \(address) here (\(method.rawValue))")
+            context.log(.info, "the gateway mapped \(address) to this node (\(method.rawValue))")
         } else {
-            context.log(.info, "the gateway sends nothing here any more")
+            context.log(.info, "the gateway no longer maps a port to this node")
         }
         updateRendezvous(at: context.now.boot)
         context.emit(.mappedAddressChanged(address))

@@ -231,7 +231,7 @@ extension Records {
     /// Takes the next free candidate in the place of an address that is another member's.
     private mutating func leaveAddress(_ mesh: MeshView, _ context: inout StepContext) {
         guard let own = address.ipv4, fixedIPv4 == nil else { return }
-        context.log(.notice, "address \(own) is another node's; moving on")
+        context.log(.notice, "address \(own) belongs to another node; choosing a new one")
         address.priority = .requested
         address.candidate += 1
         renewAddress(mesh, &context)

@@ -55,7 +55,7 @@ extension Records {
         // What a datastore was started with stays.
         if let agreed = agreedPlan(mesh), agreed != plans.index, address.priority == .requested {
             plans.index = agreed
-            context.log(.notice, "the mesh's IPv4 plan is \(plans.current) from now on")
+            context.log(.notice, "the mesh's IPv4 address range changed to \(plans.current)")
             resolveClaims(mesh, &context)
             renewAddress(mesh, &context)
         }
@@ -94,20 +94,20 @@ extension Records {
     /// What keeps this machine or members from having an IPv4 address here, and the way out.
     func addressProblem(_ mesh: MeshView) -> String? {
         if lacksFreeAddress {
-            return "no IPv4 address in the mesh: all of its IPv4 plan \(plans.current) is taken; "
-                + "revoke a machine with `edgevpn-swift withdraw`"
+            return "no IPv4 address in the mesh: the address range \(plans.current) is full; "
+                + "free an address with `edgevpn-swift revoke`"
         }
         guard let network = plans.conflicts.first else {
             guard address.ipv4 == nil, let fixed = fixedIPv4 else { return nil }
-            return "no IPv4 address in the mesh: \(fixed) is not in the mesh's IPv4 plan "
-                + "\(plans.current); start without --address"
+            return "no IPv4 address in the mesh: \(fixed) is outside the mesh's address range "
+                + "\(plans.current); remove --address"
         }
         let conflict =
-            "this machine's route \(network) is in the mesh's IPv4 plan \(plans.current)"
+            "this machine's route \(network) overlaps the mesh's address range \(plans.current)"
         let remedy =
-            "remove that route if nobody needs it (`\(removal(of: network))`), or renumber that network"
+            "remove that route if unused (`\(removal(of: network))`), or renumber that network"
         if address.ipv4 != nil {
-            return "members there are not reached by IPv4: \(conflict); \(remedy)"
+            return "some members are unreachable over IPv4: \(conflict); \(remedy)"
         }
         return "no IPv4 address in the mesh: \(conflict); \(remedy)" + otherRemedy(mesh)
     }
@@ -124,19 +124,19 @@ extension Records {
 
     private func otherRemedy(_ mesh: MeshView) -> String {
         if mesh.cluster.founding.readyAuthority != nil {
-            return ", since the mesh has a cluster and keeps its plan"
+            return " (the mesh has a cluster, so its address range cannot change)"
         }
         // Machines without a part in the cluster adapt: they may be in another network tomorrow.
         guard mesh.cluster.hasPart else {
-            return ", or make a new mesh with `edgevpn-swift token new` here"
+            return ", or create a new mesh by running `edgevpn-swift token new` on this machine"
         }
         let earlier = mesh.members.filter {
             $0.value.isPresent && $0.value.facts.release < .movesAddresses
         }.keys.sorted()
-        if earlier.isEmpty { return ", unless the founder of the cluster chooses another plan" }
+        if earlier.isEmpty { return ", unless the cluster's founder selects another range" }
         let hostnames = hostnames(among: mesh.members)
         let names = earlier.prefix(4).map { hostnames[$0] ?? $0.short }.joined(separator: ", ")
-        return ", or update \(names), so that the mesh can use another plan"
+        return ", or upgrade \(names), so that the mesh can switch to another range"
     }
 }
 

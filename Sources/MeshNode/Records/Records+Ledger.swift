@@ -102,7 +102,7 @@ extension Records {
         do throws(LedgerProblem) {
             try put(bucket: bucket, key: key, value: value, &context)
         } catch {
-            context.log(.warning, "ledger entry \(bucket)/\(key) refused: \(error)")
+            context.log(.warning, "rejected ledger entry \(bucket)/\(key): \(error)")
         }
     }
 

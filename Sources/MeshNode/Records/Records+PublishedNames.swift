@@ -133,9 +133,9 @@ extension Records {
         guard let example = authors.contains(node) ? node : authors.min() else { return nil }
         let others = authors.count > 1 ? " and of \(authors.count - 1) more" : ""
         return
-            "the zone is full, so the records of member \(example.short)\(others) are not served: "
-            + "remove records where they were added (`edgevpn-swift dns rm`), or members that "
-            + "are no longer needed (`edgevpn-swift withdraw`)"
+            "the DNS zone is full, so the records of member \(example.short)\(others) are not "
+            + "served: delete records on the node that added them (`edgevpn-swift dns rm`), or "
+            + "revoke unused members (`edgevpn-swift revoke`)"
     }
 
     /// What this machine publishes and the members for which there is room, by name, then by author.

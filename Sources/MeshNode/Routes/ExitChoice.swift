@@ -30,15 +30,15 @@ package enum ExitState: Hashable, Sendable {
     /// - Parameter name: what people call the member.
     package func text(name: String) -> String {
         switch self {
-        case .unknown: "no machine of the mesh is called \(name)"
-        case .itself: "\(name) is this machine: name another one with --exit-node"
-        case .outdated: "\(name) runs an earlier release, which cannot be an exit node: update it"
+        case .unknown: "no member of the mesh is named \(name)"
+        case .itself: "\(name) is this machine: set --exit-node to another member"
+        case .outdated: "\(name) runs a release without exit node support: upgrade it"
         case .notOffered:
-            "\(name) is no exit node: start its node with `edgevpn-swift up --offer-exit`"
+            "\(name) is not an exit node: restart it with `edgevpn-swift up --offer-exit`"
         case .cutOff: "\(name) cannot forward to the Internet: run `edgevpn-swift doctor` there"
-        case .unreached: "\(name) does not answer"
+        case .unreached: "\(name) does not respond"
         case .carrying(let families):
-            "the Internet is reached through \(name), by \(families.names.joined(separator: " and "))"
+            "the Internet is reached through \(name) (\(families.names.joined(separator: " and ")))"
         }
     }
 }
@@ -118,8 +118,8 @@ struct ExitChoice: Sendable {
 
     private var consequence: String {
         blocks
-            ? "until then nothing leaves for the Internet"
-            : "until then packets leave for the Internet directly"
+            ? "the kill switch is blocking Internet traffic"
+            : "Internet traffic bypasses the exit node for now"
     }
 
     func fingerprint(into fingerprint: inout Fingerprint) {

@@ -26,8 +26,8 @@ extension Node {
         guard routes.pods.outdated.insert(joiner).inserted else { return }
         context.log(
             .warning,
-            "\(membership.label(of: joiner)) is not admitted to the cluster: its release of "
-                + "edgevpn-swift does not know routes to pods; update it there")
+            "\(membership.label(of: joiner)) cannot join the cluster: its release of "
+                + "edgevpn-swift does not support pod routes; upgrade that node")
     }
 
     /// The networks of a member's pods whose packets go to it as they are, and come from it.

@@ -47,7 +47,7 @@ package struct RouteRules: Sendable {
 
     /// Of the registries of RFC 6890 what no router forwards.
     private static let special: [(block: IPPrefix, name: String)] = [
-        ("0.0.0.0/8", "this machine itself"), ("127.0.0.0/8", "loopback"),
+        ("0.0.0.0/8", "reserved for the local host"), ("127.0.0.0/8", "loopback"),
         ("169.254.0.0/16", "link-local"), ("224.0.0.0/4", "multicast"), ("240.0.0.0/4", "reserved"),
         ("::/127", "loopback"), ("::ffff:0:0/96", "IPv4-mapped"), ("fe80::/10", "link-local"),
         ("ff00::/8", "multicast"),
@@ -72,15 +72,15 @@ package enum RouteRefusal: Hashable, Sendable {
     /// - Parameter name: what people call a member.
     package func text(name: (NodeID) -> String) -> String {
         switch self {
-        case .defaultRoute: "it is a default route; --exit-node names a way to the Internet"
-        case .special(let block, let purpose): "\(block) in it is \(purpose)"
-        case .mesh(let block): "the mesh itself has \(block)"
-        case .pods(let block): "pods of the cluster have \(block)"
-        case .ownNetwork(let own): "this machine reaches \(own) without the mesh"
+        case .defaultRoute: "it is a default route; use --exit-node to route Internet traffic"
+        case .special(let block, let purpose): "it overlaps \(block), which is \(purpose)"
+        case .mesh(let block): "it overlaps the mesh's address range \(block)"
+        case .pods(let block): "it overlaps the cluster's pod range \(block)"
+        case .ownNetwork(let own): "it overlaps the local route \(own)"
         case .endpoint(let address, let member):
-            "\(name(member)) is reached at \(address), which lies in it, and the tunnel would run "
-                + "through itself"
-        case .tooMany: "this machine takes \(Routes.limit) networks at most"
+            "it contains \(address), the endpoint of \(name(member)), which would cause a "
+                + "routing loop"
+        case .tooMany: "a node accepts at most \(Routes.limit) subnet routes"
         }
     }
 }

@@ -113,7 +113,7 @@ struct Routes: Sendable {
             refusals[network] = refusal
             if let refusal, formerRefusals[network] != refusal {
                 let reason = refusal.text(name: name)
-                context.log(.notice, "the offered network \(network) is not taken: \(reason)")
+                context.log(.notice, "rejected subnet route \(network): \(reason)")
             }
             guard refusal == nil else { continue }
             carriers[network] = RouteCarrier.choose(
@@ -127,8 +127,8 @@ struct Routes: Sendable {
         guard machines != formerMachines || standbys != formerStandbys else { return }
         for network in Set(machines.keys).union(formerMachines.keys).sorted()
         where machines[network] != formerMachines[network] {
-            let way = machines[network].map { "reached through \(name($0))" }
-            context.log(.notice, "\(network) is \(way ?? "not reached through the mesh any more")")
+            let way = machines[network].map { "routed through \(name($0))" }
+            context.log(.notice, "\(network) is \(way ?? "no longer routed through the mesh")")
         }
         networks = [:]
         for (network, machine) in machines.sorted(by: { $0.key < $1.key }) {
@@ -142,7 +142,7 @@ struct Routes: Sendable {
         guard found != resolvers else { return }
         for route in found where !resolvers.contains(route) {
             let servers = route.upstreams.map(\.description).joined(separator: ", ")
-            context.log(.notice, "names below \(route.suffix) are asked at \(servers)")
+            context.log(.notice, "forwarding DNS queries for \(route.suffix) to \(servers)")
         }
         resolvers = found
         context.act(.namesChanged)

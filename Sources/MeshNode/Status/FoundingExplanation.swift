@@ -14,10 +14,11 @@ extension NodeStatus {
     package var explanation: FoundingExplanation {
         var text = FoundingExplanation(facts: [], next: [])
         guard let policy else {
-            text.facts.append("The token has no founding policy: the mesh works, nobody founds.")
+            text.facts.append(
+                "The token has no bootstrap policy: the mesh works, but no cluster is "
+                    + "bootstrapped.")
             text.next.append(
-                "Make a token with `edgevpn-swift token new --nodes T` and start "
-                    + "anew with it.")
+                "Create a token with `edgevpn-swift token new --nodes 3` and start over with it.")
             return text
         }
         for finding in cluster.findings {
@@ -45,45 +46,51 @@ extension NodeStatus {
     }
 
     private func explainCourse(_ policy: GenesisPolicy, into text: inout FoundingExplanation) {
-        let owner = founding.owner.map { name($0) } ?? "nobody"
+        let owner = founding.owner.map { name($0) } ?? "an unknown node"
         switch founding.phase {
         case .ready:
             text.facts.append(
-                "The cluster exists: \(owner) founded it. This is final and proven by "
+                "The cluster exists: \(owner) bootstrapped it. The decision is final and has "
                     + "\(founding.readyCertificate?.votes.count ?? 0) signatures.")
             text.next.append(
-                "Start more machines with the same token: they join, and none founds again.")
+                "To add machines, start them with the same token. They join this cluster.")
         case .starting, .claiming, .fenced:
             text.facts.append(
                 founding.owner == nil
-                    ? "The voters are deciding who founds." : "\(owner) has the claim to found.")
+                    ? "The voters are electing the founder." : "\(owner) holds the bootstrap claim."
+            )
         case .waiting, .refused, .none, .alarm:
             text.facts.append(
                 founding.owner == nil
-                    ? "No cluster has been founded yet." : "\(owner) has the claim to found.")
+                    ? "No cluster has been bootstrapped yet."
+                    : "\(owner) holds the bootstrap claim.")
         }
         if founding.generation > 1 {
             text.facts.append(
                 founding.reset == nil
-                    ? "This is attempt \(founding.generation); the one before was given up."
-                    : "This is attempt \(founding.generation); an operator reset the founding.")
+                    ? "This is attempt \(founding.generation); the previous attempt was "
+                        + "abandoned."
+                    : "This is attempt \(founding.generation); an operator reset the bootstrap.")
         }
         // What was founded once is not what works now.
         if !founding.reason.isEmpty, founding.phase != .ready {
-            text.facts.append("Now: \(founding.reason).")
+            text.facts.append("Status: \(founding.reason).")
         }
         if !cluster.reason.isEmpty, cluster.reason != founding.reason {
-            text.facts.append("The datastore here: \(cluster.reason).")
+            text.facts.append("Local datastore: \(cluster.reason).")
         } else if founding.phase == .ready, !cluster.findings.contains(where: { $0.level > .note })
         {
-            text.facts.append("The cluster works: \(cluster.members.count) servers answer.")
+            text.facts.append(
+                "The cluster is healthy: \(cluster.members.count) servers are responding.")
         }
         if case .designated(let founder) = policy.mode, policy.voterLimit == 1 {
-            text.facts.append("The token names \(name(founder)) as the founder; nobody else votes.")
+            text.facts.append(
+                "The token designates \(name(founder)) as the founder; no other node votes.")
         } else {
             text.facts.append(
                 "The token is for \(policy.voterLimit) machines that elect the founder: "
-                    + "\(founding.quorum) must agree, \(policy.diskLosses) may lose their disk.")
+                    + "\(founding.quorum) must agree, and \(policy.diskLosses) may lose their "
+                    + "disk.")
         }
     }
 
@@ -91,17 +98,17 @@ extension NodeStatus {
         for voter in founding.voters {
             var words: [String] = []
             if voter.node == id {
-                words.append(founding.votingProblem.map { "does not vote: \($0)" } ?? "votes")
+                words.append(founding.votingProblem.map { "not voting: \($0)" } ?? "voting")
             } else if founding.phase == .ready {
                 continue
             } else if voter.answers {
-                words.append("answers")
+                words.append("responding")
             } else if let silence = voter.silence {
-                words.append("silent for \(Int(silence.inSeconds)) s")
+                words.append("no response for \(Int(silence.inSeconds)) s")
             } else {
-                words.append("known, but never heard since this node started")
+                words.append("not seen since this node started")
             }
-            if voter.hasLocalData { words.append("has data of a datastore already") }
+            if voter.hasLocalData { words.append("already has datastore data") }
             text.facts.append("Voter \(name(voter.node)): \(words.joined(separator: ", ")).")
         }
     }
@@ -112,8 +119,8 @@ extension NodeStatus {
         if case .designated(let founder) = policy.mode, policy.voterLimit == 1 {
             guard founder != id, founding.owner == nil else { return }
             text.next.append(
-                "Start \(name(founder)). If it was installed anew, it is another machine now: "
-                    + "say `edgevpn-swift token new` on a machine that will be a member.")
+                "Start \(name(founder)). If it was reinstalled, it has a new identity: run "
+                    + "`edgevpn-swift token new` on a machine that will be a member.")
             return
         }
         let silent = founding.voters.filter { !$0.answers && $0.node != id }.map(\.node)
@@ -123,36 +130,35 @@ extension NodeStatus {
         // A machine that is to decide alone begins to vote when it is told to found.
         let waitsForOrder = founding.owner == nil && !policy.foundsFromTokenAlone
         if missing > 0, !(waitsForOrder && founding.quorum == 1) {
-            text.next.append("Nothing can be decided before \(missing) more machines answer.")
+            text.next.append("The election needs \(missing) more machines.")
             if !silent.isEmpty {
-                text.next.append("Bring back or connect: \(list(silent)).")
+                text.next.append("Start or reconnect: \(list(silent)).")
             }
             if here > founding.present {
                 text.next.append(
-                    "Machines that are here and do not vote: \(here - founding.present). "
-                        + "`edgevpn-swift cluster status` on each says why.")
+                    "Machines that are online but not voting: \(here - founding.present). Run "
+                        + "`edgevpn-swift cluster status` on each to see why.")
             }
             if unseen > 0 {
                 let how =
                     policy.mode == .voters
-                    ? "name them with `edgevpn-swift token voter ID` and the admin key, and start "
-                        + "them"
-                    : "start them with the founding token"
+                    ? "make them voters with `edgevpn-swift token voter ID` and the admin key, "
+                        + "and start them"
+                    : "start them with the token that `token new` printed"
                 text.next.append(
-                    "\(unseen) of \(policy.voterLimit) machines were never seen: \(how).")
+                    "\(unseen) of \(policy.voterLimit) machines have never been seen: \(how).")
             }
         }
         let occupied = founding.voters.filter(\.hasLocalData).map(\.node)
         if founding.owner == nil, !occupied.isEmpty {
             text.next.append(
-                "Look at the datastore data on \(list(occupied)): move it away, or say "
-                    + "`edgevpn-swift cluster init` on the machine that shall found in spite of "
-                    + "it.")
+                "Check the datastore data on \(list(occupied)). Move it elsewhere, or run "
+                    + "`edgevpn-swift cluster init` on one machine to bootstrap anyway.")
         }
         if waitsForOrder {
             text.next.append(
-                "Say `edgevpn-swift cluster init` on the one machine that shall "
-                    + "found.")
+                "Run `edgevpn-swift cluster init` on the one machine that should bootstrap the "
+                    + "cluster.")
         }
         explainTakeover(policy, into: &text)
     }
@@ -163,16 +169,16 @@ extension NodeStatus {
             silence > .seconds(180)
         else { return }
         text.next.append(
-            "If \(name(owner)) still exists, start it: it goes on where it was "
-                + "(silent for \(Int(silence.inSeconds)) s).")
+            "If \(name(owner)) still exists, start it to resume the bootstrap (no response for "
+                + "\(Int(silence.inSeconds)) s).")
         if founding.takeoverProblem == nil {
             text.next.append(
-                "If it is lost for good, say `edgevpn-swift cluster takeover` on any voter; the "
-                    + "voters then wait until nothing of it can run any more.")
+                "If it is permanently lost, run `edgevpn-swift cluster takeover` on any voter. "
+                    + "The voters then wait until its datastore can no longer be running.")
         } else {
             text.next.append(
-                "If it is lost for good, all voters would have to agree and it is one of them: "
-                    + "say `edgevpn-swift cluster reset --admin-key FILE` on any machine.")
+                "If it is permanently lost, run `edgevpn-swift cluster reset --admin-key FILE` on "
+                    + "any machine. A takeover is not possible, because it needs every voter.")
         }
     }
 }

@@ -5,21 +5,21 @@ extension Node {
     package var warnings: [String] {
         var result: [String] = []
         if membership.isRevoked {
-            result.append("this machine's certificate was withdrawn by the mesh's root")
+            result.append("this machine's certificate was revoked with the admin key")
         }
         if let twinWarning { result.append(twinWarning) }
         if let problem = records.addressProblem(mesh) { result.append(problem) }
         if let rival = records.addressRival(in: members), let ipv4 {
             result.append(
-                "member \(rival.short) claims this machine's address \(ipv4), too: give one "
-                    + "of them another one")
+                "member \(rival.short) also claims this machine's address \(ipv4): assign a "
+                    + "different address to one of the two")
         }
         if let nameWarning { result.append(nameWarning) }
         if let problem = records.zoneWarning { result.append(problem) }
         if members.isEmpty, let stranger = reachability.stranger {
             result.append(
-                "\(configuration.hostname) is alone in its mesh, and \(stranger) is in another one: "
-                    + "if they belong together, copy the token of that machine to this one and say "
+                "\(configuration.hostname) has no peers, and \(stranger) is in a different mesh: "
+                    + "to join that mesh, copy its token to this machine and run "
                     + "`edgevpn-swift up --token-file FILE`")
         }
         return result
@@ -36,8 +36,8 @@ extension Node {
         // Who keeps the name has nothing to do.
         let renamed = ([id] + others).compactMap { names[$0] }.filter { $0.lowercased() != wanted }
         return
-            "\(others.count + 1) machines are called \(configuration.hostname), and the mesh has to "
-            + "say \(renamed.joined(separator: ", ")): start that one with a name of its own, "
-            + "`edgevpn-swift up --hostname \(renamed.first ?? "NAME")` or a better one"
+            "\(others.count + 1) nodes use the hostname \(configuration.hostname), so the mesh "
+            + "assigned \(renamed.joined(separator: ", ")): restart each renamed node with a "
+            + "unique name, for example `edgevpn-swift up --hostname \(renamed.first ?? "NAME")`"
     }
 }

@@ -105,17 +105,18 @@ package struct StartupProgress: Sendable {
         case .member:
             guard let first = status.answeringPeers.first(where: \.isIntroduced) else { return nil }
             let route = first.endpoint.map { $0.isRelayed ? " through a relay" : " at \($0)" }
-            return "\(first.hostname ?? first.id.short) answers\(route ?? "")\(time)"
+            return "connected to \(first.hostname ?? first.id.short)\(route ?? "")\(time)"
         case .founder:
             guard wantsCluster, let owner = status.founding.owner else { return nil }
             let founder = status.names[owner] ?? owner.short
             return status.founding.readyCertificate == nil
-                ? "\(founder) founds the cluster\(time)" : "\(founder) founded the cluster"
+                ? "\(founder) is bootstrapping the cluster\(time)"
+                : "\(founder) bootstrapped the cluster"
         case .datastore:
             guard wantsCluster, status.cluster.isServing else { return nil }
             return switch status.cluster.role {
-            case .agent: "\(status.hostname) is an agent of the datastore\(time)"
-            case .server, nil: "\(status.hostname) is a server of the datastore\(time)"
+            case .agent: "\(status.hostname) is a cluster agent\(time)"
+            case .server, nil: "\(status.hostname) is a cluster server\(time)"
             }
         case .ready:
             let isThere =
@@ -125,7 +126,7 @@ package struct StartupProgress: Sendable {
             let count = status.answeringPeers.count + 1
             return count == 1
                 ? "ready\(time); start the other machines with the same token"
-                : "ready\(time): \(count) machines answer"
+                : "ready\(time): \(count) machines online"
         }
     }
 
@@ -162,16 +163,17 @@ package struct StartupProgress: Sendable {
         switch wait {
         case .members(known: 0):
             return [
-                "waiting for another machine of this mesh: none was found yet",
-                "  start one with the same token",
-                "  if one runs, name it here: --peer HOST:PORT",
+                "waiting for peers: none discovered yet",
+                "  start another machine with the same token",
+                "  if one is running, pass its address: --peer HOST:PORT",
             ]
         case .members(let known):
             let names = status.peers.prefix(3).map { $0.hostname ?? $0.id.short }
             let more = known > names.count ? " and \(known - names.count) more" : ""
             return [
-                "waiting for an answer of \(names.joined(separator: ", "))\(more)",
-                "  look whether they run, and whether UDP gets out here (port \(status.port))",
+                "waiting for a response from \(names.joined(separator: ", "))\(more)",
+                "  check that they are running and outbound UDP is allowed (port "
+                    + "\(status.port))",
             ]
         case .cluster:
             let reason = status.cluster.reason

@@ -93,10 +93,10 @@ package enum TokenProblem: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .notAToken: "this is not an edgevpn-swift token: it does not begin with evpn1"
-        case .garbled: "the token is garbled or cut off: its checksum does not match"
+        case .garbled: "the token is corrupt or truncated: its checksum does not match"
         case .newerVersion(let version):
-            "the token has layout version \(version), which this program does not know"
-        case .badSignature(let what): "the token's \(what) is not signed by the mesh's root key"
+            "the token has format version \(version), which this release does not support"
+        case .badSignature(let what): "the token's \(what) is not signed by the mesh's admin key"
         case .badField(let field): "the token's \(field) is not valid"
         }
     }
@@ -119,7 +119,7 @@ extension NetworkToken {
         _ request: TokenRequest, random: inout some RandomNumberGenerator
     ) throws(TokenProblem) -> (token: NetworkToken, rootKey: SigningKey) {
         guard isValidName(request.name) else { throw .badField("name") }
-        guard let plan = request.ipv4Plan, isValidPlan(plan) else { throw .badField("IPv4 plan") }
+        guard let plan = request.ipv4Plan, isValidPlan(plan) else { throw .badField("IPv4 range") }
         guard (1_280...9_000).contains(request.mtu) else { throw .badField("MTU") }
         guard request.peerHints.count <= hintLimit,
             request.peerHints.allSatisfy({ splitHostPort($0) != nil && $0.utf8.count <= 255 })
@@ -303,7 +303,7 @@ extension NetworkToken {
         name = try reader.readShortText()
         guard let address = IPAddress(bytes: try reader.readBytes(4)),
             let plan = IPPrefix(address, length: Int(try reader.readByte()))
-        else { throw TokenProblem.badField("IPv4 plan") }
+        else { throw TokenProblem.badField("IPv4 range") }
         ipv4Plan = plan
         mtu = try reader.readUInt16()
         guard let mode = DHTMode(rawValue: try reader.readByte()) else {
@@ -336,7 +336,7 @@ extension NetworkToken {
 
     private func verify() throws(TokenProblem) {
         guard Self.isValidName(name) else { throw .badField("name") }
-        guard Self.isValidPlan(ipv4Plan) else { throw .badField("IPv4 plan") }
+        guard Self.isValidPlan(ipv4Plan) else { throw .badField("IPv4 range") }
         guard (1_280...9_000).contains(mtu) else { throw .badField("MTU") }
         guard !issuers.isEmpty else { throw .badField("list of issuers") }
         for issuer in issuers {
@@ -352,7 +352,7 @@ extension NetworkToken {
         if let policy {
             let signed = Self.policySignedBytes(policy, meshID: meshID)
             guard let policySignature, policySignature.isValid(for: signed, by: root) else {
-                throw .badSignature("founding policy")
+                throw .badSignature("bootstrap policy")
             }
         }
     }

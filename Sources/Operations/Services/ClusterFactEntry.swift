@@ -26,7 +26,7 @@ extension NodeRuntime {
                     bucket: LedgerBucket.cluster, key: key, value: value, at: now, into: &actions)
             }
         } catch {
-            logger.error("\(key) cannot be published: \(error)")
+            logger.error("cannot publish \(key): \(error)")
         }
     }
 }

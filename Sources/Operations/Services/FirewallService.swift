@@ -101,18 +101,19 @@ package actor FirewallService: Service {
             return finding
         }
         guard found != former else { return }
-        guard let found else { return logger.notice("the firewall lets the mesh in") }
-        let advice = config.opensFirewall ? "" : " (--open-firewall lets it in)"
+        guard let found else { return logger.notice("the firewall accepts traffic from the mesh") }
+        let advice = config.opensFirewall ? "" : " (--open-firewall adds the rule)"
         logger.warning("\(found.text)\(advice): \(found.fix)")
     }
 
     private static func remedy(_ remedies: [String]?, interface: String) -> String {
         guard let remedies else {
-            return "an accept for \(interface); neither nft nor iptables is here to show where"
+            return "add a rule that accepts traffic from \(interface); neither nft nor "
+                + "iptables is available to find the chain"
         }
         return remedies.isEmpty
-            ? "no input chain drops it: look for drops in prerouting, and at rp_filter"
-            : "say `\(remedies.joined(separator: "; "))`"
+            ? "no input chain drops the traffic; check the prerouting chains and rp_filter"
+            : "run `\(remedies.joined(separator: "; "))`"
     }
 
     /// For the other machines; nothing where there never was anything to say.
@@ -140,7 +141,7 @@ extension RunningNode {
             return FindingModel(
                 code: FirewallReport.key, level: .problem, machine: "\(entry.owner)",
                 hostname: name, text: text(report.dropped, of: name),
-                fix: "`edgevpn-swift doctor` on \(name) prints the rule that is missing")
+                fix: "run `edgevpn-swift doctor` on \(name) to see the missing rule")
         }
         return [firewall?.finding.withLock { $0 }].compactMap { $0 } + others
     }

@@ -22,14 +22,16 @@ extension RestoreService {
     /// Checks everything that can be checked before anything stops, then begins.
     func begin(_ request: RestoreCluster) async throws(ControlFailure) -> ProgressModel {
         guard !isChecking else {
-            throw ControlFailure(.refused, "a restore is being checked", fix: "wait for it")
+            throw ControlFailure(
+                .refused, "another restore request is being validated", fix: "wait for it to finish"
+            )
         }
         isChecking = true
         defer { isChecking = false }
         if let current, current.stage == .resetting || current.stage == .starting {
             throw ControlFailure(
-                .refused, "a restore is under way here",
-                fix: "`edgevpn-swift cluster status` tells how far it is")
+                .refused, "a restore is already in progress on this machine",
+                fix: "run `edgevpn-swift cluster status` to see its progress")
         }
         do throws(HostFailure) {
             try await runBlocking { [host] () throws(HostFailure) in
@@ -50,7 +52,8 @@ extension RestoreService {
         let number = host.lastNumber(among: orders)
         // Nobody reaches the last number by restoring; a wrong entry must not end the node.
         guard number < .max else {
-            throw ControlFailure(.refused, "the numbers of restores are used up", fix: "found anew")
+            throw ControlFailure(
+                .refused, "the restore counter is exhausted", fix: "bootstrap a new cluster")
         }
         // What was touched by a restore that broke off has to be finished.
         let mustFinish = host.note?.stage == .resetting
@@ -62,7 +65,7 @@ extension RestoreService {
                 machines, number: number + 1, snapshot: request.snapshot ?? "",
                 mustFinish: mustFinish)
         } catch {
-            throw ControlFailure(.unavailable, error.description, fix: "see the node's log")
+            throw ControlFailure(.unavailable, error.description, fix: "check the node's log")
         }
         return state
     }
@@ -71,7 +74,7 @@ extension RestoreService {
         _ machines: [RestoreRun.Machine], number: UInt32, snapshot: String, mustFinish: Bool
     ) async throws(HostFailure) {
         guard let cluster = host.cluster else {
-            throw HostFailure("this machine is no server of the certified cluster")
+            throw HostFailure("this machine is not a server of the certified cluster")
         }
         let own = await runtime.status().id
         let proof = try host.proof(cluster, number: number, restorer: own)
@@ -117,20 +120,21 @@ extension RestoreService {
                 guard serves != true else {
                     throw ControlFailure(
                         .refused, "the datastore still runs on \(matching[0])",
-                        fix: "stop it there, or leave out --without \(matching[0])")
+                        fix: "stop it there, or remove --without \(matching[0])")
                 }
             }
         }
         if let stranger = unused.sorted().first {
             throw ControlFailure(
-                .notFound, "no other server is called \(stranger.prefix(80))",
-                fix: "others are: \(machines.map(\.name).joined(separator: ", "))")
+                .notFound, "no other server is named \(stranger.prefix(80))",
+                fix: "the other servers are: \(machines.map(\.name).joined(separator: ", "))")
         }
         let away = RestoreRun.unreachable(machines)
         guard away.isEmpty else {
             throw ControlFailure(
                 .refused,
-                "\(away.joined(separator: ", ")) cannot be reached, and the datastore may run there",
+                "\(away.joined(separator: ", ")) cannot be reached, and the datastore "
+                    + "may still be running there",
                 fix: "start the node there; or, if its datastore is stopped or the machine is "
                     + "lost, pass " + away.map { "--without \($0)" }.joined(separator: " "))
         }
@@ -145,8 +149,8 @@ extension RestoreService {
                 let rival = machines.first(where: { $0.node == fact.owner }), !rival.isExcluded
             else { continue }
             throw ControlFailure(
-                .refused, "\(rival.name) restores the cluster at the moment",
-                fix: "wait for it, or stop that machine and say --without \(rival.name)")
+                .refused, "\(rival.name) is already restoring the cluster",
+                fix: "wait for it to finish, or stop that machine and pass --without \(rival.name)")
         }
     }
 
@@ -160,7 +164,7 @@ extension RestoreService {
         order = last.flatMap { try? RestoreOrder(decoding: $0.value) }
         switch note.stage {
         case .stopping:
-            logger.warning("a restore broke off before anything was changed; it is cancelled")
+            logger.warning("canceling a restore that was interrupted before it changed anything")
             await finish(note, .resumed, .cancelled)
         case .restored: await finish(note, .restored, .restored)
         case .resetting: await repeatReset(note)
@@ -196,9 +200,10 @@ extension RestoreService {
 
     private func repeatReset(_ note: RestoreNote) async {
         guard let order, note.number < .max else {
-            return logger.error("a restore broke off; say `edgevpn-swift cluster restore` again")
+            return logger.error(
+                "a restore was interrupted; run `edgevpn-swift cluster restore` again")
         }
-        logger.warning("a restore broke off in the middle; it goes on")
+        logger.warning("resuming an interrupted restore")
         let names = await runtime.status().names
         let machines = order.members.map { node in
             RestoreRun.Machine(
@@ -209,7 +214,7 @@ extension RestoreService {
             try await start(
                 machines, number: note.number + 1, snapshot: note.snapshot, mustFinish: true)
         } catch {
-            logger.error("the restore cannot go on: \(error)")
+            logger.error("cannot resume the restore: \(error)")
         }
     }
 
@@ -255,7 +260,7 @@ extension RestoreService {
                 guard let next = current?.resetEnded(problem: error.description) else { return }
                 return await execute(next)
             }
-            let source = note.snapshot.isEmpty ? "the data of this machine" : note.snapshot
+            let source = note.snapshot.isEmpty ? "this machine's data" : note.snapshot
             current?.say("resetting the datastore to \(source)")
             // Not awaited: a node that ends meanwhile stops the reset, too.
             Task { await self.reset(note) }

@@ -88,7 +88,8 @@ package actor RestoreService: Service {
                 order, of: owner, note: host.note, node: own, cluster: host.cluster)
             guard step != .ignore else { continue }
             guard host.isOfServer(order, owner: owner) else {
-                logger.warning("\(owner.short) orders a restore and is no server; ignored")
+                logger.warning(
+                    "ignoring a restore request from \(owner.short), which is not a server")
                 continue
             }
             await obey(step, order, of: owner)
@@ -121,13 +122,14 @@ package actor RestoreService: Service {
                 await publish(RestoreKey.answer, answer(.stopped))
             case .join:
                 await giveWay(to: name)
-                logger.warning("\(name) restored the cluster; the data here is set aside")
+                logger.warning(
+                    "\(name) restored the cluster; moving the local data to a backup directory")
                 try await executor.pause(
                     DatastorePause(.outdated, reason: "the cluster was restored on \(name)"))
                 note.stage = .joined
                 try host.remember(note)
             case .resume:
-                logger.notice("\(name) restored nothing; restarting the datastore")
+                logger.notice("the restore on \(name) was canceled; restarting the datastore")
                 executor.resume()
                 note.stage = .resumed
                 try host.remember(note)

@@ -28,12 +28,14 @@ extension UpgradeService {
     func begin(_ request: UpgradeCluster) async throws(ControlFailure) -> ProgressModel {
         guard !isChecking, current?.isOver ?? true else {
             throw ControlFailure(
-                .refused, "an upgrade is under way here", fix: "wait until it is over")
+                .refused, "an upgrade is already in progress on this machine",
+                fix: "wait for it to finish")
         }
         isChecking = true
         defer { isChecking = false }
         guard request.file.utf8.count <= UpgradeOrder.pathLimit else {
-            throw ControlFailure(.invalid, "the file's path is too long", fix: "move the file")
+            throw ControlFailure(
+                .invalid, "the file's path is too long", fix: "move the file to a shorter path")
         }
         let hash = try await check(request)
         let machines = try await machines()
@@ -54,20 +56,21 @@ extension UpgradeService {
     private func check(_ request: UpgradeCluster) async throws(ControlFailure) -> Bytes32 {
         guard cluster.cluster != nil else {
             throw ControlFailure(
-                .refused, "this machine is no server of the cluster", fix: "say it on a server")
+                .refused, "this machine is not a server of the cluster",
+                fix: "run the command on a server")
         }
         do throws(HostFailure) {
             return try await runBlocking { [host] () throws(HostFailure) -> Bytes32 in
                 let found = try host.check(request.file, expecting: nil)
                 let installed = try host.installed()
                 if !request.anyVersion, let objection = installed.objection(to: found.version) {
-                    throw HostFailure(objection + " (--any-version does it all the same)")
+                    throw HostFailure(objection + " (pass --any-version to override)")
                 }
                 return found.hash
             }
         } catch {
             throw ControlFailure(
-                .refused, error.description, fix: "nothing was changed; give another file")
+                .refused, error.description, fix: "nothing was changed; specify another file")
         }
     }
 
@@ -95,7 +98,7 @@ extension UpgradeService {
             let names = problems.isEmpty ? "this machine" : problems.joined(separator: ", ")
             throw ControlFailure(
                 .refused, "the cluster is not healthy: \(names) is not ready",
-                fix: "start it, or take it out with `edgevpn-swift cluster remove`")
+                fix: "start it, or remove it with `edgevpn-swift cluster remove`")
         }
         return machines
     }
@@ -110,14 +113,16 @@ extension UpgradeService {
             if status.phase == .held { return }
             reason = report.text
             if status.phase == .waiting, let holder = status.holder {
-                reason = "\(await runtime.status().names[holder] ?? holder.short) upgrades"
+                reason =
+                    "\(await runtime.status().names[holder] ?? holder.short) is running an "
+                    + "upgrade"
             }
             try? await Task.sleep(for: .milliseconds(500))
         }
         _ = await runtime.lease(UpgradeService.lease, session: session, isOver: true)
         throw ControlFailure(
-            .unavailable, "the lease for an upgrade is not to be had: \(reason)",
-            fix: "`edgevpn-swift cluster explain` tells who decides about leases")
+            .unavailable, "cannot acquire the upgrade lease: \(reason)",
+            fix: "run `edgevpn-swift cluster explain` to see which nodes vote on leases")
     }
 
     /// An upgrade does not outlive the node that orders it. Were its order left open, machines would
@@ -128,7 +133,7 @@ extension UpgradeService {
         guard current == nil, var former = fact.flatMap({ try? UpgradeOrder(decoding: $0.value) }),
             former.phase != .over
         else { return }
-        logger.warning("an upgrade broke off; say `edgevpn-swift cluster upgrade` again")
+        logger.warning("an upgrade was interrupted; run `edgevpn-swift cluster upgrade` again")
         former.phase = .over
         await runtime.publish(UpgradeOrder.key, former.encoded, logger)
     }

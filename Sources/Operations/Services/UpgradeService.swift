@@ -111,13 +111,13 @@ package actor UpgradeService: Service {
                 return try host.check(order.path, expecting: order.hash).version.text
             }
             if order.phase == .replace {
-                logger.notice("K3s is now \(answer.text); it starts again")
+                logger.notice("installed K3s \(answer.text); restarting it")
                 await executor.restart(reason: "K3s was replaced by \(answer.text)")
                 try await waitUntilReady()
             }
             answer.state = .done
         } catch {
-            logger.warning("upgrade of K3s: \(error)")
+            logger.warning("K3s upgrade failed: \(error)")
             answer.state = .failed
             answer.text = error.description
         }
@@ -136,7 +136,7 @@ package actor UpgradeService: Service {
             }
             if isReady == true { return }
         }
-        throw HostFailure("K3s does not serve: \(await runtime.status().cluster.reason)")
+        throw HostFailure("K3s did not become ready: \(await runtime.status().cluster.reason)")
     }
 
     /// Living machines whose part of the datastore is ready, as they say.

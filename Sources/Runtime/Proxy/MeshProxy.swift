@@ -35,8 +35,8 @@ package final class MeshProxy: Sendable {
         let login = choices.login.map { ProxyLogin($0.text) }
         if case .some(.none) = login {
             throw .noProxy(
-                "\(choices.loginFile ?? "the file") does not say who may use the proxy",
-                fix: "write USER:PASSWORD into it, each of 1 to 255 bytes")
+                "\(choices.loginFile ?? "the file") does not contain a valid proxy login",
+                fix: "write USER:PASSWORD to the file, each 1 to 255 bytes long")
         }
         device = try wrapSystem { () throws(SystemCallError) in
             try InProcessDevice(name: "none")
@@ -45,7 +45,7 @@ package final class MeshProxy: Sendable {
         let listeners = try MeshProxy.listeners(choices)
         for forward in choices.forwards where !forward.listen.ip.isLoopback {
             logger.warning(
-                "everybody who reaches \(forward.listen) reaches \(forward.target), without a password"
+                "any client of \(forward.listen) can reach \(forward.target) without a password"
             )
         }
         let stack = try MeshProxy.stack(device, mtu: mtu)
@@ -132,18 +132,18 @@ package final class MeshProxy: Sendable {
         var lines: [String] = []
         if let address = proxy.address {
             lines.append(
-                "programs reach members through the proxy \(address): SOCKS5, HTTP CONNECT, "
-                    + "plain HTTP")
+                "applications can reach members through the proxy at \(address): SOCKS5, "
+                    + "HTTP CONNECT, plain HTTP")
         }
-        lines += proxy.forwards.map { "\($0.listen) leads to \($0.target) in the mesh" }
+        lines += proxy.forwards.map { "\($0.listen) forwards to \($0.target) in the mesh" }
         if !proxy.servedPorts.isEmpty {
             let ports = proxy.servedPorts.map(String.init).joined(separator: ", ")
-            lines.append("members reach TCP port \(ports) of this machine's loopback")
+            lines.append("members can reach TCP port \(ports) on this machine's loopback address")
         }
         if proxy.address == nil, proxy.forwards.isEmpty {
             lines.append(
-                "without an interface no program here reaches a member: --proxy 127.0.0.1:1080 "
-                    + "lets them")
+                "without an interface, local applications cannot reach members: enable the "
+                    + "proxy with --proxy 127.0.0.1:1080")
         }
         return lines
     }
@@ -155,21 +155,21 @@ extension ServiceProblem {
             switch problem {
             case .noLibrary:
                 .noProxy(
-                    "a proxy into the mesh needs lwIP, and its library is missing",
-                    fix: "install it, as with `apt install liblwip-dev`")
+                    "the proxy requires the lwIP library, which is not installed",
+                    fix: "install it, for example with `apt install liblwip-dev`")
             case .otherVersion:
                 .noProxy(
-                    "lwIP's library is of another version than this program was built for",
-                    fix: "build the program on this system, or take the one that needs no libraries"
+                    "the installed lwIP version differs from the one this binary was built with",
+                    fix: "build edgevpn-swift on this system, or use the static binary"
                 )
             case .notBuilt:
                 .noProxy(
-                    "this program was built without lwIP, which a proxy into the mesh needs",
-                    fix: "build it again with Debian's liblwip-dev installed")
+                    "this binary was built without lwIP, which the proxy requires",
+                    fix: "rebuild it with Debian's liblwip-dev installed")
             case .inUse:
                 .noProxy(
-                    "this process has a proxy into a mesh already",
-                    fix: "start another process for another mesh")
+                    "this process already runs a proxy",
+                    fix: "start a separate process for each mesh")
             }
     }
 }

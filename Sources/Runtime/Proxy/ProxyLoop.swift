@@ -57,7 +57,7 @@ final class ProxyLoop: @unchecked Sendable {
             endpoints[token] = .listener(listener, forward)
         }
         for port in Set(servedPorts) where !stack.listen(on: port) {
-            logger.warning("members cannot come to port \(port): there is no memory for it")
+            logger.warning("cannot serve port \(port) to members: out of memory")
         }
     }
 

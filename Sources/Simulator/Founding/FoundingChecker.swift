@@ -97,7 +97,7 @@ final class FoundingChecker {
                 meshID: FoundingWorld.meshID, policy: course.policy,
                 signer: KeyedHashSigner(node: FoundingWorld.root),
                 isVoter: { known.contains(FoundingWorld.number(of: $0)) })
-            if !isValid { fail("I1: a node believes an invalid certificate") }
+            if !isValid { fail("I1: a node accepts an invalid certificate") }
         }
         chosen(certificate.statement, in: world)
     }
@@ -152,7 +152,7 @@ final class FoundingChecker {
         if let groups = knowledge.strangers(statement, rival) {
             separateFoundings = groups
         } else if knowledge.beganAsStrangers(statement, rival) {
-            separateFoundings = "two groups heard of each other only while the second one voted"
+            separateFoundings = "two groups discovered each other only while the second group voted"
         }
         return separateFoundings != nil
     }
@@ -163,7 +163,7 @@ final class FoundingChecker {
         guard let former, !resets.contains(where: { $0 > former && $0 <= generation }) else {
             return
         }
-        failWithin("I5: generation \(generation) goes on after \(former) was ready")
+        failWithin("I5: generation \(generation) continues after \(former) was ready")
     }
 
     // MARK: - Datastores
@@ -179,7 +179,7 @@ final class FoundingChecker {
         }
         let former = outcomes.filter { $0.value.isReady && $0.key != generation }.keys
         for ready in former where !resets.contains(where: { $0 > min(ready, generation) }) {
-            failWithin("I5: a datastore starts beside the ready cluster of \(ready)")
+            failWithin("I5: a datastore starts in addition to the ready cluster of \(ready)")
         }
         for other in world.machines
         where other !== machine
@@ -196,7 +196,7 @@ final class FoundingChecker {
         _ cluster: ClusterIdentity, on machine: FoundingMachine, in world: FoundingWorld
     ) {
         guard case .outcome(.ready(_, cluster.caHash, _))? = outcome(cluster.generation) else {
-            return failWithin("I3: \(machine.name) releases what is not ready")
+            return failWithin("I3: \(machine.name) releases a datastore that is not ready")
         }
         released[cluster] = machine.index
         let rivals = released.keys.filter { other in
@@ -206,12 +206,13 @@ final class FoundingChecker {
                         && $0 <= max(other.generation, cluster.generation)
                 }
         }
-        if !rivals.isEmpty { failWithin("I5: two clusters were founded") }
+        if !rivals.isEmpty { failWithin("I5: two clusters were bootstrapped") }
         let members = world.datastores.clusters[cluster]?.members.count ?? 0
         if case .founding = machine.disk.data, members > 1,
             machine.releasesBesideOthers
         {
-            failWithin("\(machine.name) starts the cluster anew from before others joined it")
+            failWithin(
+                "\(machine.name) restarts the cluster from a state before other nodes joined")
         }
     }
 
@@ -231,25 +232,25 @@ final class FoundingChecker {
 
     func sends(_ bytes: [UInt8], _ wire: FoundingWire, from machine: FoundingMachine) {
         guard bytes.count <= FoundingMessage.encodedLimit else {
-            return fail("a message of \(bytes.count) bytes")
+            return fail("oversized message of \(bytes.count) bytes")
         }
         // Promises and votes; the kinds are those of the wire format.
         guard wire == .founding, course.checksDurability, [4, 6, 13].contains(bytes[1]),
             let message = try? FoundingMessage(decoding: bytes)
         else { return }
         guard let record = machine.disk.decoded, record.generation == message.generation else {
-            return fail("I6: a vote leaves before the record is on disk")
+            return fail("I6: a vote is sent before the record is on disk")
         }
         switch message.body {
         case .promise(let register, let ballot, let accepted, _):
             let acceptor = (register == .claim ? record.claim : record.outcome).acceptor
             if acceptor.promised != ballot || acceptor.accepted != accepted {
-                fail("I6: a promise leaves before it is on disk")
+                fail("I6: a promise is sent before it is on disk")
             }
         case .accepted(let register, let ballot, let hash, _):
             let acceptor = (register == .claim ? record.claim : record.outcome).acceptor
             if acceptor.accepted?.ballot != ballot || acceptor.accepted?.value.hash != hash {
-                fail("I6: a vote leaves before it is on disk")
+                fail("I6: a vote is sent before it is on disk")
             }
         default: break
         }
@@ -266,7 +267,7 @@ final class FoundingChecker {
         if course.policy.mode == .voters {
             for machine in world.machines where machine.part == .growth {
                 if case .server = machine.disk.data {
-                    fail("I2: \(machine.name) is a server, and nobody named it a voter")
+                    fail("I2: \(machine.name) is a server but was never listed as a voter")
                 }
             }
         }
@@ -280,7 +281,7 @@ final class FoundingChecker {
         guard !isBeyondPromise else { return }
         guard world.decidedAt != nil else {
             if world.canDecide, !world.asksForUpdate {
-                fail("liveness: no decision within a minute after healing")
+                fail("liveness: no decision within a minute after the faults ended")
             }
             return
         }

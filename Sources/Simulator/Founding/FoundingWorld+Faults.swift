@@ -147,7 +147,7 @@ extension FoundingWorld {
             if !course.electsVoters || isFormerRelease(machine) {
                 checker.voters.insert(machine.number)
             }
-            tell("\(machine.name) lost its disk and is somebody new")
+            tell("\(machine.name) loses its disk and gets a new identity")
         case .torn:
             machine.disk.record = machine.disk.record.map { Array($0.prefix($0.count / 2)) } ?? [0]
             machine.disk.decoded = nil
@@ -169,14 +169,14 @@ extension FoundingWorld {
     func sleep(_ machine: FoundingMachine) {
         guard machine.isUp, !machine.isAsleep, !isHealing else { return }
         machine.isAsleep = true
-        tell("\(machine.name) falls asleep")
+        tell("\(machine.name) suspends")
         refreshReachability()
     }
 
     func wakeUp(_ machine: FoundingMachine) {
         guard machine.isUp, machine.isAsleep else { return }
         machine.isAsleep = false
-        tell("\(machine.name) wakes up")
+        tell("\(machine.name) resumes")
         timeout(machine)
         refreshReachability()
     }
@@ -205,7 +205,7 @@ extension FoundingWorld {
         guard !isHealing else { return }
         isHealing = true
         healedAt = now
-        tell("all faults are over")
+        tell("all faults end")
         links = [UInt64](repeating: .max, count: links.count)
         for machine in machines {
             if machine.isClone {
@@ -226,7 +226,7 @@ extension FoundingWorld {
 
     func say(_ word: OperatorAction, on machine: FoundingMachine, _ mishap: Mishap? = nil) {
         guard machine.isUp, !machine.isAsleep, !(isHealing && mishap != nil) else { return }
-        tell("an operator says \(word.rawValue) on \(machine.name)")
+        tell("an operator runs \(word.rawValue) on \(machine.name)")
         step(machine, mishap) { (founding: inout Founding, at, random, actions) in
             switch word {
             case .takeover:

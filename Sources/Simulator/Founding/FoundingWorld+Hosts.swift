@@ -30,7 +30,7 @@ extension FoundingWorld {
         if case .found(_, let generation, _) = command {
             if !isHealing { range = 500...7_000 }
             checker.starts(generation, on: machine, in: self)
-            tell("\(machine.name) founds a datastore, generation \(generation)")
+            tell("\(machine.name) bootstraps a datastore, generation \(generation)")
         }
         add(
             .hostDone(

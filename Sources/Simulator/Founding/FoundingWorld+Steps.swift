@@ -164,7 +164,7 @@ extension FoundingWorld {
                     add(.introduce(machine: machine.index, voter: number), after: .milliseconds(50))
                 }
             case .becomeVoter:
-                tell("\(machine.name) votes from now on")
+                tell("\(machine.name) becomes a voter")
                 checker.voters.insert(machine.number)
                 publish(FoundingWorld.certificateKey, [], by: machine)
             case .alarm(let text):

@@ -10,7 +10,7 @@ extension FoundingWorld {
         let generation = statement.generation
         switch statement.value {
         case .claim(let claim):
-            return "\(name(of: claim.owner)) may found generation \(generation) (\(votes))"
+            return "\(name(of: claim.owner)) may bootstrap generation \(generation) (\(votes))"
         case .outcome(.ready(let owner, _, _)):
             return "generation \(generation) of \(name(of: owner)) is ready (\(votes))"
         case .outcome(.abandoned(let node)):
@@ -54,8 +54,9 @@ extension FoundingWorld {
             ("with growth tokens", course.growth), ("too many", course.excess),
             ("lost disks", course.diskLosses), ("rollbacks", course.rollbacks),
             ("clones", course.clones), ("torn records", course.amnesias),
-            ("crashes", course.crashes), ("cuts", course.cuts), ("clogs", course.clogs.count),
-            ("sleeps", course.sleeps),
+            ("crashes", course.crashes), ("partitions", course.cuts),
+            ("stalls", course.clogs.count),
+            ("suspends", course.sleeps),
             ("wall clock jumps", course.wallJumps), ("takeovers", course.takeovers),
             ("inits", course.inits), ("resets", course.resets),
         ] where count > 0 {

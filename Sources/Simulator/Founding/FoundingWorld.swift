@@ -206,7 +206,7 @@ package final class FoundingWorld {
                 "\(from.name)→\($0.name)"
             }
         }
-        return cut.isEmpty ? "whole again" : "cut " + cut.joined(separator: " ")
+        return cut.isEmpty ? "fully connected" : "blocked " + cut.joined(separator: " ")
     }
 
     /// Tells every machine whom it can talk to. A path that is open in one direction counts: a

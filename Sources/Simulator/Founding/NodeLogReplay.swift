@@ -89,7 +89,7 @@ package struct NodeLogReplay {
         let (phase, reason) = founding.standing
         let view = cluster.view
         return [
-            "  founding: \(phase), generation \(founding.generation): \(reason)",
+            "  bootstrap: \(phase), generation \(founding.generation): \(reason)",
             "  datastore: \(view.phase)\(view.reason.isEmpty ? "" : ": \(view.reason)")",
         ]
     }
@@ -174,7 +174,7 @@ package struct NodeLogReplay {
 
     private mutating func compare(_ step: Step, _ outcome: [String]) {
         for (index, written) in step.outcome.enumerated() {
-            let replayed = index < outcome.count ? outcome[index] : "nothing more"
+            let replayed = index < outcome.count ? outcome[index] : "no further output"
             guard written.text != replayed else { continue }
             difference = Difference(
                 line: written.line, written: String(written.text), replayed: replayed)
@@ -182,7 +182,7 @@ package struct NodeLogReplay {
         }
         if let further = outcome.dropFirst(step.outcome.count).first {
             difference = Difference(
-                line: step.outcome.last?.line ?? step.line, written: "nothing more",
+                line: step.outcome.last?.line ?? step.line, written: "no further output",
                 replayed: further)
         }
     }
@@ -203,13 +203,14 @@ extension NodeLogReplay {
         let (phase, reason) = founding.standing
         if phase != told.founding {
             told.founding = phase
-            tell("the founding is \(phase): \(reason)")
+            tell("bootstrap is \(phase): \(reason)")
         }
         let view = cluster.view
         if view.phase != told.cluster {
             told.cluster = view.phase
             tell(
-                "the datastore here is \(view.phase)\(view.reason.isEmpty ? "" : ": ")\(view.reason)"
+                "the local datastore is "
+                    + "\(view.phase)\(view.reason.isEmpty ? "" : ": ")\(view.reason)"
             )
         }
     }
@@ -218,12 +219,12 @@ extension NodeLogReplay {
         switch input {
         case .voterSeen(let voter): tell("\(name(voter)) is a voter")
         case .reachable(let nodes):
-            tell("it can talk to " + (nodes.isEmpty ? "nobody" : list(nodes)))
-        case .operatorInit: tell("an operator says `cluster init`")
-        case .operatorTakeover: tell("an operator says `cluster takeover`")
-        case .operatorReset: tell("an operator says `cluster reset`")
+            tell("reachable peers: " + (nodes.isEmpty ? "none" : list(nodes)))
+        case .operatorInit: tell("an operator runs `cluster init`")
+        case .operatorTakeover: tell("an operator runs `cluster takeover`")
+        case .operatorReset: tell("an operator runs `cluster reset`")
         case .addressable(let isAddressable):
-            tell(isAddressable ? "it has an IPv4 address" : "it has no IPv4 address")
+            tell(isAddressable ? "the node has an IPv4 address" : "the node has no IPv4 address")
         case .message, .certificate, .reset, .datastoreReady, .datastoreFailed, .datastoreFenced,
             .namesVoters, .timeout:
             break
@@ -236,14 +237,14 @@ extension NodeLogReplay {
 
     private mutating func tell(_ action: FoundingAction) {
         switch action {
-        case .startDatastore(let generation, _): tell("it may start generation \(generation)")
-        case .stopDatastore(let reason): tell("its datastore must stop: \(reason)")
+        case .startDatastore(let generation, _): tell("the node may start generation \(generation)")
+        case .stopDatastore(let reason): tell("the datastore must stop: \(reason)")
         case .fenceDatastore(let generation):
-            tell("the data of generation \(generation) must go aside")
+            tell("the data of generation \(generation) must move to a backup")
         case .decided(let certificate): tell("decided: " + words(certificate))
         case .reset(let reset): tell("a reset begins generation \(reset.generation)")
-        case .becomeVoter: tell("it votes from now on")
-        case .choice(let choice): tell("the cluster of \(name(choice.founder)) stands")
+        case .becomeVoter: tell("the node becomes a voter")
+        case .choice(let choice): tell("the cluster of \(name(choice.founder)) is kept")
         case .alarm(let text): tell("ALARM: \(text)")
         case .persist, .send, .voterUnknown, .dropped: break
         }
@@ -254,7 +255,7 @@ extension NodeLogReplay {
         let generation = "generation \(statement.generation)"
         let what =
             switch statement.value {
-            case .claim(let claim): "\(name(claim.owner)) may found \(generation)"
+            case .claim(let claim): "\(name(claim.owner)) may bootstrap \(generation)"
             case .outcome(.ready(let owner, _, _)): "\(generation) of \(name(owner)) is ready"
             case .outcome(.abandoned(let node)):
                 "\(generation) is abandoned, proposed by \(name(node))"
@@ -267,10 +268,10 @@ extension NodeLogReplay {
         case .peers(let peers):
             for peer in peers { hostnames[peer.id] = peer.hostname }
         case .report(.observed), .founding, .fact, .message, .timeout: break
-        case .report(let report): tell("the host: " + NodeLogText.words(report))
-        case .leave: tell("an operator says `cluster leave`")
+        case .report(let report): tell("from the host: " + NodeLogText.words(report))
+        case .leave: tell("an operator runs `cluster leave`")
         case .rejoin: tell("an operator runs `cluster rejoin`")
-        case .remove(let machine): tell("an operator says `cluster remove \(machine)`")
+        case .remove(let machine): tell("an operator runs `cluster remove \(machine)`")
         }
     }
 
@@ -278,8 +279,8 @@ extension NodeLogReplay {
         switch action {
         case .host(.probe), .send, .publish, .dropped: break
         case .host(let command): tell("to the host: " + NodeLogText.words(command))
-        case .foundingReady: tell("its datastore works")
-        case .foundingFailed(let reason): tell("its datastore did not start: \(reason)")
+        case .foundingReady: tell("the datastore is running")
+        case .foundingFailed(let reason): tell("the datastore did not start: \(reason)")
         case .alarm(let text): tell("ALARM: \(text)")
         }
     }

@@ -52,8 +52,8 @@ struct VoterKnowledge {
             Set(ones.keys).isDisjoint(with: others.keys)
         else { return nil }
         return
-            "\(ones.count) voters that knew \(heardOfOthers) of \(others.count) others, and those "
-            + "\(heardOfOnes) of them, founded apart"
+            "two groups bootstrapped separately: \(ones.count) voters knew \(heardOfOthers) of "
+            + "the other \(others.count), which knew \(heardOfOnes) of them"
     }
 
     /// Whether q voters that had not heard of q of those who accepted one of the two values let a

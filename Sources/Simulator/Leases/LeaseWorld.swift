@@ -136,13 +136,13 @@ package struct LeaseWorld {
         // Disks that are lost together with a majority of the voters are lost for good.
         let living = Set(machines.map(\.identity)).intersection(voters).count
         if violation == nil, startsAfterHealing == 0, living > voters.count / 2 {
-            violation = "liveness: nobody got the lease after all faults were gone"
+            violation = "liveness: no node acquired the lease after the faults ended"
         }
         let ignorant = machines.indices.filter {
             machines[$0].board.map { $0.voterEpoch < lateEpoch } ?? false
         }
         if violation == nil, living > voters.count / 2, events < steps, !ignorant.isEmpty {
-            violation = "liveness: \(ignorant.map { "n\($0)" }) never heard of change \(lateEpoch)"
+            violation = "liveness: \(ignorant.map { "n\($0)" }) never received change \(lateEpoch)"
         }
     }
 
@@ -192,7 +192,7 @@ package struct LeaseWorld {
         case .partition(let groups):
             guard !isHealing else { return }
             self.groups = groups
-            tell("sides of the network: \(groups)")
+            tell("network partitions: \(groups)")
         case .reachability:
             reportReachability()
             for machine in machines.indices where hasFullDisks && dice.chance(0.1) {
@@ -202,7 +202,7 @@ package struct LeaseWorld {
             }
         case .heal:
             isHealing = true
-            tell("all faults are over")
+            tell("all faults end")
             loss = 0
             groups = [Int](repeating: 0, count: machines.count)
             for machine in machines.indices { restart(machine) }
@@ -240,7 +240,7 @@ package struct LeaseWorld {
         let session = machines[machine].session
         if machines[machine].runsUnder != nil, now >= machines[machine].endsAt {
             machines[machine].runsUnder = nil
-            tell("n\(machine) is done with its work")
+            tell("n\(machine) finishes its job")
             machines[machine].session = 0
             step(machine) { board, at, random, actions in
                 board.release("job", session: session, at: at, random: &random, into: &actions)
@@ -270,22 +270,24 @@ package struct LeaseWorld {
     private mutating func begin(_ machine: Int, _ number: UInt64) {
         for other in machines.indices where machines[other].runsUnder != nil {
             violation =
-                "two pieces of work run at the same time, under "
+                "two jobs run at the same time, with fencing numbers "
                 + "\(machines[other].runsUnder ?? 0) and \(number), at \(now) ms"
         }
-        if number <= highest { violation = "number \(number) after \(highest), at \(now) ms" }
+        if number <= highest {
+            violation = "fencing number \(number) after \(highest), at \(now) ms"
+        }
         highest = max(highest, number)
         starts += 1
         if isHealing { startsAfterHealing += 1 }
         machines[machine].runsUnder = number
-        tell("n\(machine) works under number \(number)")
+        tell("n\(machine) runs its job with fencing number \(number)")
         machines[machine].endsAt = now + dice.span(50...8_000)
     }
 
     private mutating func endWork(_ machine: Int) {
         if machines[machine].runsUnder != nil, now >= machines[machine].runsUntil {
             machines[machine].runsUnder = nil
-            tell("n\(machine)'s time is over")
+            tell("n\(machine)'s lease expires")
             machines[machine].session = 0
         }
     }
@@ -357,7 +359,7 @@ package struct LeaseWorld {
                 self.epoch = epoch
                 self.voters = voters
                 let names = voters.map { name(of: $0) }.joined(separator: " ")
-                tell("change \(epoch): \(names) decide")
+                tell("change \(epoch): the voters are \(names)")
             case .dropped: break
             }
         }

@@ -43,7 +43,7 @@ struct ChildRun: Sendable {
         }
         guard status == 0 else {
             throw .operating(
-                "\(arguments[0]) cannot be started: \(String(cString: strerror(status)))",
+                "cannot start \(arguments[0]): \(String(cString: strerror(status)))",
                 fix: "install it")
         }
         return ChildRun(pid: pid)
@@ -92,8 +92,8 @@ func output(
     guard code == 0 else {
         let last = text.split(separator: "\n").last.map(String.init) ?? "no output"
         throw .operating(
-            "`\(arguments.prefix(8).joined(separator: " "))` ended with \(code): \(last)",
-            fix: "run it by hand to see more")
+            "`\(arguments.prefix(8).joined(separator: " "))` exited with status \(code): \(last)",
+            fix: "run it manually for details")
     }
     return text
 }

@@ -13,24 +13,24 @@ import Storage
 struct DemoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo",
-        abstract: "Show a whole mesh at work on this machine, and clear it away.",
+        abstract: "Run a temporary mesh and etcd cluster on this machine.",
         discussion: """
-            Builds one network namespace per node, starts a real node in each from a fresh token, \
-            and shows what they do: find each other, claim addresses, answer names, found one \
-            datastore, carry traffic. Nothing leaves the machine and nothing stays on it. Needs \
-            root. The exit code is 0 only when everything held.
+            Starts real nodes with a new token, each in its own network namespace, and checks \
+            that they discover each other, get addresses, resolve hostnames, bootstrap one \
+            cluster and carry traffic. No traffic leaves the machine, and everything is removed \
+            afterward. Requires root. Exits with status 0 only if every step passes.
             """)
 
-    @Option(name: .long, help: "How many nodes, 1 to 32.")
+    @Option(name: .long, help: "Start this many nodes, from 1 to 32.")
     var nodes = 3
 
-    @Option(name: .long, help: "The datastore that they found: etcd or none.")
+    @Option(name: .long, help: "Select the datastore to bootstrap: etcd or none.")
     var cluster = "etcd"
 
-    @Flag(name: .long, help: "Leave everything running at the end; --clean removes it.")
+    @Flag(name: .long, help: "Leave the nodes running. Remove them later with --clean.")
     var keep = false
 
-    @Flag(name: .long, help: "Only remove what earlier demonstrations left.")
+    @Flag(name: .long, help: "Remove what earlier demos left behind, then exit.")
     var clean = false
 
     @OptionGroup var output: OutputOptions
@@ -40,14 +40,15 @@ struct DemoCommand: AsyncParsableCommand {
         if !(1...32).contains(nodes) {
             problems.append(
                 ConfigProblem(
-                    path: "--nodes", message: "\(nodes) is not between 1 and 32", fix: "such as 3"))
+                    path: "--nodes", message: "\(nodes) is not between 1 and 32",
+                    fix: "use 3, for example"))
         }
-        let shown = [DatastoreKind.etcd, .none].first { $0.choice == cluster }
+        let shown = [DatastoreKind.etcd, .none].first { $0.choice == cluster.lowercased() }
         if shown == nil {
             problems.append(
                 ConfigProblem(
-                    path: "--cluster", message: "\(cluster) is not a datastore that is shown here",
-                    fix: "give etcd or none"))
+                    path: "--cluster", message: "the demo does not support \(cluster)",
+                    fix: "use etcd or none"))
         }
         guard let cluster = shown, problems.isEmpty else {
             throw CommandFailure.mistakes(problems)
@@ -55,7 +56,7 @@ struct DemoCommand: AsyncParsableCommand {
         try checkMachine(cluster)
         if clean {
             let count = DemoLab.removeLeftovers(alsoKept: true)
-            print("removed \(counted(count, "demonstration"))")
+            print("removed \(counted(count, "demo"))")
             return
         }
         Interruption.watch()
@@ -77,13 +78,14 @@ struct DemoCommand: AsyncParsableCommand {
         }
         guard success else {
             throw CommandFailure.operating(
-                "not everything held", fix: "the steps above say what did not")
+                "the demo failed", fix: "see the failed step above")
         }
     }
 
     private func checkMachine(_ cluster: DatastoreKind) throws(CommandFailure) {
         guard geteuid() == 0 else {
-            throw .operating("network namespaces need root", fix: "start the demo as root")
+            throw .operating(
+                "creating network namespaces requires root", fix: "run the demo as root")
         }
         for (tool, package) in [("ip", "iproute2")]
             + (cluster == .etcd
@@ -96,8 +98,7 @@ struct DemoCommand: AsyncParsableCommand {
         guard access("/dev/net/tun", R_OK | W_OK) == 0 else {
             throw .operating(
                 "/dev/net/tun is missing",
-                fix: "load the kernel's module tun, or give the "
-                    + "container that device")
+                fix: "run `modprobe tun`, or pass that device to the container")
         }
     }
 }

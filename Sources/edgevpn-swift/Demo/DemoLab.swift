@@ -40,7 +40,7 @@ struct DemoLab: Sendable {
         let path = "\(DemoLab.notes)/\(tag)"
         note = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard note >= 0, flock(note, LOCK_EX | LOCK_NB) == 0 else {
-            throw .operating("\(path) cannot be made", fix: "see whether /run is writable")
+            throw .operating("cannot create \(path)", fix: "check that /run is writable")
         }
         (directory, isDurable) = try DemoLab.makeDirectory(environment["TMPDIR"])
         edgevpn_swift.write(bytes: Array("\(directory)\n".utf8), to: note)
@@ -58,7 +58,7 @@ struct DemoLab: Sendable {
         let place = durable ?? "/tmp"
         var template = Array("\(place)/edgevpn-demo-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
-            throw .operating("no directory can be made in \(place)", fix: "set TMPDIR")
+            throw .operating("cannot create a directory in \(place)", fix: "set TMPDIR")
         }
         let bytes = template.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
         return (String(decoding: bytes, as: UTF8.self), durable != nil)

@@ -22,7 +22,7 @@ struct ProbeFailure: Error, CustomStringConvertible {
 
 /// Asks `server` for the addresses of `name`, over UDP, and waits a second.
 func lookUp(_ name: String, ipv4: Bool, at server: SocketAddress) throws -> [IPAddress] {
-    guard let parsed = DNSName(name) else { throw ProbeFailure("\(name) is no name") }
+    guard let parsed = DNSName(name) else { throw ProbeFailure("\(name) is not a DNS name") }
     var query = DNSMessage(id: .random(in: 1 ... .max), flags: .recursionDesired)
     query.questions = [DNSQuestion(parsed, ipv4 ? .a : .aaaa)]
     let socket = try ProbeSocket(server.ip.isIPv4 ? AF_INET : AF_INET6, .datagram)
@@ -30,7 +30,7 @@ func lookUp(_ name: String, ipv4: Bool, at server: SocketAddress) throws -> [IPA
     try socket.send(query.encoded())
     let reply = try DNSMessage(decoding: try socket.receive(limit: 4_096))
     guard reply.id == query.id, reply.isResponse, reply.code == .noError else {
-        throw ProbeFailure("\(name): answered with code \(reply.code.rawValue)")
+        throw ProbeFailure("\(name): DNS response code \(reply.code.rawValue)")
     }
     return reply.answers.compactMap { record in
         if case .address(let ip) = record.data { ip } else { nil }
@@ -65,7 +65,7 @@ func echo(_ address: IPAddress) throws {
             return
         }
     }
-    throw ProbeFailure("\(address): no reply among many packets")
+    throw ProbeFailure("\(address): no echo reply among the received packets")
 }
 
 private func internetChecksum(_ bytes: [UInt8]) -> UInt16 {
@@ -184,7 +184,7 @@ final class ProbeSocket: Sendable {
         var buffer = [UInt8](repeating: 0, count: limit)
         let count = recv(descriptor, &buffer, limit, 0)
         guard count > 0 else {
-            throw errno == EAGAIN ? ProbeFailure("no answer in a second") : .system("receive")
+            throw errno == EAGAIN ? ProbeFailure("no response within 1 s") : .system("receive")
         }
         return Array(buffer.prefix(count))
     }

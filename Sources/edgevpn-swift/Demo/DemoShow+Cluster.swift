@@ -27,7 +27,7 @@ extension DemoShow {
             }
             let detail = try? await APIClient(show.lab.nodes[0].api).ask(ShowCluster())
             guard let claim = detail?.certificates.first(where: { $0.register == "claim" }) else {
-                throw StepFailure(reason: "no certificate of the claim yet")
+                throw StepFailure(reason: "the founder's claim is not certified yet")
             }
             let name = show.hostname(of: founder)
             return "\(name) in generation \(claim.generation), signed by \(claim.signers.count) "
@@ -48,11 +48,11 @@ extension DemoShow {
                 let list = members.first, list.count == wantedServers
             else {
                 throw StepFailure(
-                    reason: "\(settled) of \(show.lab.nodes.count) settled, "
-                        + "\(members.map(\.count).max() ?? 0) of \(wantedServers) members")
+                    reason: "\(settled) of \(show.lab.nodes.count) nodes joined, "
+                        + "\(members.map(\.count).max() ?? 0) of \(wantedServers) servers")
             }
             guard clusters.allSatisfy({ ($0.agents ?? []).count == agents }) else {
-                throw StepFailure(reason: "not all agents are known yet")
+                throw StepFailure(reason: "some agents have not joined yet")
             }
             for index in show.statuses.indices where show.isServer(index) {
                 try await probing {
@@ -68,7 +68,7 @@ extension DemoShow {
     mutating func shareValue() async throws -> String {
         let founder = statuses.first { $0?.cluster.phase == .ready }??.node.id
         guard let writer = statuses.firstIndex(where: { $0?.node.id == founder }) else {
-            throw StepFailure(reason: "nobody says that it founded")
+            throw StepFailure(reason: "no node reports that it is the founder")
         }
         let other = statuses.indices.first { $0 != writer && isServer($0) }
         let reader = other ?? writer
@@ -80,7 +80,7 @@ extension DemoShow {
                     on: reader, ["get", "greeting", "--print-value-only"])
             }
             guard text.contains("hello from the mesh") else {
-                throw StepFailure(reason: "the value is not there yet")
+                throw StepFailure(reason: "the value has not replicated yet")
             }
             return "\(show.lab.nodes[writer].hostname) wrote it, "
                 + "\(show.lab.nodes[reader].hostname) read it"
@@ -122,7 +122,7 @@ extension DemoShow {
         guard let target = addresses(of: last).first else {
             throw StepFailure(reason: "no address")
         }
-        screen.progress(current, "three seconds", nodes: nodeLines)
+        screen.progress(current, "measuring for 3 s", nodes: nodeLines)
         if isInstalled("iperf3") {
             return try await measureWithIperf(from: lab.nodes[0], to: lab.nodes[last], target)
         }
@@ -134,7 +134,7 @@ extension DemoShow {
         let (bytes, seconds) = try await onThread { try sink.drain() }
         try await sent
         let megabits = Double(bytes) * 8 / max(seconds, 0.001) / 1e6
-        return describe(megabits, "own TCP copy")
+        return describe(megabits, "built-in TCP test")
     }
 
     private struct IperfReport: Codable {
@@ -170,7 +170,7 @@ extension DemoShow {
                 if attempt == 20 { throw StepFailure(reason: "iperf3: \(error)") }
             }
         }
-        throw StepFailure(reason: "iperf3 never began")
+        throw StepFailure(reason: "iperf3 did not start")
     }
 
     private func describe(_ megabits: Double, _ method: String) -> String {

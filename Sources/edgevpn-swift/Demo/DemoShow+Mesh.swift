@@ -16,14 +16,14 @@ extension DemoShow {
         try await onThread { try lab.build() }
         let token = try await makeToken()
         let descriptor = open(tokenFile, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw ProbeFailure.system("make the token's file") }
+        guard descriptor >= 0 else { throw ProbeFailure.system("create the token file") }
         write(bytes: Array(token.text.utf8), to: descriptor)
         close(descriptor)
-        let place = lab.isDurable ? "" : ", on a disk that does not outlive a restart"
+        let place = lab.isDurable ? "" : ", with state on volatile storage"
         if cluster == .etcd, !lab.isDurable {
             throw StepFailure(
-                reason: "every directory for state is on tmpfs or overlay, where nodes never vote; "
-                    + "set TMPDIR to a real disk, or say --cluster none")
+                reason: "nodes cannot vote with their state directory on tmpfs or overlayfs; set "
+                    + "TMPDIR to a directory on a persistent disk, or pass --cluster none")
         }
         return
             "\(counted(lab.nodes.count, "node")) on one bridge, mesh \(token.meshID.hex.prefix(8))\(place)"
@@ -40,10 +40,12 @@ extension DemoShow {
             if lab.nodes.count == 1 {
                 // One voter founds from the token alone only when the token names it.
                 let text = try lab.run(
-                    [program, "id", "--state-dir", lab.nodes[0].state], in: lab.nodes[0])
-                let digits = text.split(separator: "\n").last.map(String.init) ?? ""
+                    [program, "id", "--json", "--state-dir", lab.nodes[0].state], in: lab.nodes[0])
+                // The output includes standard error, where warnings may come first.
+                let json = Array(text.drop { $0 != "{" }.utf8)
+                let digits = (try? decodeJSON([String: String].self, from: json))?["id"] ?? ""
                 guard let bytes = [UInt8](hex: digits), let id = Bytes32(bytes) else {
-                    throw StepFailure(reason: "`id` printed \(digits)")
+                    throw StepFailure(reason: "`id --json` printed no node ID: \(text)")
                 }
                 mode = .designated(NodeID(id))
             }
@@ -77,7 +79,7 @@ extension DemoShow {
             await show.refresh()
             let answering = show.statuses.count { $0 != nil }
             guard answering == show.lab.nodes.count else {
-                throw StepFailure(reason: "\(answering) of \(show.lab.nodes.count)")
+                throw StepFailure(reason: "\(answering) of \(show.lab.nodes.count) running")
             }
             return "\(counted(answering, "process", "processes")), each with its own API socket"
         }
@@ -89,7 +91,7 @@ extension DemoShow {
             let nodes = show.statuses.compactMap { $0?.node }
             let claimed = nodes.compactMap(\.ipv4)
             guard claimed.count == show.lab.nodes.count, Set(claimed).count == claimed.count else {
-                throw StepFailure(reason: "\(Set(claimed).count) different IPv4 addresses")
+                throw StepFailure(reason: "\(Set(claimed).count) distinct IPv4 addresses")
             }
             guard Set(nodes.compactMap(\.ipv6)).count == nodes.count else {
                 throw StepFailure(reason: "IPv6 addresses are missing")
@@ -105,9 +107,9 @@ extension DemoShow {
             let counts = show.statuses.map { $0?.peers.count { $0.state == .alive } ?? 0 }
             guard counts.allSatisfy({ $0 == wanted }) else {
                 let seen = counts.map(String.init).joined(separator: ", ")
-                throw StepFailure(reason: "alive peers per node: \(seen), wanted \(wanted)")
+                throw StepFailure(reason: "live peers per node: \(seen); expected \(wanted)")
             }
-            return "every node sees \(wanted == 1 ? "the other" : "the \(wanted) others") alive"
+            return "every node has \(counted(wanted, "live peer"))"
         }
     }
 
@@ -127,7 +129,7 @@ extension DemoShow {
                 }
                 count += targets.count
             }
-            return "\(count) echo requests answered, IPv4 and IPv6, every pair"
+            return "\(count) pings between all pairs, over IPv4 and IPv6"
         }
         await refresh()
         let handshakes = statuses.compactMap { $0 }
@@ -155,14 +157,14 @@ extension DemoShow {
                                 try lookUp(name, ipv4: true, at: server)
                                 + lookUp(name, ipv4: false, at: server)
                             guard Set(found) == Set(addresses) else {
-                                throw ProbeFailure("\(name) is \(found) on \(server)")
+                                throw ProbeFailure("\(name) resolves to \(found) on \(server)")
                             }
                         }
                     }
                 }
                 count += 2 * wanted.count
             }
-            return "\(count) queries (A and AAAA) answered right, each node's own resolver"
+            return "\(count) correct A and AAAA responses from the nodes' DNS servers"
         }
     }
 
@@ -177,7 +179,7 @@ extension DemoShow {
             let entries = try? await APIClient(reader.api).ask(
                 ListEntries(bucket: "demo", key: "greeting"))
             guard entries?.first?.value == value else {
-                throw StepFailure(reason: "\(reader.hostname) does not have it yet")
+                throw StepFailure(reason: "\(reader.hostname) has not received the entry yet")
             }
             return "\(writer.hostname) wrote it, \(reader.hostname) read it"
         }

@@ -60,26 +60,26 @@ struct DemoShow {
 
     private static func steps(count: Int, cluster: DatastoreKind) -> [Step] {
         var steps: [Step] = [
-            ("namespaces and a fresh token", { try await $0.prepare() }),
-            ("nodes answer", { try await $0.startNodes() }),
-            ("addresses claimed", { try await $0.claimAddresses() }),
+            ("create namespaces and a token", { try await $0.prepare() }),
+            ("start the nodes", { try await $0.startNodes() }),
+            ("assign addresses", { try await $0.claimAddresses() }),
         ]
         if count > 1 {
             steps += [
-                ("peers found", { try await $0.findPeers() }),
-                ("packets through the tunnels", { try await $0.carryPackets() }),
+                ("discover peers", { try await $0.findPeers() }),
+                ("ping through the tunnels", { try await $0.carryPackets() }),
             ]
         }
-        steps.append(("names resolved", { try await $0.resolveNames() }))
-        steps.append(("a ledger entry travels", { try await $0.shareEntry() }))
+        steps.append(("resolve hostnames", { try await $0.resolveNames() }))
+        steps.append(("replicate a ledger entry", { try await $0.shareEntry() }))
         if cluster == .etcd {
             steps += [
-                ("one founder, certified", { try await $0.watchFounding() }),
-                ("datastore members", { try await $0.watchMembers() }),
-                ("a datastore value travels", { try await $0.shareValue() }),
+                ("elect one founder", { try await $0.watchFounding() }),
+                ("join the etcd cluster", { try await $0.watchMembers() }),
+                ("replicate an etcd key", { try await $0.shareValue() }),
             ]
         }
-        if count > 1 { steps.append(("throughput", { try await $0.measure() })) }
+        if count > 1 { steps.append(("measure throughput", { try await $0.measure() })) }
         return steps
     }
 
@@ -144,7 +144,7 @@ struct DemoShow {
         for (node, child) in zip(lab.nodes, children) {
             guard let code = child.poll() else { continue }
             throw StepFailure(
-                reason: "\(node.hostname) ended with code \(code): \(lastLine(of: node.log))")
+                reason: "\(node.hostname) exited with status \(code): \(lastLine(of: node.log))")
         }
         try await Task.sleep(for: .milliseconds(100))
     }
@@ -190,16 +190,17 @@ struct DemoShow {
         let total = rounded((SystemClock.boot() - began).inSeconds, 1)
         let rows = screen.steps.map { step in
             [
-                step.outcome.rawValue, step.sinceStart.map { "\(rounded($0, 2)) s" } ?? "-",
+                step.outcome == .held ? "passed" : step.outcome.rawValue,
+                step.sinceStart.map { "\(rounded($0, 2)) s" } ?? "-",
                 step.name, step.detail,
             ]
         }
         let verdict =
             success
-            ? "Everything held: \(counted(lab.nodes.count, "node")), \(held) of \(rows.count) steps"
-            : "NOT everything held: \(held) of \(rows.count) steps"
-        return "\n" + table(["RESULT", "SINCE START", "STEP", "SEEN"], rows)
-            + "\n\n\(verdict), \(total) s in all."
+            ? "Demo passed: \(counted(lab.nodes.count, "node")), \(held) of \(rows.count) steps"
+            : "Demo FAILED: \(held) of \(rows.count) steps passed"
+        return "\n" + table(["RESULT", "SINCE START", "STEP", "DETAILS"], rows)
+            + "\n\n\(verdict), \(total) s in total."
     }
 
     /// How to look around in a demonstration that was told to stay.
@@ -207,10 +208,10 @@ struct DemoShow {
         let node = lab.nodes[0]
         return """
 
-            It stays. Look around:
+            The nodes are still running. To inspect them:
               edgevpn-swift peers --api \(node.api)
               ip netns exec \(node.namespace) ip address
-            Remove it:
+            To remove them:
               edgevpn-swift demo --clean
             """
     }
@@ -221,7 +222,7 @@ struct DemoShow {
             let text = String(
                 decoding: (try? readFile(node.log, limit: 1 << 20)) ?? [], as: UTF8.self)
             let tail = text.split(separator: "\n").suffix(15).joined(separator: "\n")
-            return "\n--- \(node.hostname), end of its log\n\(tail)"
+            return "\n--- \(node.hostname), last log lines\n\(tail)"
         }.joined(separator: "\n")
     }
 

@@ -9,12 +9,12 @@ import MeshBase
 struct InstallCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "install",
-        abstract: "Install this program as a service of this machine, and start it.",
+        abstract: "Install edgevpn-swift as a system service and start it.",
         discussion: """
-            It takes the options of `up` and writes them into /etc/edgevpn/config.yaml, the token \
-            into /etc/edgevpn/token, the program into /usr/local/bin, and a service for systemd or \
-            OpenRC. Installed again, with or without options, it replaces the program and keeps \
-            the rest. `uninstall` removes what it wrote.
+            Accepts the same options as `up` and saves them to /etc/edgevpn/config.yaml. Also \
+            saves the token to /etc/edgevpn/token, copies the binary to /usr/local/bin, and \
+            creates a systemd or OpenRC service. Running `install` again replaces the binary and \
+            keeps the token and the options. Run `uninstall` to remove these files.
             """)
 
     @OptionGroup var root: RootOptions
@@ -43,8 +43,8 @@ struct InstallCommand: ParsableCommand {
         try ServiceManager.present?.start(Installation.serviceName)
         print(
             ServiceManager.present == nil
-                ? "no service manager runs here; start it with: \(installation.startCommand)"
-                : "the node runs and starts at boot; `edgevpn-swift status` shows it")
+                ? "no service manager is running; start the node with: \(installation.startCommand)"
+                : "the service is running and starts at boot; check it with `edgevpn-swift status`")
     }
 
     /// The token that was given; `nil` when the installed one stays.
@@ -57,15 +57,16 @@ struct InstallCommand: ParsableCommand {
         guard let text else {
             if installed != nil { return nil }
             throw CommandFailure.mistake(
-                "--token-file", "no token is given",
-                fix: "give --token-file FILE; `token new` makes a token")
+                "--token-file", "no token was provided",
+                fix: "pass --token-file FILE; to create a token, run `edgevpn-swift token new "
+                    + "--nodes 3 > token`")
         }
         _ = try parseToken(text, path: "token")
         let given = trimmedText(Array(text.utf8))
         guard installed == nil || installed == given else {
             throw CommandFailure.refused(
-                "\(installation.root)\(Installation.token) holds another token",
-                fix: "`uninstall` first, or replace that file and restart the service")
+                "\(installation.root)\(Installation.token) contains a different token",
+                fix: "run `uninstall` first, or replace that file and restart the service")
         }
         return given
     }
@@ -79,8 +80,8 @@ struct InstallCommand: ParsableCommand {
         let isSaid = flags.values.contains { !$0.isEmpty }
         if node.config != nil, isSaid {
             throw CommandFailure.mistake(
-                "--config", "a file and single options are given",
-                fix: "write the options into the file")
+                "--config", "cannot be combined with other options",
+                fix: "move those options into the file")
         }
         let text =
             try node.config.map { try readFile($0, limit: 65_536) }.map {
@@ -91,7 +92,8 @@ struct InstallCommand: ParsableCommand {
         let present = NodeOptionsFile.meaning(String(decoding: old, as: UTF8.self), path: path)
         guard present == NodeOptionsFile.meaning(text, path: path) else {
             throw CommandFailure.refused(
-                "\(path) says something else", fix: "write the options there, or `uninstall` first")
+                "\(path) already sets different options",
+                fix: "edit that file, or run `uninstall` first")
         }
         return nil
     }
@@ -100,11 +102,11 @@ struct InstallCommand: ParsableCommand {
 struct UninstallCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "uninstall",
-        abstract: "Stop the service and remove everything that `install` wrote.",
+        abstract: "Stop the service and remove the files that `install` created.",
         discussion: """
-            It also removes the routes and firewall rules that a crashed node has left, including \
-            the kill switch. The state directory stays, and with it this machine's identity and the datastore's \
-            data. `cluster leave` takes this machine out of the datastore first.
+            Also removes the routes and firewall rules that a crashed node left behind, including \
+            the kill switch. Keeps the state directory, which holds the node's identity and the \
+            datastore's data. To remove this machine from the cluster, run `cluster leave` first.
             """)
 
     @OptionGroup var root: RootOptions
@@ -124,18 +126,19 @@ struct UninstallCommand: ParsableCommand {
         guard installation.isPresent else {
             if try cleanHost(installation) { return reportToken(installation) }
             throw CommandFailure.operating(
-                "`install` wrote nothing here", fix: "name the --root that it was given")
+                "no installation found",
+                fix: "if you passed --root to `install`, pass the same directory")
         }
         if directory.isEmpty { ServiceManager.present?.stop(Installation.serviceName) }
         release(installation)
         _ = try cleanHost(installation)
         let kept = try installation.remove()
         if directory.isEmpty { ServiceManager.present?.reload() }
-        print("removed what `install` wrote")
+        print("removed the installed files")
         for path in kept { print("left: \(path), which is not empty") }
         reportToken(installation)
         if access(state, F_OK) == 0 {
-            print("left: \(state), this machine's identity and the datastore's data")
+            print("left: \(state), which holds the node's identity and the datastore's data")
         }
     }
 
@@ -167,12 +170,12 @@ struct UninstallCommand: ParsableCommand {
         if installation.root.isEmpty,
             stopDatastore(stateDirectory: installation.stateDirectory)
         {
-            print("stopped the datastore, whose data stays")
+            print("stopped the datastore and kept its data")
         }
         let files = removeStartGates(
             root: installation.root,
             k3sConfiguration: config?.k3sConfigDirectory ?? K3sSettings.defaultConfigDirectory)
-        for file in files { print("removed this machine's part of the mesh from \(file)") }
+        for file in files { print("removed the mesh's settings from \(file)") }
     }
 }
 
@@ -181,7 +184,8 @@ struct RootOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The system below this directory instead of the running one; nothing is started.",
+            "Operate on the system in this directory, such as an image, instead of the running "
+                + "system. Starts no service.",
             valueName: "dir"))
     var root: String?
 
@@ -191,16 +195,17 @@ struct RootOptions: ParsableArguments {
         while path.hasSuffix("/") { path.removeLast() }
         if path.isEmpty {
             guard root == nil || root?.hasPrefix("/") == true else {
-                throw .mistake("--root", "the name is empty", fix: "name a directory")
+                throw .mistake("--root", "the path is empty", fix: "specify a directory")
             }
             guard geteuid() == 0 else {
-                throw .operating("this needs root", fix: "start it as root, or give --root DIR")
+                throw .operating(
+                    "this command requires root", fix: "run it as root, or pass --root DIR")
             }
             return ""
         }
         guard access(path + "/.", W_OK | X_OK) == 0 else {
             throw .mistake(
-                "--root", "\(path) is no directory that can be written", fix: "make it first")
+                "--root", "\(path) is not a writable directory", fix: "create it first")
         }
         return path
     }

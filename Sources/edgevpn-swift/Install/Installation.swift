@@ -66,8 +66,8 @@ struct Installation {
     func checkPackage() throws(CommandFailure) {
         guard !exists(Installation.packageUnit) else {
             throw .refused(
-                "a package has installed edgevpn-swift here",
-                fix: "use the package manager; options belong in \(Installation.options)")
+                "edgevpn-swift was installed from a package",
+                fix: "use the package manager; set options in \(Installation.options)")
         }
     }
 
@@ -98,7 +98,7 @@ struct Installation {
         where layout == .local && part.path != Installation.log {
             guard !exists(part.path) || known.contains(part.path) else {
                 throw .refused(
-                    "\(root)\(part.path) is there, and `install` did not write it",
+                    "\(root)\(part.path) already exists and was not created by `install`",
                     fix: "remove it first")
             }
         }
@@ -114,7 +114,7 @@ struct Installation {
             let own = try readFile("/proc/self/exe", limit: 1 << 30)
             parts.append(Part(program, .bytes(own, mode: 0o755)))
         } catch {
-            throw .operating("this program cannot be read: \(error.reason)", fix: "mount /proc")
+            throw .operating("cannot read the running binary: \(error.reason)", fix: "mount /proc")
         }
         let shells: [(CompletionShell, String)] = [
             (.bash, "bash-completion/completions/edgevpn-swift"),
@@ -199,7 +199,8 @@ struct Installation {
         guard isWritten, rename(draft, path) == 0 else {
             let reason = String(cString: strerror(errno))
             unlink(draft)
-            throw .operating("\(path) cannot be written: \(reason)", fix: "mend that, and repeat")
+            throw .operating(
+                "cannot write \(path): \(reason)", fix: "fix that error, then try again")
         }
     }
 
@@ -210,8 +211,8 @@ struct Installation {
         let mode: mode_t = path == parent(of: Installation.token) ? 0o700 : 0o755
         guard mkdir(root + path, mode) == 0 else {
             throw .operating(
-                "\(root)\(path) cannot be made: \(String(cString: strerror(errno)))",
-                fix: "mend that, and repeat")
+                "cannot create \(root)\(path): \(String(cString: strerror(errno)))",
+                fix: "fix that error, then try again")
         }
     }
 
@@ -233,8 +234,8 @@ struct Installation {
             if (isDirectory ? rmdir(place) : unlink(place)) == 0 || errno == ENOENT { continue }
             guard isDirectory, errno == ENOTEMPTY else {
                 throw .operating(
-                    "\(place) cannot be removed: \(String(cString: strerror(errno)))",
-                    fix: "mend that, and repeat")
+                    "cannot remove \(place): \(String(cString: strerror(errno)))",
+                    fix: "fix that error, then try again")
             }
             kept.append(place)
         }

@@ -7,12 +7,12 @@ import Storage
 struct K3sFiles: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "K3s' program, which is copied to /usr/local/bin/k3s.", valueName: "file"))
+            "Copy this K3s binary to /usr/local/bin/k3s.", valueName: "file"))
     var k3s: String?
     @Option(
         help: ArgumentHelp(
-            "Container images for K3s, as its releases bring them (k3s-airgap-images-*); again for "
-                + "more.", valueName: "file"))
+            "Install this archive of container images from a K3s release (k3s-airgap-images-*). "
+                + "Can be repeated.", valueName: "file"))
     var k3sImages: [String] = []
 
     /// One file, and where K3s looks for it.
@@ -47,8 +47,8 @@ struct K3sFiles: ParsableArguments {
             let isOwnKind = start.starts(with: own.prefix(4)) && start[18..<20] == own[18..<20]
             guard isOwnKind || start.starts(with: Array("#!".utf8)) else {
                 throw .mistake(
-                    "--k3s", "\(k3s) is no program for this machine's processor",
-                    fix: "take the file of K3s' release that is made for it")
+                    "--k3s", "\(k3s) is not an executable for this machine's architecture",
+                    fix: "download the K3s binary for this architecture")
             }
         }
         for file in k3sImages {
@@ -56,8 +56,9 @@ struct K3sFiles: ParsableArguments {
             guard K3sFiles.imageEndings.contains(where: file.hasSuffix)
             else {
                 throw .mistake(
-                    "--k3s-images", "K3s reads \(file) only with an ending such as .tar.zst",
-                    fix: "give it the name that it has in K3s' release")
+                    "--k3s-images",
+                    "K3s ignores \(file) without an archive extension such as .tar.zst",
+                    fix: "use the file name from the K3s release")
             }
         }
     }
@@ -66,13 +67,14 @@ struct K3sFiles: ParsableArguments {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else {
             throw .mistake(
-                option, "\(path) cannot be read: \(String(cString: strerror(errno)))",
-                fix: "name a readable file")
+                option, "cannot read \(path): \(String(cString: strerror(errno)))",
+                fix: "specify a readable file")
         }
         defer { close(file) }
         var bytes = [UInt8](repeating: 0, count: 64)
         guard read(file, &bytes, bytes.count) == bytes.count else {
-            throw .mistake(option, "\(path) is no whole file", fix: "fetch it again")
+            throw .mistake(
+                option, "\(path) is truncated or is not a file", fix: "download it again")
         }
         return bytes
     }

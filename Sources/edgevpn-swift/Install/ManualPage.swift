@@ -1,4 +1,5 @@
 import ArgumentParser
+import Storage
 
 /// The program's manual page, from what `--help` says of each command.
 enum ManualPage {
@@ -8,12 +9,52 @@ enum ManualPage {
             .TH EDGEVPN-SWIFT 1 "" "edgevpn-swift \(EdgeVPNCommand.version)"
             .SH NAME
             edgevpn-swift \\- \(escaped(abstract))
+            .SH SYNOPSIS
+            .B edgevpn\\-swift
+            .I subcommand
+            .RI [ options ]
             .SH DESCRIPTION
             .nf
             \(escaped(EdgeVPNCommand.helpMessage(columns: 78)))
             .fi
 
             """ + commands(below: EdgeVPNCommand.self, ["edgevpn-swift"]).joined()
+                + list("EXIT STATUS", exitStatuses) + list("ENVIRONMENT", variables)
+                + list("FILES", files) + ".SH \"SEE ALSO\"\n.BR wg (8),\n.BR wg\\-quick (8)\n"
+    }
+
+    private typealias Entry = (term: String, text: String)
+
+    private static let exitStatuses: [Entry] = [
+        ("0", "Success."),
+        ("1", "Operating failure. The message gives the cause and a fix."),
+        ("2", "Usage error: an unknown or invalid subcommand, option, key or value."),
+        ("3", "Refused for safety. The message gives the reason."),
+    ]
+
+    private static let variables: [Entry] = [
+        ("EDGEVPN_TOKEN", "The mesh's token."),
+        ("EDGEVPN_API", "The address of the node's API: unix:PATH or ADDRESS:PORT."),
+        (
+            "EDGEVPN_API_TOKEN, EDGEVPN_API_TOKEN_FILE",
+            "The bearer token for an API on a TCP port, or the file that contains it."
+        ),
+        (
+            "EDGEVPN_*",
+            "Any option of `up`, in uppercase with underscores, for example EDGEVPN_LOG_LEVEL."
+        ),
+    ]
+
+    private static let files: [Entry] = [
+        (Installation.options, "The service's configuration file."),
+        (Installation.token, "The token that the service uses."),
+        (StateLocation.usualPath, "The default state directory, with the node's identity."),
+        ("/run/edgevpn/api.sock", "The default API socket."),
+    ]
+
+    private static func list(_ title: String, _ entries: [Entry]) -> String {
+        ".SH \"\(title)\"\n"
+            + entries.map { ".TP\n.B \(escaped($0.term))\n\(escaped($0.text))\n" }.joined()
     }
 
     private static func commands(below above: any ParsableCommand.Type, _ words: [String])

@@ -8,8 +8,9 @@ enum NodeOptionsFile {
     /// - Parameter given: the options that are set; the others stand in comments.
     static func text(_ given: [NodeOption: [String]]) -> String {
         let header = """
-            # What this machine's node is told, besides its token. A line without its # counts; restart
-            # the service afterwards. `edgevpn-swift up --help` has the same list.
+            # Configuration of the edgevpn-swift node. The token is stored in a separate file.
+            # To set an option, uncomment its line and edit the value, then restart the service.
+            # `edgevpn-swift up --help` lists the same options.
 
             """
         return header

@@ -2,10 +2,10 @@ extension Installation {
     /// The unit of systemd 247 or later.
     var systemdUnit: String {
         """
-        # This machine's node. Its options are in \(Installation.options).
+        # Runs the edgevpn-swift node. Set its options in \(Installation.options).
 
         [Unit]
-        Description=Node of a peer-to-peer mesh VPN
+        Description=edgevpn-swift peer-to-peer mesh VPN
         Documentation=man:edgevpn-swift(1)
         After=network.target
         ConditionPathExists=\(Installation.token)
@@ -20,16 +20,16 @@ extension Installation {
         WatchdogSec=2min
         Restart=on-failure
         RestartSec=2
-        # A mistake in the options, or a start that was refused for safety, stays what it is.
+        # Restarting does not fix a configuration error (2) or a refusal for safety (3).
         RestartPreventExitStatus=2 3
 
-        # A founded datastore goes on while the node restarts, and what the node changed on this machine
-        # is put right by a process that outlives it.
+        # The datastore keeps running while the node restarts, and a cleanup process outlives
+        # the node to undo its changes to this machine.
         KillMode=process
         OOMScoreAdjust=-900
         OOMPolicy=continue
 
-        # K3s may run below the node and hands every limit on to its containers. So none is set here.
+        # K3s may run as a child process, and its containers inherit these limits.
         Delegate=yes
         LimitNOFILE=1048576
         LimitNPROC=infinity
@@ -47,7 +47,7 @@ extension Installation {
         # Shows a pairing code on the console until this machine has a token.
 
         [Unit]
-        Description=Pairing code for a new machine of a mesh VPN
+        Description=edgevpn-swift pairing code on the console
         Documentation=man:edgevpn-swift(1)
         After=network.target getty.target
         ConditionFileNotEmpty=!\(Installation.token)
@@ -69,9 +69,9 @@ extension Installation {
     var openRCScript: String {
         """
         #!/sbin/openrc-run
-        # This machine's node. Its options are in \(Installation.options).
+        # Runs the edgevpn-swift node. Set its options in \(Installation.options).
 
-        description="Node of a peer-to-peer mesh VPN"
+        description="edgevpn-swift peer-to-peer mesh VPN"
         supervisor=supervise-daemon
         command=\(program)
         command_args="up --config \(Installation.options) --token-file \(Installation.token)"
@@ -86,7 +86,7 @@ extension Installation {
 
         start_pre() {
             if [ ! -s \(Installation.token) ]; then
-                eerror "\(Installation.token) is missing: write the mesh's token there"
+                eerror "\(Installation.token) is missing: save the mesh's token to that file"
                 return 1
             fi
             # Inherited by the node.
@@ -102,7 +102,7 @@ extension Installation {
         #!/sbin/openrc-run
         # Shows a pairing code on the console until this machine has a token.
 
-        description="Pairing code for a new machine of a mesh VPN"
+        description="edgevpn-swift pairing code on the console"
         pidfile=/run/edgevpn-swift-pair.pid
 
         depend() {
@@ -112,7 +112,7 @@ extension Installation {
         start() {
             [ ! -s \(Installation.token) ] || return 0
             ebegin "Showing a pairing code on the console"
-            # OpenRC would call a service crashed that has done its work.
+            # Otherwise OpenRC reports the service as crashed once pairing has finished.
             env -u RC_SVCNAME start-stop-daemon --start --background --make-pidfile \\
                 --pidfile "$pidfile" --exec \(program) -- pair --at-boot
             eend $?

@@ -17,9 +17,9 @@ enum ServiceManager {
         reload()
         switch self {
         case .systemd:
-            try run(["systemctl", "restart", name], fix: "`journalctl -u \(name)` says why")
+            try run(["systemctl", "restart", name], fix: "run `journalctl -u \(name)` for details")
         case .openRC:
-            try run(["rc-service", name, "restart"], fix: "\(Installation.log) says why")
+            try run(["rc-service", name, "restart"], fix: "see \(Installation.log) for details")
         }
     }
 
@@ -40,7 +40,7 @@ enum ServiceManager {
     private func run(_ words: [String], fix: String) throws(CommandFailure) {
         let command = words.joined(separator: " ")
         guard let program = ChildProgram.find(words[0]) else {
-            throw .operating("\(words[0]) is not found", fix: "run `\(command)` by hand")
+            throw .operating("\(words[0]) was not found", fix: "run `\(command)` manually")
         }
         let code = try? ChildProgram.run([program] + words.dropFirst(), output: STDERR_FILENO)
         guard code == 0 else { throw .operating("`\(command)` failed", fix: fix) }

@@ -42,8 +42,8 @@ struct CloudConfigInput {
         guard !files.isEmpty else {
             throw .mistakes([
                 places.problem(
-                    "there is no cloud-config in \(places.values.joined(separator: ", "))",
-                    fix: "name a directory with *.yaml files that begin with #cloud-config")
+                    "no cloud-config found in \(places.values.joined(separator: ", "))",
+                    fix: "specify a directory with *.yaml files that begin with #cloud-config")
             ])
         }
         try self.init(files)
@@ -58,13 +58,13 @@ struct CloudConfigInput {
         } catch {
             throw .mistakes([
                 places.problem(
-                    "\(path) cannot be read: \(error.reason)", fix: "name a readable file")
+                    "cannot read \(path): \(error.reason)", fix: "specify a readable file")
             ])
         }
         throw .mistakes([
             ConfigProblem(
-                path: path, line: 1, message: "nothing says that this is a cloud-config",
-                fix: "begin it with the line #cloud-config")
+                path: path, line: 1, message: "the cloud-config header is missing",
+                fix: "begin the file with the line #cloud-config")
         ])
     }
 
@@ -80,7 +80,7 @@ struct CloudConfigInput {
             if status.st_mode & S_IFMT == S_IFDIR { return files(in: path, depth: depth + 1) }
             guard path.hasSuffix(".yaml") || path.hasSuffix(".yml") else { return [] }
             guard let file = try? read(path), file.isMarked else {
-                printError("warning: \(path) is passed over: it does not begin with #cloud-config")
+                printError("warning: skipping \(path): it does not begin with #cloud-config")
                 return []
             }
             return [file]
@@ -92,7 +92,7 @@ struct CloudConfigInput {
 
     private static func read(_ path: String) throws(ReadFailure) -> CloudConfigFile {
         let bytes = try readFile(path, limit: limit)
-        guard bytes.count < limit else { throw ReadFailure(reason: "it has more than 2 MiB") }
+        guard bytes.count < limit else { throw ReadFailure(reason: "the file is 2 MiB or larger") }
         return CloudConfigFile(
             name: path, text: String(decoding: savedText(bytes), as: UTF8.self))
     }
@@ -113,8 +113,8 @@ extension CloudConfigInput {
         for warning in settings.warnings { printError("warning: \(warning)") }
         guard settings.plainK3s != nil || settings.plainK0s != nil else { return }
         printError(
-            "warning: the cloud-config enables a Kubernetes that the mesh does not coordinate, and "
-                + "`up` does not start it; start it yourself, or use the Kairos provider")
+            "warning: the cloud-config enables Kubernetes without mesh coordination, so `up` "
+                + "does not start it; start it yourself, or use the Kairos provider")
     }
 
     /// Writes what the cluster of `up --cloud-config` needs from the cloud-config.
@@ -165,7 +165,7 @@ extension CloudConfigInput {
             let path = "\(BootstrapHooks.generatedDirectory)/\(name)"
             try updateFile(path, Array(script.utf8))
             guard chmod(path, 0o700) == 0, access(path, X_OK) == 0 else {
-                throw HostFailure("\(path) cannot be made executable")
+                throw HostFailure("cannot make \(path) executable")
             }
         }
     }
@@ -177,9 +177,10 @@ extension CloudConfigInput {
         config.clusterKind = .none
         config.clusterRole = .none
         config.stateDirectory = "/run/edgevpn-visit"
-        let what = boot == .recovery ? "for repairs" : "from a medium or the network"
+        let what = boot == .recovery ? "in recovery mode" : "from live media or the network"
         printError(
-            "notice: this machine was started \(what): it is a plain member, and never votes")
+            "notice: this machine booted \(what): the node joins the mesh but not the cluster, "
+                + "and never votes")
     }
 }
 

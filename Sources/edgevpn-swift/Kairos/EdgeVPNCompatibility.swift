@@ -18,8 +18,8 @@ enum EdgeVPNCompatibility {
             let file = PredecessorToken.newFile(interval: interval, random: &random)
             print(isToken ? Array(file.utf8).base64 : file, terminator: isToken ? "\n" : "")
             printError(
-                "note: everybody who holds this can do everything in its mesh; `edgevpn-swift token new` "
-                    + "keeps a key back")
+                "note: anyone who has this token has full control of the mesh; `edgevpn-swift "
+                    + "token new` keeps the admin key separate")
             exitProgram(.done)
         }
     }
@@ -29,7 +29,7 @@ enum EdgeVPNCompatibility {
         guard !names.isEmpty else { return }
         printError(
             "warning: edgevpn's \(names.joined(separator: ", ")) "
-                + "\(names.count == 1 ? "has" : "have") no effect here")
+                + "\(names.count == 1 ? "has" : "have") no effect in edgevpn-swift")
     }
 
     static func newToken() -> String {
@@ -44,7 +44,7 @@ enum EdgeVPNCompatibility {
         let token = Array(text.utf8).base64
         guard (try? PredecessorToken.token(from: token)) != nil else {
             throw .mistake(
-                path, "this is a configuration of edgevpn, and its keys are missing or cut off",
+                path, "this edgevpn configuration file has missing or truncated keys",
                 fix: "copy the whole file that `edgevpn -g` printed")
         }
         return token

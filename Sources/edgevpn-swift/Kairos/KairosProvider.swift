@@ -22,19 +22,19 @@ enum KairosProvider {
     /// Answers one event on standard output. Errors are part of an answer; the exit code is about the question.
     static func run(_ arguments: [String]) -> ExitStatus {
         guard arguments.count == 1, let name = ProviderEventName(rawValue: arguments[0]) else {
-            printError("error: Kairos' agent calls this with the name of an event")
+            printError("error: expected one argument, the name of a Kairos agent event")
             return .userMistake
         }
         // The config and a token or two; the agent itself takes no larger files.
         guard let input = try? readFile("/dev/stdin", limit: 1 << 22),
             var event = ProviderEvent(json: input)
         else {
-            printError("error: standard input holds no event of Kairos' agent")
+            printError("error: standard input does not contain a Kairos agent event")
             return .userMistake
         }
         if let file = event.file {
             guard let data = try? readFile(file, limit: 1 << 22) else {
-                printError("error: \(file) cannot be read")
+                printError("error: cannot read \(file)")
                 return .operatingFailure
             }
             event.data = String(decoding: data, as: UTF8.self)
@@ -53,7 +53,7 @@ enum KairosProvider {
         }
         if name == .providerInfo { return versions() }
         guard let config = event.cloudConfig else {
-            return ProviderAnswer(error: "the event brings no cloud-config")
+            return ProviderAnswer(error: "the event contains no cloud-config")
         }
         do throws(CommandFailure) {
             var answer = try bootstrap(config)
@@ -89,16 +89,17 @@ enum KairosProvider {
         let input = try CloudConfigInput([config])
         var log = input.settings.warnings.map { "warning: \($0)\n" }.joined()
         guard input.boot == .installed else {
-            let what = input.boot == .recovery ? "repairs" : "an installation"
+            let what = input.boot == .recovery ? "recovery" : "installation"
             return ProviderAnswer(
                 state:
-                    "this system was started for \(what): nothing is started, and nobody votes here",
+                    "this system booted in \(what) mode: no service is started, and this machine "
+                    + "does not vote",
                 log: log)
         }
         let settings = input.settings
         guard settings.token != nil || settings.plainK3s != nil || settings.plainK0s != nil else {
             return ProviderAnswer(
-                state: "the cloud-config asks for no mesh and no Kubernetes", log: log)
+                state: "the cloud-config enables neither a mesh nor Kubernetes", log: log)
         }
         try refuseRivals()
         log += runBootStage()
@@ -150,7 +151,7 @@ enum KairosProvider {
             let rival = "\(directory)/agent-provider-kairos"
             guard access(rival, F_OK) != 0 else {
                 throw .refused(
-                    "\(rival) would found a second cluster", fix: "remove it from the image")
+                    "\(rival) would bootstrap a second cluster", fix: "remove it from the image")
             }
         }
     }
@@ -188,8 +189,8 @@ private struct NodeServiceFiles {
         }
         guard isFree ?? true else {
             throw .refused(
-                "\(Installation.options) has options of its own",
-                fix: "move them into the cloud-config, below p2p.vpn.env, and remove the file")
+                "\(Installation.options) already sets options",
+                fix: "move them to p2p.vpn.env in the cloud-config, and remove the file")
         }
         do throws(HostFailure) {
             let changes = [
@@ -198,7 +199,7 @@ private struct NodeServiceFiles {
             ]
             return changes.contains(true)
         } catch {
-            throw .operating("\(error)", fix: "mend that, and start again")
+            throw .operating("\(error)", fix: "fix that error, then start again")
         }
     }
 }

@@ -14,13 +14,13 @@ enum KairosServices {
                 ["rc-service"] + (isChanged ? [name, "restart"] : ["--ifstopped", name, "start"])
         case nil:
             throw .operating(
-                "neither systemd nor OpenRC runs here", fix: "start `edgevpn-swift up` yourself")
+                "neither systemd nor OpenRC is running", fix: "run `edgevpn-swift up` manually")
         }
         let program = ChildProgram.find(words[0]) ?? words[0]
         guard (try? ChildProgram.run([program] + words.dropFirst())) == 0 else {
             throw .operating(
                 "`\(words.joined(separator: " "))` failed",
-                fix: "see whether the image has the service \(name)")
+                fix: "check that the image includes the \(name) service")
         }
     }
 }

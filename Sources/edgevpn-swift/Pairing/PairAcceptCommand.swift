@@ -12,40 +12,43 @@ import Pairing
 struct PairAcceptCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "accept",
-        abstract: "Send this machine's token to the new machine that shows a code.",
+        abstract: "Send the token to the new machine that shows a pairing code.",
         discussion: """
-            After a short code both screens show four words, and you are asked whether they are \
-            the same. Without a terminal the answer is the four words themselves, as the new \
-            machine shows them. The long text of the picture names the machine's key, and nothing \
-            is asked.
+            With a short code, both machines show four words, and you confirm that they match. \
+            Without a terminal, enter the four words that the new machine shows. The long code \
+            in the QR code identifies the new machine's key, so it needs no confirmation.
             """)
 
-    @Argument(help: "What the new machine shows: the short code or the text of the picture.")
+    @Argument(help: "The short code, or the long code from the new machine's QR code.")
     var code: String
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The token to send. Default: EDGEVPN_TOKEN, else \(Installation.token).",
+            "Send the token in this file. (default: EDGEVPN_TOKEN, then \(Installation.token))",
             valueName: "file"))
     var tokenFile: String?
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The file with the mesh's options (default: \(Installation.options), if it is there).",
+            "Send the mesh-wide options in this file. (default: \(Installation.options), if it "
+                + "exists)",
             valueName: "file"))
     var config: String?
 
     @Flag(
         name: .long,
-        help: "Send what `token grow` prints: for machines that come later, and never vote.")
+        help: ArgumentHelp(
+            "Send the token that `token grow` prints, for machines that join later and never "
+                + "vote."))
     var grow = false
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Where the new machine is, on networks without multicast.", valueName: "host[:port]"))
+            "Contact the new machine at this address, on networks without multicast.",
+            valueName: "host[:port]"))
     var address: String?
 
     @OptionGroup var node: NodeOptions
@@ -56,7 +59,7 @@ struct PairAcceptCommand: AsyncParsableCommand {
             code = try PairingCode(parsing: self.code)
         } catch {
             throw CommandFailure.mistake(
-                "CODE", "\(error)", fix: "copy what the new machine shows")
+                "CODE", "\(error)", fix: "copy the code that the new machine shows")
         }
         var token = try readToken()
         if grow { token = token.grown() }
@@ -70,7 +73,7 @@ struct PairAcceptCommand: AsyncParsableCommand {
                 code: code, host: kernelHostname(), mesh: token.name, package: package)
         else {
             throw CommandFailure.operating(
-                "token and options are too large to be sent", fix: "shorten the options")
+                "the token and options are too large to send", fix: "shorten the options")
         }
         var dialogue = PairAcceptDialogue(
             configurator: configurator, network: try openNetwork(), mesh: token.name,
@@ -94,7 +97,7 @@ struct PairAcceptCommand: AsyncParsableCommand {
             text = String(decoding: savedText(try readFile(path, limit: 65_536)), as: UTF8.self)
         } catch {
             throw .mistake(
-                "--config", "\(path) cannot be read: \(error.reason)", fix: "name a readable file")
+                "--config", "cannot read \(path): \(error.reason)", fix: "specify a readable file")
         }
         do throws(ConfigProblems) {
             let all = try ConfigSources.options(inFile: text, path: path)
@@ -111,7 +114,7 @@ struct PairAcceptCommand: AsyncParsableCommand {
         do throws(SystemCallError) {
             return try PairingNetwork(port: 0)
         } catch {
-            throw .operating("\(error)", fix: "this needs a network")
+            throw .operating("\(error)", fix: "pairing requires a network connection")
         }
     }
 
@@ -124,8 +127,8 @@ struct PairAcceptCommand: AsyncParsableCommand {
             ?? HostResolver.addresses(of: place.host, port: place.port)
         guard !found.isEmpty else {
             throw .mistake(
-                "--address", "\(address) is no address, and no name that is known",
-                fix: "give ADDRESS, or ADDRESS:PORT")
+                "--address", "\(address) is not an IP address or a resolvable hostname",
+                fix: "use ADDRESS or ADDRESS:PORT")
         }
         return found
     }

@@ -56,7 +56,8 @@ struct PairAcceptDialogue {
                 isInterrupted = true
                 guard words != nil else {
                     throw .operating(
-                        "interrupted", fix: "the new machine's screen says whether it has anything")
+                        "interrupted",
+                        fix: "check the new machine's screen to see whether it received the token")
                 }
             }
             if let answer = isInterruptedNow ? false : hasInput ? readAnswer() : nil {
@@ -78,8 +79,8 @@ struct PairAcceptDialogue {
             ask(host, address)
         case .warn(let rivals):
             say(
-                "warning: \(counted(rivals, "other machine has", "other machines have")) used this "
-                    + "code, too, and got nothing; be sure about the words")
+                "warning: \(counted(rivals, "other machine has", "other machines have")) used "
+                    + "this code and received nothing; compare the words carefully")
         case .end(let end): return end
         }
         return nil
@@ -96,7 +97,7 @@ struct PairAcceptDialogue {
 
                 \(words)
 
-            Type yes if it does; it is then sent the token of the mesh \(mesh):
+            If the words match, type yes to send the token for mesh \(mesh):
             """)
     }
 
@@ -116,44 +117,47 @@ struct PairAcceptDialogue {
 
     private func finish(_ end: ConfiguratorEnd) throws(CommandFailure) {
         switch end {
-        case .delivered(let host): say("\(host.printable) has the token and the options")
+        case .delivered(let host): say("\(host.printable) received the token and the options")
         case .notFound:
             throw .operating(
-                "no machine shows this code on the local networks",
+                "no machine on the local networks shows this code",
                 fix:
-                    "run `edgevpn-swift pair` there; --address HOST asks a machine without multicast, "
-                    + "and its firewall must let in UDP port \(PairingNetwork.port)")
+                    "run `edgevpn-swift pair` on the new machine and allow inbound UDP port "
+                    + "\(PairingNetwork.port) there; without multicast, pass --address HOST")
         case .wrongCode(let left):
             throw .mistake(
                 "CODE",
-                "the machine shows another code, and takes \(counted(left, "more guess", "more guesses"))",
-                fix: "compare it with the screen")
+                "wrong code (\(counted(left, "attempt")) left)",
+                fix: "compare it with the new machine's screen")
         case .taken(let name):
             throw .refused(
-                "\(name.printable) pairs that machine already; nothing was sent",
-                fix: "if nobody you know does that, end `pair` there and begin anew")
+                "\(name.printable) is already pairing with that machine; nothing was sent",
+                fix: "if you did not expect this, restart `pair` on the new machine")
         case .impostor:
             throw .refused(
-                "another machine answers in place of the one with this code; nothing was sent",
-                fix: "copy the whole text again; if that does not help, look for that machine here")
+                "the machine that responded does not match this code; nothing was sent",
+                fix: "copy the whole code again; if that fails too, look for an impostor on "
+                    + "this network")
         case .cancelled where isInputClosed:
             throw .mistake(
-                "CODE", "nobody has typed the words, and nothing was sent",
-                fix: "scripts give the long text instead, which the machine's picture holds")
+                "CODE", "input ended before the words were confirmed, so nothing was sent",
+                fix: "in scripts, use the long code from the new machine's QR code")
         case .cancelled:
             throw .refused(
-                "nothing was sent",
-                fix: "if the words differ, somebody has the code: end `pair` there and begin anew")
+                "pairing was canceled and nothing was sent",
+                fix: "if the words differ, someone else has the code: restart `pair` on the "
+                    + "new machine")
         case .refused(let reason):
             throw .operating(
-                "the machine could not store it: \(reason.printable)",
-                fix: "mend that there, and pair again")
+                "the new machine could not save the token: \(reason.printable)",
+                fix: "fix that error on the new machine, then pair again")
         case .silent(let wasSent):
             throw .operating(
-                "the machine is silent",
+                "the new machine stopped responding",
                 fix: wasSent
-                    ? "its screen says whether it has everything or nothing; if nothing, repeat this"
-                    : "it got nothing; repeat this")
+                    ? "check its screen to see whether it saved the token; if not, run "
+                        + "this command again"
+                    : "it received nothing; run this command again")
         }
     }
 }

@@ -10,10 +10,10 @@ import Runtime
 struct PairCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pair",
-        abstract: "Give a new machine the mesh's token without copying it by hand.",
+        abstract: "Send the token to a new machine with a pairing code.",
         discussion: """
-            `pair` on the new machine shows a code. `pair accept CODE` on a member, which is on the \
-            same local network, sends it the token and the mesh's options.
+            Run `pair` on the new machine to show a code. Then run `pair accept CODE` on a member \
+            on the same local network to send the token and the mesh-wide options.
             """,
         subcommands: [PairWaitCommand.self, PairAcceptCommand.self],
         defaultSubcommand: PairWaitCommand.self)
@@ -23,35 +23,36 @@ struct PairCommand: ParsableCommand {
 struct PairWaitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "wait",
-        abstract: "Show a code on this new machine, and wait for a member that is given it.")
+        abstract: "Show a pairing code on a new machine and wait for the token.")
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Where to store the token.", valueName: "file"))
+            "Save the token to this file.", valueName: "file"))
     var tokenFile = Installation.token
 
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Where to store the options.", valueName: "file"))
+            "Save the options to this file.", valueName: "file"))
     var config = Installation.options
 
     @Option(
         name: .long,
-        help: ArgumentHelp("How long the code counts, 1 to 1440.", valueName: "minutes"))
+        help: ArgumentHelp(
+            "Keep the code valid for this many minutes, from 1 to 1440.", valueName: "minutes"))
     var validFor = 10
 
     @Flag(
         name: .long,
-        help: "For a service: show codes on this machine's console until a member has answered.")
+        help: "Show codes on the console until pairing succeeds. For use in a service.")
     var atBoot = false
 
     func run() throws {
         guard (1...1440).contains(validFor) else {
             throw CommandFailure.mistake(
-                "--valid-for", "\(validFor) minutes are no time that a code can count",
-                fix: "give 1 to 1440")
+                "--valid-for", "\(validFor) is out of range",
+                fix: "use 1 to 1440 minutes")
         }
         let files = PairedFiles(token: tokenFile, options: config)
         try files.check()
@@ -60,7 +61,7 @@ struct PairWaitCommand: ParsableCommand {
             network = try PairingNetwork(port: PairingNetwork.port)
         } catch {
             throw CommandFailure.operating(
-                "\(error)", fix: "end the program that uses the port; another `pair`, perhaps")
+                "\(error)", fix: "stop the process that uses the port, such as another `pair`")
         }
         Interruption.watch()
         if atBoot {
@@ -98,10 +99,10 @@ struct PairWaitCommand: ParsableCommand {
         if let failure = status.failures.first {
             let commands = HostFirewall.read()?.remedies(for: .input(toUDPPort: port)) ?? []
             say(
-                "warning: the firewall keeps members out: \(failure.text); "
+                "warning: the firewall blocks pairing: \(failure.text); "
                     + "run `\(commands.joined(separator: "; "))`")
         } else if status.hasOpenings {
-            say("the firewall lets in UDP port \(port) while this runs")
+            say("opened UDP port \(port) in the firewall until pairing ends")
         }
         try? firewall?.watch()
         return firewall
@@ -137,9 +138,9 @@ struct PairWaitCommand: ParsableCommand {
                 + """
                 On a member of the mesh:  edgevpn-swift pair accept \(code.short)
                 \(picture == nil
-                    ? "or, without words to compare:\n  \(code.long)"
-                    : "or scan the picture and give it that text, without words to compare.")
-                The code counts for \(counted(validFor, "minute")).
+                    ? "or use the long code to skip comparing words:\n  \(code.long)"
+                    : "or scan the QR code and pass its text to skip comparing words.")
+                The code is valid for \(counted(validFor, "minute")).
                 """)
     }
 
@@ -169,7 +170,7 @@ struct PairWaitCommand: ParsableCommand {
                     } catch {
                         problem = error.reason
                     }
-                    if problem == nil { say("token and options are stored") }
+                    if problem == nil { say("saved the token and the options") }
                     enrollee.stored(problem: problem, at: SystemClock.boot(), into: &actions)
                 case .end(let end): return end
                 }
@@ -182,23 +183,24 @@ struct PairWaitCommand: ParsableCommand {
         switch end {
         case .paired: break
         case .storingFailed(let reason):
-            throw .operating("nothing is stored: \(reason)", fix: "mend that, and pair again")
+            throw .operating("nothing was saved: \(reason)", fix: "fix that error, then pair again")
         case .expired:
-            throw .operating("nobody has used the code in time", fix: "pair again for a new one")
+            throw .operating("the code expired", fix: "run `pair` again for a new code")
         case .guessesUsedUp:
             throw .operating(
-                "wrong codes were tried too often: somebody guesses, or reads badly",
-                fix: "pair again for a new one")
+                "too many wrong codes were tried, by mistake or by an attacker",
+                fix: "run `pair` again for a new code")
         }
         guard files.areUsual else {
             let options = "--config \(files.options) --token-file \(files.token)"
-            return say("next: `edgevpn-swift up \(options)`, or `install` with the same options")
+            return say(
+                "next: run `edgevpn-swift up \(options)`, or `install` with the same options")
         }
         guard let manager = ServiceManager.present, manager.knowsService else {
-            return say("next: `edgevpn-swift install` makes a service of it and starts that")
+            return say("next: run `edgevpn-swift install` to install and start the service")
         }
         try manager.start(Installation.serviceName)
-        say("the node runs and starts at boot; `edgevpn-swift status` shows it")
+        say("the service is running and starts at boot; check it with `edgevpn-swift status`")
     }
 }
 
@@ -208,19 +210,20 @@ extension EnrolleeNews {
         switch self {
         case .member(let name, let mesh, let address, let words):
             """
-            \(name.printable) of the mesh \(mesh.printable) answers at \(address.ip).
+            \(name.printable) (mesh \(mesh.printable)) connected from \(address.ip).
             Its screen must show the same words:
 
                 \(words)
 
             """
-        case .memberSilent: "it is silent now and has sent nothing; the code still counts"
-        case .memberCancelled: "it was told not to go on; the code still counts"
+        case .memberSilent:
+            "the member stopped responding and sent nothing; the code is still valid"
+        case .memberCancelled: "pairing was canceled on the member; the code is still valid"
         case .wrongCode(let address, let left):
-            "\(address.ip) tried a wrong code; \(counted(left, "more try", "more tries"))"
+            "\(address.ip) tried a wrong code; \(counted(left, "attempt")) left"
         case .rivalRefused(let name, let mesh, let address):
-            "warning: \(name.printable) of the mesh \(mesh.printable) at \(address.ip) has this code, "
-                + "too, and was refused"
+            "warning: \(name.printable) (mesh \(mesh.printable)) at \(address.ip) also used this "
+                + "code and was rejected"
         }
     }
 }

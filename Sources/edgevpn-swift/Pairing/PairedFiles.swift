@@ -21,16 +21,18 @@ struct PairedFiles {
     func check() throws(CommandFailure) {
         if hasToken {
             throw .refused(
-                "\(token) is there: this machine has a token",
-                fix: "`pair accept` gives it to others; remove the file to join another mesh")
+                "this machine already has a token in \(token)",
+                fix: "run `pair accept` to send it to another machine, or remove the file to "
+                    + "join a different mesh")
         }
         for path in [token, options] {
             let directory = PairedFiles.directory(of: path)
             if access(directory, F_OK) != 0 { try make(directory) }
             guard access(directory, W_OK | X_OK) == 0 else {
                 throw .operating(
-                    "\(directory) cannot be written: \(String(cString: strerror(errno)))",
-                    fix: "start it as root, or name files with --token-file and --config")
+                    "cannot write to \(directory): \(String(cString: strerror(errno)))",
+                    fix: "run this command as root, or choose other files with --token-file "
+                        + "and --config")
             }
         }
     }
@@ -39,7 +41,7 @@ struct PairedFiles {
         do throws(FileSystemError) {
             try LinuxFileSystem().makeDirectory(directory, mode: 0o700)
         } catch {
-            throw .operating("\(error)", fix: "make it, or start this as root")
+            throw .operating("\(error)", fix: "create the directory, or run this command as root")
         }
     }
 
@@ -47,10 +49,12 @@ struct PairedFiles {
     ///
     /// - Throws: why nothing is stored, in words for the member's screen.
     func store(_ package: PairingPackage, from member: IPAddress) throws(ReadFailure) {
-        guard !hasToken else { throw ReadFailure(reason: "it has got a token in the meantime") }
+        guard !hasToken else {
+            throw ReadFailure(reason: "a token file was created during pairing")
+        }
         let text = String(decoding: package.token, as: UTF8.self)
         guard (try? parseToken(text, path: "token")) != nil else {
-            throw ReadFailure(reason: "this release does not know such a token")
+            throw ReadFailure(reason: "this release does not support the token's format")
         }
         let old = try? readFile(options, limit: 65_536)
         let merged = try merge(
@@ -111,7 +115,8 @@ struct PairedFiles {
                 known[option] == nil
             else { continue }
             guard entry.values.allSatisfy({ $0 == $0.printable }) else {
-                throw ReadFailure(reason: "the option \(option.rawValue) is garbled")
+                throw ReadFailure(
+                    reason: "the option \(option.rawValue) contains unprintable characters")
             }
             missing[option] = entry.values
         }
@@ -123,7 +128,7 @@ struct PairedFiles {
             text = old + (old.hasSuffix("\n") ? "" : "\n") + lines.map { $0 + "\n" }.joined()
         }
         guard NodeOptionsFile.meaning(text, path: options) != nil else {
-            throw ReadFailure(reason: "the options do not fit those in \(options)")
+            throw ReadFailure(reason: "the received options conflict with \(options)")
         }
         return text
     }

@@ -49,7 +49,7 @@ enum LinksRun {
         let lab = try Lab(processor: nil, tools: programs.tools)
         defer { lab.remove() }
         try lab.insertRouter()
-        let version = try execute([programs.binary, "--version"]).output.firstLine
+        let version = try versionNumber(of: programs.binary)
         let candidates = [lab.bareWire(), try lab.mesh(binary: programs.binary, version: version)]
         var rows: [[String]] = []
         for link in links {

@@ -72,7 +72,7 @@ final class NamesLab {
             ])
         }
         try execute([binary, "dns", "add", "alias", "CNAME", Zone.host(1), "--api", api])
-        let version = try execute([binary, "--version"]).output.firstLine
+        let version = try versionNumber(of: binary)
         return NamesServer(
             name: "edgevpn-swift \(version)", address: "127.0.0.1", process: process)
     }

@@ -45,8 +45,8 @@ enum Questions: String, CaseIterable {
 
     var words: String {
         switch self {
-        case .zone: "authoritative answers"
-        case .cache: "cached answers"
+        case .zone: "authoritative"
+        case .cache: "cached"
         }
     }
 

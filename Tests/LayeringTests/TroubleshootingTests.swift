@@ -1,0 +1,56 @@
+import Testing
+
+/// The sections and codes are string literals, so the tests collect them from the sources.
+@Suite("The troubleshooting page covers everything that doctor reports")
+struct TroubleshootingTests {
+    @Test("The page lists exactly the sections that doctor prints")
+    func doctorSections() throws {
+        var sections: Set<String> = []
+        for path in SourceTree.files(in: "Sources/edgevpn-swift", suffixes: [".swift"]) {
+            sections.formUnion(try captures(#"section: "([^"]+)""#, in: SourceTree.text(path)))
+        }
+        let subjects: String = try capture(
+            #"enum Subject: String[^{]*\{([^}]+)\}"#, inFile: "HostNetwork/HostStatus.swift")
+        sections.formUnion(try captures(#"(?:case|,) (\w+)"#, in: subjects))
+        try expectTable(under: "Doctor sections", toList: sections)
+    }
+
+    @Test("The page lists exactly the finding codes that a node reports")
+    func findingCodes() throws {
+        let cases: String = try capture(
+            #"var code: String \{([^}]+)\}"#, inFile: "ClusterPlan/ClusterFinding+Words.swift")
+        var codes: Set<String> = Set(try captures(#""([^"]+)""#, in: cases))
+        for path in SourceTree.files(in: "Sources/Operations", suffixes: [".swift"]) {
+            for value in try captures(#"\bcode: ([^,\s]+),\s+level:"#, in: SourceTree.text(path)) {
+                codes.insert(try code(for: value))
+            }
+        }
+        try expectTable(under: "Finding codes", toList: codes)
+    }
+
+    /// Evaluates the `code` argument of a `FindingModel`.
+    private func code(for expression: String) throws -> String {
+        guard expression == "FirewallReport.key" else { return expression.filter { $0 != "\"" } }
+        return try capture(#"let key = "([^"]+)""#, inFile: "ClusterPlan/ServicePort.swift")
+    }
+
+    private func expectTable(under heading: String, toList names: Set<String>) throws {
+        let page: String = try SourceTree.text("docs/troubleshooting.md")
+        let section: Substring = try #require(
+            page.split(separator: "\n## ").first { $0.hasPrefix("\(heading)\n") })
+        let rows: Set<String> = Set(try captures(#"\n\| `([^`]+)` \|"#, in: String(section)))
+        #expect(names.subtracting(rows).sorted() == [], "add these rows under \(heading)")
+        #expect(rows.subtracting(names).sorted() == [], "remove these rows under \(heading)")
+    }
+
+    private func capture(_ pattern: String, inFile path: String) throws -> String {
+        let found: [String] = try captures(pattern, in: SourceTree.text("Sources/\(path)"))
+        return try #require(found.first, "\(path) no longer matches \(pattern)")
+    }
+
+    /// Returns the first group of every match.
+    private func captures(_ pattern: String, in text: String) throws -> [String] {
+        let regex: Regex<(Substring, Substring)> = try Regex(pattern)
+        return text.matches(of: regex).map { String($0.output.1) }
+    }
+}

@@ -1,0 +1,136 @@
+import HTTPAPI
+import Operations
+
+/// A route in docs/reference/openapi.json. The path and the schemas come from the operation's type.
+struct DocumentedRoute {
+    let route: String
+    let id: String
+    let summary: String
+    var details: String?
+    var request: (any Decodable.Type)?
+    /// `nil` for plain text.
+    var response: (any Decodable.Type)?
+    /// Descriptions of the query parameters, which are all unsigned integers.
+    var query: [String: String] = [:]
+}
+
+extension DocumentedRoute {
+    /// - Parameter request: the body's type, if it is not the operation itself.
+    fileprivate init<Action: NodeOperation>(
+        _ type: Action.Type, _ id: String, _ summary: String, _ details: String? = nil,
+        request: (any Decodable.Type)? = nil, query: [String: String] = [:]
+    ) {
+        self.init(
+            route: Action.route.description, id: id, summary: summary, details: details,
+            request: request ?? (type as? any Decodable.Type), response: Action.Answer.self,
+            query: query)
+    }
+
+    static var all: [DocumentedRoute] { node + cluster + network + ledger }
+
+    private static var node: [DocumentedRoute] {
+        [
+            Self(ShowStatus.self, "getStatus", "Get the status of the node, peers and cluster"),
+            Self(ListPeers.self, "listPeers", "List peers"),
+            Self(
+                PingMachine.self, "ping", "Ping a peer through the tunnel",
+                "`node` is a hostname, a mesh address, a node ID or a unique prefix of one. "
+                    + "`timeoutMs` is 1 to 60000 (default: 1000). `rttMs` is absent on timeout."),
+            Self(
+                RevokeMembership.self, "revoke", "Publish a revocation",
+                "`entryBase64` is a ledger entry signed with the admin key."),
+            Self(route: "GET /metrics", id: "scrapeMetrics", summary: "Get Prometheus metrics"),
+            Self(route: "GET /v1/metrics", id: "getMetrics", summary: "Get Prometheus metrics"),
+        ]
+    }
+
+    private static var cluster: [DocumentedRoute] {
+        [
+            Self(ShowCluster.self, "getCluster", "Get the cluster's status and bootstrap policy"),
+            Self(
+                CommandFounding.self, "controlBootstrap", "Bootstrap, take over or reset a cluster",
+                "`reset` requires `resetBase64`: a reset, or a choice between two clusters, "
+                    + "signed with the admin key."),
+            Self(
+                ShowUpkeep.self, "getUpkeep", "Get snapshot ages, certificate expiry and versions"),
+            Self(ShowEtcdClient.self, "getEtcdClient", "Get etcd client settings"),
+            Self(
+                RestoreCluster.self, "startRestore", "Start restoring the datastore",
+                "`snapshot` is an absolute path on the node's machine; omit it to use the local "
+                    + "data. `without` lists servers that are stopped or lost. `allowForeign` "
+                    + "accepts a snapshot of another etcd cluster."),
+            Self(ShowRestore.self, "getRestore", "Get the progress of a restore"),
+            Self(
+                UpgradeCluster.self, "startUpgrade", "Start upgrading K3s on all machines",
+                "`file` is the absolute path of the new binary on every machine. `anyVersion` "
+                    + "allows a version change that Kubernetes does not support."),
+            Self(ShowUpgrade.self, "getUpgrade", "Get the progress of a K3s upgrade"),
+            Self(LeaveCluster.self, "leaveCluster", "Start removing this machine from the cluster"),
+            Self(
+                RejoinCluster.self, "rejoinCluster",
+                "Start replacing this machine's data with a copy from the other servers",
+                "Returns 409 if the other servers have no quorum."),
+            Self(
+                RemoveMachine.self, "removeMachine", "Remove a dead machine from the cluster",
+                "Returns the machine's name in the datastore, or 404 once it has been removed."),
+            Self(
+                RequestLease.self, "requestLease", "Acquire, renew or release a lease",
+                "`session` is a random ID of 16 hexadecimal digits. Repeat the request within "
+                    + "seconds to keep the lease. Set `isOver` to release it.",
+                request: RequestLease.Work.self),
+        ]
+    }
+
+    private static var network: [DocumentedRoute] {
+        [
+            Self(
+                BypassExit.self, "bypassExitNode",
+                "Lift the kill switch while the exit node is unreachable",
+                "`seconds` is 1 to \(BypassExit.durations.upperBound)."),
+            Self(ListGuests.self, "listGuests", "List guests"),
+            Self(
+                AddGuest.self, "addGuest", "Add a guest",
+                "`publicKey` is a WireGuard key in base64. `allowExit` requires that this node "
+                    + "is an exit node. Returns the settings for the guest's configuration."),
+            Self(
+                ShowGuest.self, "getGuest", "Get the settings for a guest's configuration",
+                "The guest connects through this node, unless the path specifies another member."),
+            Self(RemoveGuest.self, "removeGuest", "Remove a guest, whichever node added it"),
+            Self(ListNames.self, "listHostnames", "List the DNS names of the nodes"),
+            Self(ListRecords.self, "listRecords", "List the DNS records that members publish"),
+            Self(
+                PublishRecord.self, "publishRecord", "Publish a DNS record",
+                "`ttl` is 0 to 86400 seconds (default: 20). Returns all of this node's records "
+                    + "for the name."),
+            Self(
+                WithdrawRecord.self, "deleteRecords", "Delete this node's matching DNS records",
+                "Returns the deleted records."),
+            Self(
+                ShowNameCounters.self, "getDNSCounters", "Get DNS counters since the node started"),
+            Self(ListExposedPorts.self, "listPorts", "List exposed ports"),
+            Self(
+                ExposePort.self, "exposePort", "Expose a loopback port to the mesh",
+                "`transport` is tcp or udp. `target` is the loopback port (default: `port`). "
+                    + "`proxyProtocol` requires tcp."),
+            Self(RemoveExposedPort.self, "removePort", "Stop exposing a port"),
+        ]
+    }
+
+    private static var ledger: [DocumentedRoute] {
+        [
+            Self(ListEntries.self, "listEntries", "List ledger entries"),
+            Self(
+                PutEntry.self, "putEntry", "Write this node's ledger entry",
+                "Send exactly one of `value` (text) and `valueBase64`.",
+                request: PutEntry.Body.self),
+            Self(DeleteEntry.self, "deleteEntry", "Delete this node's ledger entry"),
+            Self(
+                WatchEntries.self, "watchEntries", "Wait for a ledger change and list entries",
+                query: [
+                    "after": "Wait until the revision differs from this one. "
+                        + "Omit it for an immediate response.",
+                    "timeoutMs": "Wait at most this long, 0 to 60000. (default: 30000)",
+                ]),
+        ]
+    }
+}
