@@ -53,6 +53,21 @@ struct InstallTests {
         }
     }
 
+    @Test("uninstall names a token that was there before the installation")
+    func remainingToken() throws {
+        try Program.withDirectory { directory in
+            let (root, token) = try makeRoot(directory)
+            let paired = "\(root)/etc/edgevpn/token"
+            try FileManager.default.createDirectory(
+                atPath: "\(root)/etc/edgevpn", withIntermediateDirectories: true)
+            try FileManager.default.copyItem(atPath: token, toPath: paired)
+            #expect(try Program.run(["install", "--root", root]).code == 0)
+            let removed = try Program.run(["uninstall", "--root", root])
+            #expect(removed.code == 0 && removed.output.contains("left: \(paired)"))
+            #expect(try text(paired) == text(token))
+        }
+    }
+
     @Test func k3sComesAlongAndStartsWithoutTheNodeAfterwards() throws {
         try Program.withDirectory { directory in
             let (root, token) = try makeRoot(directory)

@@ -127,6 +127,17 @@ import Testing
             host.routes.filter { $0.uses(6) }.map(\.destination) == intent.addresses.map(\.prefix))
     }
 
+    @Test("An accepted route that the kernel rejects is a problem of the routes")
+    func rejectedRoute() throws {
+        var host = try HostState.home()
+        var intent = try HostIntent.node()
+        intent.routes = [try prefix("192.168.9.0/24")]
+        let status = try host.converge(to: intent) {
+            if case .addRoute = $0 { .duplicate } else { nil }
+        }.status
+        #expect(status.failures.map(\.subject) == [.routes])
+    }
+
     @Test("A rejected change is reported with its cause")
     func causes() throws {
         func problems(_ route: String, _ failure: ChangeFailure, disabled: String = "0") throws

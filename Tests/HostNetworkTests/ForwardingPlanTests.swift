@@ -131,6 +131,19 @@ import Testing
         #expect(!host.rules("forward", for: intent).contains { $0.contains("192.168.7.0/24") })
     }
 
+    @Test("Hosts of a mapped IPv6 subnet appear in the mesh under the advertised prefix")
+    func oneToOneNATOutbound() throws {
+        let intent = try HostIntent.node {
+            $0.subnets = [
+                AdvertisedSubnet(try prefix("fd07::/64"), advertised: try prefix("fd21::/64"))
+            ]
+        }
+        #expect(
+            try HostState.home().rules("postrouting", "ip6", for: intent).first
+                == #"oifname { "evpn" } ip6 saddr { fd07::/64 } ip6 daddr { fd01::/48 } "#
+                + "snat to ip6 saddr & ::ffff:ffff:ffff:ffff | fd21::")
+    }
+
     @Test("A missing route and an exit node without DNS are reported")
     func findings() throws {
         var host = try HostState.home()

@@ -69,7 +69,9 @@ package final class PersistentDevice: Sendable {
                 state.end = try EndGuard(
                     ["/proc/self/exe", Self.guardArgument, name], lockPath: Self.lockPath(name))
             } catch {
-                tell("what rests on \(name) may not survive the end of this node: \(error)")
+                tell(
+                    "interfaces and routes that depend on \(name) may be lost when the node stops: \(error)"
+                )
             }
         }
     }

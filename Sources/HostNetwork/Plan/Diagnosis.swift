@@ -106,6 +106,9 @@ extension DesiredState {
     private func subject(of change: HostChange) -> HostFinding.Subject {
         switch change {
         case .addRoute(let route) where route.table == PolicyRouting.exitTable: .exit
+        case .addRoute(let route)
+        where intent.forwarding != nil && intent.routes.contains(route.destination):
+            .routes
         case .addRule where intent.exit != nil: .exit
         case .bringUp, .addAddress, .removeAddress, .addRoute, .removeRoute, .addRule, .removeRule:
             .interface
