@@ -56,6 +56,11 @@ struct Convergence {
                 sysctls = (desired.sysctls + desired.forwardingSysctls).filter {
                     host.sysctls[$0.name] == $0.value
                 }
+                if !desired.isConfined(on: host), failures[.loadTables(desired.tables)] == nil {
+                    failures[.loadTables(desired.tables)] = .other(
+                        "nft lists other rules than it loaded; another process may be changing them"
+                    )
+                }
                 let status = desired.status(of: host, failures: failures)
                 if host.firewall != nil, desired.flows.isEmpty { usesFirewall = status.hasOpenings }
                 return status
