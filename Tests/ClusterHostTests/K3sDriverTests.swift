@@ -265,7 +265,7 @@ import Testing
         #expect(
             machine.found()
                 == .foundingFailed(
-                    generation: 1, reason: "k3s ended: panic: tocommit(14) is out of range"))
+                    generation: 1, reason: "k3s exited: panic: tocommit(14) is out of range"))
         machine.put("crash", "out of disk\n")
         #expect(
             machine.found() == .foundingFailed(generation: 1, reason: "k3s exited: out of disk"))

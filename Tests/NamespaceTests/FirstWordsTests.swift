@@ -61,7 +61,7 @@ extension MeshTests {
                     inside + (try bert.upCommand) + [
                         "--interface", "none", "--api", "127.0.0.1:7071",
                     ])
-                try await second.prints("--api 127.0.0.1:7071 only")
+                try await second.prints("pass --api 127.0.0.1:7071 to commands")
                 try await second.prints("starting bert in the mesh lab")
                 #expect(try await anna.host.attempt(ask).output.contains("anna"))
             }
