@@ -1,15 +1,18 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// The layers, lowest first: docs/development/architecture.md draws them, and Tests/LayeringTests
-// enforces that dependencies go down only.
+// Targets are grouped by their folder in Sources. docs/development/architecture.md describes the
+// groups, and Tests/LayeringTests enforces that dependencies point down only.
 
 /// Warnings are errors where the project is verified, and warnings where it is being changed.
 let settings: [SwiftSetting] =
     Context.environment["CI"] == nil ? [] : [.treatAllWarnings(as: .error)]
 
-func module(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
-    .target(name: name, dependencies: dependencies, swiftSettings: settings)
+/// - Parameter path: `Group/Name`, below Sources.
+func module(_ path: String, _ dependencies: [Target.Dependency] = []) -> Target {
+    .target(
+        name: String(path.split(separator: "/")[1]), dependencies: dependencies,
+        path: "Sources/\(path)", swiftSettings: settings)
 }
 
 /// Most tests wait, or compute in the modules that they test: optimized, they would run no faster
@@ -68,94 +71,123 @@ let package = Package(
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
     ],
     targets: [
-        // 0
+        // C: system libraries and shims
         .systemLibrary(
-            name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
+            name: "CSodium", path: "Sources/C/CSodium", pkgConfig: "libsodium",
+            providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(
-            name: "CNetlink", pkgConfig: "libnl-route-3.0",
+            name: "CNetlink", path: "Sources/C/CNetlink", pkgConfig: "libnl-route-3.0",
             providers: [.apt(["libnl-3-dev", "libnl-route-3-dev"])]),
-        .systemLibrary(name: "CFileSystem"),
+        .systemLibrary(name: "CFileSystem", path: "Sources/C/CFileSystem"),
         .systemLibrary(
-            name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
+            name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl",
+            providers: [.apt(["libssl-dev"])]),
         .systemLibrary(
-            name: "CQRCode", pkgConfig: "qrcodegen", providers: [.apt(["libqrcodegen-dev"])]),
-        .target(name: "CLinux"),
-        .target(name: "CProcess"),
+            name: "CQRCode", path: "Sources/C/CQRCode", pkgConfig: "qrcodegen",
+            providers: [.apt(["libqrcodegen-dev"])]),
+        .target(name: "CLinux", path: "Sources/C/CLinux"),
+        .target(name: "CProcess", path: "Sources/C/CProcess"),
         // Debian keeps lwIP's headers in a folder of their own. The library is opened at run time.
         .target(
-            name: "CLwIP", cSettings: [.unsafeFlags(["-I/usr/include/lwip"])],
+            name: "CLwIP", path: "Sources/C/CLwIP",
+            cSettings: [.unsafeFlags(["-I/usr/include/lwip"])],
             linkerSettings: [.linkedLibrary("dl")]),
-        .target(name: "CChecksum"),
+        .target(name: "CChecksum", path: "Sources/C/CChecksum"),
         .target(
-            name: "CPacketCipher", dependencies: ["CSodium"],
+            name: "CPacketCipher", dependencies: ["CSodium"], path: "Sources/C/CPacketCipher",
             linkerSettings: [.linkedLibrary("dl")]),
-        module("MeshBase"),
 
-        // 1
-        module("NetAddress", ["MeshBase"]),
-        module("Cryptography", ["MeshBase", "CSodium", "CPacketCipher"]),
+        // Base: values, without I/O
+        module("Base/MeshBase"),
+        module("Base/NetAddress", ["MeshBase"]),
+        module("Base/Cryptography", ["CPacketCipher", "CSodium", "MeshBase"]),
 
-        // 2: cores that do not know each other
-        module("WireGuard", values),
-        module("Kademlia", values),
-        module("PathDiscovery", values),
-        module("DNS", ["MeshBase", "NetAddress"]),
-        module("Membership", values),
-        module("Ledger", values),
-        module("Consensus", ["MeshBase", "Cryptography"]),
-        module("ClusterPlan", values),
-        module("Pairing", values),
-        module("Proxy", ["MeshBase", "NetAddress"]),
+        // Protocols: state machines without I/O that do not import each other
+        module("Protocols/WireGuard", values),
+        module("Protocols/Kademlia", values),
+        module("Protocols/PathDiscovery", values),
+        module("Protocols/DNS", ["MeshBase", "NetAddress"]),
+        module("Protocols/Membership", values),
+        module("Protocols/Ledger", values),
+        module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
+        module("Protocols/ClusterPlan", values),
+        module("Protocols/Pairing", values),
+        module("Protocols/Proxy", ["MeshBase", "NetAddress"]),
 
-        // 3
-        module("MeshNode", values + cores),
-        module("LinuxIO", ["MeshBase", "NetAddress", "CLinux", "CNetlink"]),
-
-        // 4
-        module("DataPlane", values + ["WireGuard", "LinuxIO", "CLinux", "CChecksum"]),
-        module("Storage", ["MeshBase", "Cryptography", "CFileSystem"]),
-        module("Transport", ["NetAddress", "COpenSSL", "CLwIP"]),
-
-        // 5
-        module(
-            "HostNetwork",
-            values + [
-                "ClusterPlan", "PathDiscovery", "MeshNode", "LinuxIO", "DataPlane", "Configuration",
-            ]),
-        module("Simulator", values + cores + ["MeshNode"]),
+        // Node: the node as a value, its options and its simulator, without I/O
+        module("Node/MeshNode", values + cores),
+        module("Node/Simulator", values + cores + ["MeshNode"]),
+        module("Node/Configuration", values + ["ClusterPlan", "MeshNode", logging]),
         // Yams is here for libyaml, which it contains.
-        module("YAML", ["Configuration", .product(name: "Yams", package: "Yams")]),
+        module("Node/YAML", ["Configuration", .product(name: "Yams", package: "Yams")]),
+        module("Node/Kairos", ["Configuration", "Consensus", "MeshNode", "YAML"]),
 
-        // 6
+        // Platform: Linux
+        module("Platform/LinuxIO", ["CLinux", "CNetlink", "MeshBase", "NetAddress"]),
+        module("Platform/DataPlane", values + ["CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
+        module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
+        module("Platform/Transport", ["CLwIP", "COpenSSL", "NetAddress"]),
+        module("Platform/HTTPAPI", ["Configuration", "NetAddress"] + nio),
         module(
-            "Runtime",
-            values + cores + [
-                "MeshNode", "LinuxIO", "DataPlane", "Storage", "Transport", "Configuration",
-                "Proxy", "HostNetwork", logging, lifecycle,
+            "Platform/HostNetwork",
+            values + cores + ["Configuration", "DataPlane", "LinuxIO", "MeshNode"]),
+        module("Platform/ProcessSupport", ["Configuration", "LinuxIO", "Storage"]),
+
+        // Services: socket servers, each on its own thread
+        module(
+            "Services/DNSServer",
+            ["DNS", "HostNetwork", "LinuxIO", "MeshBase", "NetAddress", "Transport"]),
+        module(
+            "Services/PortForwarding",
+            [
+                "ClusterPlan", "Configuration", "DNS", "LinuxIO", "MeshBase", "NetAddress",
+                "ProcessSupport", "Proxy", "Storage", "Transport", logging,
             ]),
-        module("Configuration", values + ["ClusterPlan", "MeshNode", logging]),
-        module("HTTPAPI", ["Configuration", "NetAddress"] + nio),
         module(
-            "ClusterHost",
-            values + ["ClusterPlan", "Configuration", "CProcess", "LinuxIO", "YAML"] + x509),
-        module("Kairos", ["MeshBase", "Configuration", "Consensus", "MeshNode", "YAML"]),
+            "Services/BridgedSockets",
+            ["LinuxIO", "MeshBase", "NetAddress", "PathDiscovery", "Transport", logging]),
 
-        // 7
+        // Cluster: the datastore drivers
         module(
-            "Operations",
+            "Cluster/ClusterHost",
+            values + ["CProcess", "ClusterPlan", "Configuration", "LinuxIO", "YAML"] + x509),
+
+        // Daemon: a running node and its API
+        module(
+            "Daemon/Runtime",
             values + cores + [
-                "MeshNode", "LinuxIO", "Runtime", "Configuration", "HTTPAPI", "ClusterHost",
-                "HostNetwork", logging, lifecycle,
+                "BridgedSockets", "Configuration", "DNSServer", "DataPlane", "HostNetwork",
+                "LinuxIO", "MeshNode", "PortForwarding", "ProcessSupport", "Storage", logging,
+                lifecycle,
+            ]),
+        module(
+            "Daemon/Operations",
+            values + cores + [
+                "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
+                "PortForwarding", "ProcessSupport", "Runtime", logging, lifecycle,
+            ]),
+        module(
+            "Daemon/Daemon",
+            values + cores + [
+                "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "Kairos", "LinuxIO",
+                "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime", "Storage",
+                logging, lifecycle,
             ]),
 
-        // 8
+        // Tools: the command, and what only the command uses
+        module(
+            "Tools/Tunnel",
+            values + [
+                "Configuration", "DataPlane", "HostNetwork", "LinuxIO", "ProcessSupport",
+                "WireGuard",
+            ]),
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
-                "MeshNode", "LinuxIO", "DataPlane", "Storage", "Runtime", "Simulator",
-                "Configuration", "HTTPAPI", "Operations", "ClusterHost", "Pairing", "CQRCode",
-                "Kairos", "HostNetwork", logging, lifecycle, arguments,
-            ], swiftSettings: settings),
+                "CQRCode", "ClusterHost", "Configuration", "Daemon", "DataPlane", "HTTPAPI",
+                "HostNetwork", "Kairos", "LinuxIO", "MeshNode", "Operations", "Pairing",
+                "ProcessSupport", "Runtime", "Simulator", "Storage", "Tunnel", arguments,
+            ], path: "Sources/Tools/edgevpn-swift", swiftSettings: settings),
 
         .executableTarget(
             name: "packet-benchmarks",
@@ -260,7 +292,14 @@ let package = Package(
             "RuntimeTests",
             values + [
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
-                "Ledger", "LinuxIO", "Membership", logging,
+                "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
+            ]),
+        tests("TunnelTests", ["Cryptography", "MeshBase", "Tunnel"]),
+        tests(
+            "PortForwardingTests",
+            [
+                "ClusterPlan", "Configuration", "LinuxIO", "NetAddress", "PortForwarding",
+                "Storage", logging,
             ]),
         tests(
             "HostNetworkTests",
@@ -279,7 +318,8 @@ let package = Package(
             "NamespaceTests",
             values + [
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
-                "Configuration", "HostileMember", "DaemonReplay", logging,
+                "Configuration", "DNSServer", "BridgedSockets", "HostileMember", "DaemonReplay",
+                logging,
             ], exclude: ["HostileMember"]),
         tests("LayeringTests", []),
     ]

@@ -11,11 +11,21 @@ private let layers: [String: Int] = [
     "Consensus": 2, "ClusterPlan": 2, "Pairing": 2, "Proxy": 2,
     "MeshNode": 3, "LinuxIO": 3,
     "DataPlane": 4, "Storage": 4, "Configuration": 4, "Transport": 4,
-    "HostNetwork": 5, "Simulator": 5, "YAML": 5,
-    "Runtime": 6, "HTTPAPI": 6, "ClusterHost": 6, "Kairos": 6,
-    "Operations": 7,
-    "edgevpn-swift": 8,
+    "HostNetwork": 5, "Simulator": 5, "YAML": 5, "HTTPAPI": 5, "ProcessSupport": 5,
+    "DNSServer": 6, "PortForwarding": 6, "BridgedSockets": 6, "ClusterHost": 6, "Kairos": 6,
+    "Runtime": 7, "Tunnel": 7,
+    "Operations": 8,
+    "Daemon": 10,
+    "edgevpn-swift": 12,
 ]
+
+/// The folders of Sources, lowest first.
+private let groupOrder: [String] = [
+    "C", "Base", "Protocols", "Node", "Platform", "Services", "Cluster", "Daemon", "Tools",
+]
+
+/// The groups whose code does no I/O.
+private let pureGroups: Set<String> = ["Base", "Protocols", "Node"]
 
 /// Targets whose outcome depends on their inputs alone.
 private let cores = layers.filter { $0.value <= 3 && $0.key != "LinuxIO" }.keys
@@ -34,6 +44,10 @@ private struct Rule: CustomStringConvertible, Sendable {
 }
 
 private let rules = [
+    Rule(
+        targets: SourceTree.groups.filter { pureGroups.contains($0.value) }.keys.sorted(),
+        modules: ["Glibc", "Musl", "Dispatch", "NIOCore", "NIOPosix", "CLinux", "CFileSystem"],
+        reason: "their folder promises that they do no I/O"),
     Rule(
         targets: cores,
         modules: [
@@ -74,7 +88,7 @@ struct LayeringTests {
     @Test func arrowsGoDownOnly() throws {
         for target in SourceTree.targets {
             guard let layer = layers[target] else { continue }
-            for (module, place) in try SourceTree.imports(in: "Sources/\(target)") {
+            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
                 guard let other = layers[module] else { continue }
                 #expect(
                     other < layer,
@@ -86,10 +100,21 @@ struct LayeringTests {
         }
     }
 
+    @Test("No module imports one from a higher folder of Sources")
+    func groupsDependDownward() throws {
+        for (target, group) in SourceTree.groups {
+            let rank = try #require(groupOrder.firstIndex(of: group), "unknown group \(group)")
+            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
+                guard let other = SourceTree.groups[module] else { continue }
+                #expect(groupOrder[...rank].contains(other), "\(place) imports \(other)/\(module)")
+            }
+        }
+    }
+
     @Test(arguments: rules)
     fileprivate func neverMeansNever(_ rule: Rule) throws {
         for target in rule.targets {
-            for (module, place) in try SourceTree.imports(in: "Sources/\(target)") {
+            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
                 #expect(!rule.modules.contains(module), "\(place) imports \(module). \(rule)")
             }
         }
@@ -98,7 +123,7 @@ struct LayeringTests {
     /// The package is there for libyaml, the module CYaml.
     @Test func yamsIsNotImportedSinceItNeedsAllOfFoundation() throws {
         for target in SourceTree.targets {
-            for (module, place) in try SourceTree.imports(in: "Sources/\(target)") {
+            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
                 #expect(module != "Yams", "\(place) imports Yams; CYaml has its parser")
             }
         }
@@ -116,7 +141,7 @@ struct LayeringTests {
     ])
     func coresDecideFromTheirInputsAlone(_ word: String) throws {
         for target in cores {
-            for path in SourceTree.files(in: "Sources/\(target)", suffixes: [".swift"]) {
+            for path in SourceTree.files(in: SourceTree.folder(of: target), suffixes: [".swift"]) {
                 if word == "Mutex", LayeringTests.locks.contains(where: path.contains) { continue }
                 guard try SourceTree.text(path).range(of: word, options: .literal) != nil else {
                     continue
@@ -135,7 +160,7 @@ struct LayeringTests {
 
     @Test func randomNumbersInCoresComeFromAGenerator() throws {
         for target in cores {
-            for path in SourceTree.files(in: "Sources/\(target)", suffixes: [".swift"]) {
+            for path in SourceTree.files(in: SourceTree.folder(of: target), suffixes: [".swift"]) {
                 let code = try SourceTree.code(path).joined(separator: "\n")
                 for call in code.components(separatedBy: ".random(in:").dropFirst() {
                     #expect(
@@ -172,7 +197,7 @@ struct LayeringTests {
         for target in SourceTree.targets {
             let dependencies = try #require(
                 manifest[target], "Sources/\(target) is no target of Package.swift")
-            for (module, place) in try SourceTree.imports(in: "Sources/\(target)")
+            for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target))
             where layers[module] != nil {
                 #expect(
                     dependencies.contains(module),

@@ -25,11 +25,25 @@ enum SourceTree {
         try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8)
     }
 
+    /// The group of each target: `Base` for Sources/Base/MeshBase.
+    static let groups: [String: String] = {
+        let pairs = children(of: "Sources").flatMap { group in
+            children(of: "Sources/\(group)").map { ($0, group) }
+        }
+        return Dictionary(uniqueKeysWithValues: pairs)
+    }()
+
     /// The targets below Sources, sorted.
-    static var targets: [String] {
+    static var targets: [String] { groups.keys.sorted() }
+
+    static func folder(of target: String) -> String {
+        "Sources/\(groups[target] ?? "")/\(target)"
+    }
+
+    private static func children(of folder: String) -> [String] {
         let names = try? FileManager.default.contentsOfDirectory(
-            atPath: root.appendingPathComponent("Sources").path)
-        return (names ?? []).filter { !$0.hasPrefix(".") }.sorted()
+            atPath: root.appendingPathComponent(folder).path)
+        return (names ?? []).filter { !$0.hasPrefix(".") }
     }
 
     /// Every import below `folder`: the module's name and where it stands.

@@ -73,7 +73,8 @@ struct TidyTests {
         let tests = try? FileManager.default.contentsOfDirectory(
             atPath: SourceTree.root.appendingPathComponent("Tests").path)
         for target in SourceTree.targets where !exempt.contains(target) {
-            let isShim = !SourceTree.files(in: "Sources/\(target)", suffixes: [".swift"]).isEmpty
+            let isShim = !SourceTree.files(in: SourceTree.folder(of: target), suffixes: [".swift"])
+                .isEmpty
             if isShim {
                 #expect(tests?.contains("\(target)Tests") == true, "\(target) has no tests")
             }

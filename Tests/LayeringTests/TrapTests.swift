@@ -19,7 +19,13 @@ struct TrapTests {
     }
 
     private static let sources = SourceTree.files(in: "Sources", suffixes: [".swift"])
-        .filter { !$0.hasPrefix("Sources/Simulator/") }
+        .filter { !$0.hasPrefix("Sources/Node/Simulator/") }
+
+    /// `Module/File.swift`, whatever the group and the subfolder.
+    private static func name(of path: String) -> String {
+        let parts = path.split(separator: "/")
+        return "\(parts[2])/\(parts[parts.count - 1])"
+    }
 
     /// Compares what stands in the sources with what may.
     private func expect(_ pattern: String, only allowed: [Place]) throws {
@@ -30,10 +36,10 @@ struct TrapTests {
     private func expect(
         only allowed: [Place], where canTrap: (_ path: String, _ line: String) -> Bool
     ) throws {
-        var places = Dictionary(uniqueKeysWithValues: allowed.map { ("Sources/\($0.file)", $0) })
+        var places = Dictionary(uniqueKeysWithValues: allowed.map { ($0.file, $0) })
         for path in TrapTests.sources {
             let lines = try SourceTree.code(path).enumerated().filter { canTrap(path, $0.element) }
-            let place = places.removeValue(forKey: path)
+            let place = places.removeValue(forKey: TrapTests.name(of: path))
             #expect(
                 lines.count == place?.count ?? 0,
                 """
@@ -89,7 +95,7 @@ struct TrapTests {
                 Place("MeshBase/BoundedDeque.swift", own),
                 Place("MeshBase/ByteCoding.swift", encoded, times: 2),
                 Place("MeshBase/Time.swift", own),
-                Place("MeshNode/Members/ControlFrame.swift", encoded),
+                Place("MeshNode/ControlFrame.swift", encoded),
                 Place("PathDiscovery/PathFinder.swift", encoded),
                 Place("PathDiscovery/PeerTable.swift", own),
                 Place("Runtime/ControlThread.swift", own),
@@ -138,12 +144,12 @@ struct TrapTests {
             Place("Kademlia/RendezvousSlot.swift", namesake),
             Place("Ledger/LedgerMessage.swift", compared),
             Place("MeshBase/Time.swift", compared, times: 2),
-            Place("MeshNode/Guests/GuestEntry.swift", key),
-            Place("MeshNode/Members/Members+Admission.swift", counted),
+            Place("MeshNode/GuestEntry.swift", key),
+            Place("MeshNode/Members+Admission.swift", counted),
             Place("NetAddress/IPAddress.swift", widened),
             Place("NetAddress/IPPrefix.swift", "a length is compared with its family's", times: 2),
             Place("Operations/ClusterModel.swift", widened),
-            Place("Operations/Services/RestoreService+Restoring.swift", compared),
+            Place("Operations/RestoreService+Restoring.swift", compared),
             Place("Operations/ShowCluster.swift", widened),
             Place("Pairing/Configurator.swift", "bytes are joined, and 32 bits widened", times: 2),
             Place("Pairing/Enrollee.swift", widened),
@@ -152,12 +158,12 @@ struct TrapTests {
                 times: 7),
             Place("PathDiscovery/TwinTable.swift", key, times: 3),
             Place("PathDiscovery/UPnP.swift", compared),
-            Place("Runtime/NameServerLoop.swift", key),
+            Place("DNSServer/NameServerLoop.swift", key),
             Place("Runtime/NodeStore.swift", counted),
-            Place("Runtime/TunnelDescription.swift", namesake, times: 3),
+            Place("Tunnel/TunnelDescription.swift", namesake, times: 3),
             Place("Storage/LedgerFile.swift", counted),
             Place("WireGuard/TunnelDevice+Receive.swift", key, times: 2),
-            Place("edgevpn-swift/Install/InstallCommand.swift", namesake, times: 2),
+            Place("edgevpn-swift/InstallCommand.swift", namesake, times: 2),
             Place("edgevpn-swift/TokenCommand.swift", widened),
         ]
         try expect(only: allowed, where: numbers.areComputedWith)
@@ -177,10 +183,10 @@ struct TrapTests {
                 Place("LinuxIO/NetlinkAttributes.swift", kernel, times: 2),
                 Place("LinuxIO/NetlinkMessages.swift", kernel),
                 Place("LinuxIO/TrapRecord.swift", "constants"),
-                Place("MeshNode/Token/NetworkToken.swift", "constants"),
+                Place("MeshNode/NetworkToken.swift", "constants"),
                 Place("PathDiscovery/PeerPaths.swift", lesser),
                 Place("Storage/LinuxFileSystem.swift", lesser),
-                Place("edgevpn-swift/Demo/DemoProbes.swift", "four bits are no negative number"),
+                Place("edgevpn-swift/DemoProbes.swift", "four bits are no negative number"),
             ])
         try expect(
             #"(repeating:\s[^,]+,\s|repeatElement\([^,]+,\s)count:\s[^,()]*(\([^()]*\)[^,()]*)*\s[-*]\s"#,
@@ -194,12 +200,12 @@ struct TrapTests {
                 Place("LinuxIO/Netlink+Addresses.swift", kernel),
                 Place("MeshBase/ByteCoding.swift", lesser),
                 Place("MeshBase/Time.swift", digits),
-                Place("MeshNode/Token/PredecessorToken.swift", "a split has a part at least"),
+                Place("MeshNode/PredecessorToken.swift", "a split has a part at least"),
                 Place(
-                    "MeshNode/Members/Members+PathMTU.swift",
+                    "MeshNode/Members+PathMTU.swift",
                     "probes are longer than a frame's header"),
                 Place("NetAddress/IPAddress.swift", lesser),
-                Place("edgevpn-swift/Output.swift", "the width is the longest cell's"),
+                Place("ProcessSupport/Terminal.swift", "the width is the longest cell's"),
             ])
     }
 }

@@ -6,11 +6,12 @@ struct TroubleshootingTests {
     @Test("The page lists exactly the sections that doctor prints")
     func doctorSections() throws {
         var sections: Set<String> = []
-        for path in SourceTree.files(in: "Sources/edgevpn-swift", suffixes: [".swift"]) {
+        for path in SourceTree.files(in: "Sources/Tools/edgevpn-swift", suffixes: [".swift"]) {
             sections.formUnion(try captures(#"section: "([^"]+)""#, in: SourceTree.text(path)))
         }
         let subjects: String = try capture(
-            #"enum Subject: String[^{]*\{([^}]+)\}"#, inFile: "HostNetwork/HostStatus.swift")
+            #"enum Subject: String[^{]*\{([^}]+)\}"#,
+            inFile: "Platform/HostNetwork/HostStatus.swift")
         sections.formUnion(try captures(#"(?:case|,) (\w+)"#, in: subjects))
         try expectTable(under: "Doctor sections", toList: sections)
     }
@@ -18,9 +19,10 @@ struct TroubleshootingTests {
     @Test("The page lists exactly the finding codes that a node reports")
     func findingCodes() throws {
         let cases: String = try capture(
-            #"var code: String \{([^}]+)\}"#, inFile: "ClusterPlan/ClusterFinding+Words.swift")
+            #"var code: String \{([^}]+)\}"#,
+            inFile: "Protocols/ClusterPlan/ClusterFinding+Words.swift")
         var codes: Set<String> = Set(try captures(#""([^"]+)""#, in: cases))
-        for path in SourceTree.files(in: "Sources/Operations", suffixes: [".swift"]) {
+        for path in SourceTree.files(in: "Sources/Daemon/Operations", suffixes: [".swift"]) {
             for value in try captures(#"\bcode: ([^,\s]+),\s+level:"#, in: SourceTree.text(path)) {
                 codes.insert(try code(for: value))
             }
@@ -31,7 +33,8 @@ struct TroubleshootingTests {
     /// Evaluates the `code` argument of a `FindingModel`.
     private func code(for expression: String) throws -> String {
         guard expression == "FirewallReport.key" else { return expression.filter { $0 != "\"" } }
-        return try capture(#"let key = "([^"]+)""#, inFile: "ClusterPlan/ServicePort.swift")
+        return try capture(
+            #"let key = "([^"]+)""#, inFile: "Protocols/ClusterPlan/ServicePort.swift")
     }
 
     private func expectTable(under heading: String, toList names: Set<String>) throws {

@@ -28,7 +28,7 @@ import Testing
         let declaration = try Regex(
             #"\b(func|var|let|struct|class|enum|protocol|typealias) (\w+)"#)
         for path in SourceTree.files(in: "Sources", suffixes: [".swift"]) {
-            let uses = path.hasPrefix("Sources/Simulator/") ? usesOfSimulator : usesOfProduct
+            let uses = path.hasPrefix("Sources/Node/Simulator/") ? usesOfSimulator : usesOfProduct
             for (number, line) in try Self.lines(path).enumerated() {
                 // Matching is slow; most lines declare nothing that is rare.
                 guard Self.words(line).contains(where: { uses[$0] == 1 }) else { continue }

@@ -26,7 +26,7 @@ struct GeneratedReferenceTests {
         let sources = root.appendingPathComponent("Sources").path
         var declared: Set<String> = []
         for file in try FileManager.default.subpathsOfDirectory(atPath: sources)
-        where file.hasPrefix("Operations/") || file.hasPrefix("edgevpn-swift/") {
+        where file.hasPrefix("Daemon/") {
             guard file.hasSuffix(".swift") else { continue }
             let code = try String(contentsOfFile: "\(sources)/\(file)", encoding: .utf8)
             guard code.contains("Route") || code.contains("Endpoint") else { continue }

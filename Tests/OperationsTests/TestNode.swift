@@ -25,13 +25,10 @@ struct TestNode {
         ListEntries.self, WatchEntries.self, PutEntry.self, DeleteEntry.self,
         RevokeMembership.self,
     ]
-    private static let later: [any NodeOperation.Type] = [
-        ListGuests.self, AddGuest.self, ShowGuest.self, RemoveGuest.self,
-    ]
 
     /// Sends a request to the API.
     func ask(_ method: String, _ target: String, _ body: String = "") async -> APIResponse {
-        await Routes(TestNode.operations + TestNode.later, on: running).respond(
+        await Routes(on: running).respond(
             to: APIRequest(method: method, target: target, body: Array(body.utf8)))
     }
 }

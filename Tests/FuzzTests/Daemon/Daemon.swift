@@ -27,16 +27,6 @@ struct Daemon {
     let disk: String
     let runtime: NodeRuntime
 
-    private static let operations: [any NodeOperation.Type] = [
-        AddGuest.self, CommandFounding.self, DeleteEntry.self, ExposePort.self, LeaveCluster.self,
-        ListEntries.self, ListExposedPorts.self, ListGuests.self, ListNames.self, ListPeers.self,
-        ListRecords.self, PingMachine.self, PublishRecord.self, PutEntry.self,
-        RemoveExposedPort.self, RemoveGuest.self, RemoveMachine.self, RequestLease.self,
-        RestoreCluster.self, RevokeMembership.self, ShowCluster.self, ShowGuest.self,
-        ShowNameCounters.self, ShowRestore.self, ShowStatus.self, ShowUpgrade.self, ShowUpkeep.self,
-        UpgradeCluster.self, WatchEntries.self, WithdrawRecord.self,
-    ]
-
     private init() async throws {
         guard let path = getenv("FUZZ_DISK") else {
             preconditionFailure("this fills a disk: start it by Tests/FuzzTests/isolated")
@@ -56,7 +46,7 @@ struct Daemon {
         let server = try await APIServer.bind(to: .tcp(Listener.api.address))
         server.admit(bearer: Self.bearer)
         Self.keepRunning { try await service.run() }
-        Self.keepRunning { try await server.run(Routes(Self.operations, on: node)) }
+        Self.keepRunning { try await server.run(Routes(on: node)) }
         // It answers once it listens.
         _ = await runtime.status()
     }

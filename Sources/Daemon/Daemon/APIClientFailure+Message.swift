@@ -1,0 +1,71 @@
+import Glibc
+import HTTPAPI
+import ProcessSupport
+
+extension CommandFailure {
+    package init(_ failure: APIClientFailure) {
+        if case .answered(let problem) = failure {
+            let code: CommandExit =
+                switch problem.kind {
+                case .invalid, .notFound: .userMistake
+                case .refused: .refusedForSafety
+                case .unavailable: .operatingFailure
+                }
+            let word = problem.kind == .refused ? "refused" : "error"
+            self.init(code: code, description: "\(word): \(problem.message); \(problem.fix)")
+        } else {
+            let (text, fix) = failure.words
+            self = .operating(text, fix: fix)
+        }
+    }
+}
+
+extension APIClientFailure {
+    /// What is wrong, and what to do.
+    package var words: (text: String, fix: String) {
+        switch self {
+        case .unreachable(let address):
+            (
+                "cannot connect to a node at \(address)",
+                "start it with `\(nodeStartCommand)`, or specify its socket with --api"
+            )
+        case .forbidden(let address):
+            (
+                "only root or the user running the node can access the node at \(address)",
+                "use sudo: `\(commandWithSudo)`"
+            )
+        case .timedOut(let address):
+            (
+                "the node at \(address) did not respond in time",
+                "check its log, and restart it if the problem persists"
+            )
+        case .unintelligible(let what): (what, "use the same version for the command and the node")
+        case .answered(let problem): (problem.message, problem.fix)
+        }
+    }
+}
+
+/// How the node of this machine is started: by its service manager where it was installed.
+private var nodeStartCommand: String {
+    let name = InstalledService.name
+    let isUnit = ["/etc", "/usr/lib", "/lib"].contains {
+        access("\($0)/systemd/system/\(name).service", F_OK) == 0
+    }
+    if isUnit, ServiceManager.present != .openRC { return "systemctl start \(name)" }
+    return access("/etc/init.d/\(name)", F_OK) == 0
+        ? "rc-service \(name) start" : "\(name) up"
+}
+
+/// What was typed, for root. Values that may be secret are not repeated.
+private var commandWithSudo: String {
+    let words = Array(CommandLine.arguments.dropFirst())
+    let harmless = ["status", "peers", "ping", "doctor", "cluster", "wait-for"]
+    guard let first = words.first, harmless.contains(first) else { return "sudo edgevpn-swift ..." }
+    let plain = words.prefix { word in
+        word.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F && !"`'\"$\\;&|<>()*?#~!".utf8.contains($0) }
+    }
+    // sudo keeps no variables.
+    let place = getenv("EDGEVPN_API").map { ["--api", String(cString: $0)] } ?? []
+    let isNamed = plain.contains { $0.hasPrefix("--api") }
+    return (["sudo", "edgevpn-swift"] + plain + (isNamed ? [] : place)).joined(separator: " ")
+}

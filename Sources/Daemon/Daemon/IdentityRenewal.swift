@@ -1,0 +1,116 @@
+import ClusterHost
+import Cryptography
+import Glibc
+import LinuxIO
+import Logging
+import ProcessSupport
+import Runtime
+import ServiceLifecycle
+import Storage
+import Synchronization
+
+/// Gives a new identity to a machine whose state is a copy of a running machine's.
+///
+/// 1. The node concedes and marks its state directory; ``Watch`` shuts the services down.
+/// 2. ``restartProcess()`` starts `up` again.
+/// 3. ``complete(stateDirectory:hostname:runner:logger:)`` moves datastore and identity aside.
+enum IdentityRenewal {
+    /// Ends the service group when the node has given up its identity.
+    final class Watch: Service {
+        private let runtime: NodeRuntime
+        private let conceded = Atomic(false)
+
+        init(_ runtime: NodeRuntime) {
+            self.runtime = runtime
+        }
+
+        var wantsRestart: Bool { conceded.load(ordering: .acquiring) }
+
+        func run() async throws {
+            let hasConceded = try await cancelWhenGracefulShutdown { [runtime] in
+                try await runtime.waitForConcession()
+            }
+            conceded.store(hasConceded, ordering: .releasing)
+        }
+    }
+
+    /// Replaces this process with a new run of the same command. The process ID stays, so this
+    /// works with any service manager and without one.
+    static func restartProcess() throws(CommandFailure) -> Never {
+        let input = ProcessInput.current
+        // Executing the link itself would rename the process to "exe".
+        let program = SystemFile.realPath("/proc/self/exe") ?? "/proc/self/exe"
+        let arguments = [CommandLine.arguments.first ?? program] + input.arguments
+        let environment = input.environment.map { "\($0.key)=\($0.value)" }
+        // Threads of the concurrency pool block signals, and the mask survives execve(2).
+        var noSignals = sigset_t()
+        sigemptyset(&noSignals)
+        pthread_sigmask(SIG_SETMASK, &noSignals, nil)
+        for number in [SIGTERM, SIGINT] { signal(number, SIG_DFL) }
+        execve(
+            program, arguments.map { strdup($0) } + [nil], environment.map { strdup($0) } + [nil])
+        throw .operating(
+            "cannot restart \(program): \(String(cString: strerror(errno)))",
+            fix: "start the node again; it then gets a new identity")
+    }
+
+    /// Moves datastore and identity aside if the state directory is marked as a copy.
+    ///
+    /// - Returns: the hostname to use. A copy must not use the original's, because a server that
+    ///   joins under the hostname of an unresponsive one replaces it.
+    static func complete(
+        stateDirectory: String?, hostname: String, runner: DatastoreRunner, logger: Logger
+    ) async throws(ServiceProblem) -> String {
+        guard let location = try? StateLocation.find(chosen: stateDirectory),
+            CopiedState.wasMarked(at: location)
+        else { return hostname }
+        let directory = try storage { () throws(StorageError) in try StateDirectory(location) }
+        if try storage({ () throws(StorageError) in try CopiedState.isPending(in: directory) }) {
+            try await setAsideDatastore(in: directory, runner: runner)
+            let backup = try storage { () throws(StorageError) in
+                try CopiedState.moveAside(in: directory)
+            }
+            logger.notice(
+                """
+                moved the copied identity to \(backup) and renamed any datastore data to \
+                *.fenced-g*; this machine joins with a new identity
+                """)
+        }
+        guard CopiedState.takenHostnames(in: directory).contains(hostname) else { return hostname }
+        let node = try storage { () throws(StorageError) in
+            try MachineIdentity.node(in: directory)
+        }
+        let unique = "\(hostname.prefix(58))-\(node.short.prefix(4))"
+        logger.notice(
+            """
+            the hostname \(hostname) belongs to the machine that this one was copied from; using \
+            \(unique) until you set another one with --hostname
+            """)
+        return unique
+    }
+
+    private static func setAsideDatastore(
+        in directory: StateDirectory, runner: DatastoreRunner
+    ) async throws(ServiceProblem) {
+        // Stopping a datastore opens no grant and needs no cluster token.
+        var settings = ClusterExecutor.Settings(
+            directory: directory.path(of: "cluster"), privateKey: StaticPrivateKey(.random()),
+            clusterToken: "")
+        settings.runner = runner
+        do throws(HostFailure) {
+            try await ClusterExecutor.setAsideCopiedDatastore(settings)
+        } catch {
+            throw .copiedDatastore("\(error)")
+        }
+    }
+
+    private static func storage<Result>(
+        _ body: () throws(StorageError) -> Result
+    ) throws(ServiceProblem) -> Result {
+        do {
+            return try body()
+        } catch {
+            throw .storage(error)
+        }
+    }
+}

@@ -1,0 +1,236 @@
+import ClusterHost
+import ClusterPlan
+import Configuration
+import Cryptography
+import Glibc
+import HTTPAPI
+import LinuxIO
+import Logging
+import MeshBase
+import MeshNode
+import NetAddress
+import Operations
+import PortForwarding
+import ProcessSupport
+import Runtime
+import ServiceLifecycle
+import Storage
+import Synchronization
+
+/// Starts the parts of `up` in the order in which they may fail, and ends them together.
+package enum NodeLauncher {
+    package static func run(_ config: NodeConfig, token: NetworkToken) async throws {
+        var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
+        logger.logLevel = config.logLevel
+        OpenFileLimit.raise()
+        Heap.releaseLargeBlocks()
+        // A terminal that closes, and `reload` of service managers: there is nothing to read anew.
+        signal(SIGHUP, SIG_IGN)
+        let ciphers = try choosePacketCiphers(config.cipherLibrary)
+        let zone = config.dnsZone ?? "\(token.name).internal"
+        let datastore = Datastore.of(config.clusterKind)
+        let setup = datastoreSetup(config, zone: zone, token: token)
+        if config.clusterRole != .none { try datastore.map { try check($0, setup) } }
+        // An address that is taken is told before the node changes anything.
+        let servers = try await APIListeners.bind(config.api, logger)
+        let service: NodeService
+        var config = config
+        let executors = ExecutorSlot()
+        // A datastore runs on the mesh's device.
+        let k3s = config.interfaceName.flatMap { _ in datastore?.k3s?(setup) }
+        do {
+            let runner = config.interfaceName.flatMap { _ in datastore?.runner(setup) }
+            service = try await startService(
+                &config, token, runner ?? .etcd, datastorePaths: k3s?.datastorePaths ?? [],
+                executors, logger)
+        } catch {
+            for server in servers { try? await server.close() }
+            throw error
+        }
+        logger.notice("starting \(config.hostname) in the mesh \(token.name)")
+        if config.clusterKind.isExperimental {
+            logger.warning(
+                "--cluster \(config.clusterKind.choice) is experimental: it has been tested only against a stand-in"
+            )
+        }
+        for line in MeshProxy.introduction(config) { logger.notice("\(line)") }
+        for server in servers {
+            guard case .tcp = server.address else { continue }
+            let location = try StateLocation.find(chosen: config.stateDirectory)
+            server.admit(bearer: try APIToken.ofNode(stateDirectory: location.path))
+        }
+        var node = RunningNode(service.runtime, zone: zone, version: productVersion)
+        node.proxy = service.proxy
+        node.ciphers = ciphers.map(PacketCipherModel.init)
+        let renewal = IdentityRenewal.Watch(service.runtime)
+        var services: [any Service] = [service, renewal]
+        if let firewall = FirewallService(config, service, logger) {
+            node.firewall = firewall
+            services.append(firewall)
+        }
+        if let executor = executors.executor, datastore?.needsSnapshots == true || k3s != nil {
+            services.append(
+                UpkeepService(
+                    runtime: service.runtime,
+                    host: DatastoreUpkeep(k3s: k3s, directory: executor.directory), logger: logger))
+        }
+        if let executor = executors.executor, let k3s {
+            let k3sServices = K3sServices(
+                upgrade: UpgradeService(
+                    runtime: service.runtime, executor: executor, k3s: k3s, logger: logger))
+            node.k3s = k3sServices
+            services.append(k3sServices.upgrade)
+        }
+        if let executor = executors.executor, let datastore, config.interfaceName != nil {
+            services += node.attach(
+                datastore, setup, executor: executor, prefixLength: token.ipv4Plan.length,
+                logger: logger)
+        }
+        let routes = Routes(on: node)
+        services += servers.map { APIService(server: $0, routes: routes) }
+        let environment = ProcessInput.current.environment
+        if let notification = ServiceNotification(socket: environment["NOTIFY_SOCKET"]) {
+            services.append(
+                NotificationService(
+                    notification: notification, runtime: service.runtime, renewal: renewal,
+                    pause: ServiceNotification.watchdogPause(environment)))
+        }
+        let group = ServiceGroup(
+            configuration: ServiceGroupConfiguration(
+                services: services.map {
+                    .init(
+                        service: $0, successTerminationBehavior: .gracefullyShutdownGroup,
+                        failureTerminationBehavior: .gracefullyShutdownGroup)
+                },
+                gracefulShutdownSignals: [.sigterm, .sigint], logger: logger))
+        do {
+            try await group.run()
+        } catch let problem as ServiceProblem {
+            throw CommandFailure(problem)
+        }
+        if renewal.wantsRestart { try IdentityRenewal.restartProcess() }
+    }
+
+    /// A directory on a disk that is not mounted yet is waited for; nothing is made in its place.
+    private static func startService(
+        _ config: inout NodeConfig, _ token: NetworkToken, _ datastore: DatastoreRunner,
+        datastorePaths: [String], _ executors: ExecutorSlot, _ logger: Logger
+    ) async throws -> NodeService {
+        var hasTold = false
+        let hostname = config.hostname
+        while true {
+            do {
+                config.hostname = try await IdentityRenewal.complete(
+                    stateDirectory: config.stateDirectory, hostname: hostname, runner: datastore,
+                    logger: logger)
+                return try NodeService(
+                    config, token: token, datastorePaths: datastorePaths, logger: logger
+                ) { directory, key, report in
+                    var host = ClusterExecutor.Settings(
+                        directory: "\(directory)/cluster", privateKey: key,
+                        clusterToken: "edgevpn-\(token.meshID.hex)")
+                    host.runner = datastore
+                    host.log = { logger.warning("\($0)") }
+                    let executor = ClusterExecutor(settings: host, report: report)
+                    executors.fill(executor)
+                    return LocalExecutor(executor)
+                }
+            } catch let problem as ServiceProblem {
+                guard problem.isWorthWaiting else { throw CommandFailure(problem) }
+                if !hasTold { logger.warning("\(problem); waiting") }
+                hasTold = true
+            }
+            try await Task.sleep(for: .seconds(1))
+        }
+    }
+
+    private static func check(
+        _ datastore: Datastore, _ setup: DatastoreSetup
+    ) throws(CommandFailure) {
+        do throws(DatastoreObstacle) {
+            try datastore.check(setup)
+        } catch {
+            throw .operating(error.message, fix: error.fix)
+        }
+    }
+
+    private static func datastoreSetup(
+        _ config: NodeConfig, zone: String, token: NetworkToken
+    ) -> DatastoreSetup {
+        let places = K3sPlaces(
+            dataDirectory: config.k3sDataDirectory, configDirectory: config.k3sConfigDirectory)
+        var setup = DatastoreSetup(
+            config: config,
+            stateDirectory: try? StateLocation.find(chosen: config.stateDirectory).path,
+            apiNames: apiNames(hostname: config.hostname, zone: zone, token: token),
+            gate: places.gate(stateDirectory: config.stateDirectory))
+        setup.zone = zone
+        setup.apiAddress = { [length = token.ipv4Plan.length] server in
+            IPPrefix(server, length: length).flatMap { Node.serviceAddress(in: $0) }
+        }
+        return setup
+    }
+
+    /// Under which the Kubernetes API is reached besides the name that this machine had when it became a
+    /// server: the present one first, so that certificates follow a rename.
+    private static func apiNames(
+        hostname: String, zone: String, token: NetworkToken
+    ) -> @Sendable (IPAddress) -> [String] {
+        let names = ["\(hostname).\(zone)", "\(Node.controlPlaneName).\(zone)"]
+        let length = token.ipv4Plan.length
+        return { server in
+            let plan = IPPrefix(server, length: length)
+            let shared = plan.flatMap { Node.serviceAddress(in: $0) }
+            return names + [shared].compactMap { $0.map { "\($0)" } }
+        }
+    }
+}
+
+/// The executor, which is made while the node starts.
+final class ExecutorSlot: Sendable {
+    private let content = Mutex<ClusterExecutor?>(nil)
+
+    var executor: ClusterExecutor? { content.withLock { $0 } }
+
+    func fill(_ executor: ClusterExecutor) {
+        content.withLock { $0 = executor }
+    }
+}
+
+/// The executor of ClusterHost as the runtime wants it.
+private struct LocalExecutor: HostExecuting {
+    private let executor: ClusterExecutor
+
+    init(_ executor: ClusterExecutor) {
+        self.executor = executor
+    }
+
+    func execute(_ command: HostCommand) { executor.execute(command) }
+    func shutDown() { executor.shutDown() }
+}
+
+/// Tells a service manager when the node works, that it still does, and when it leaves.
+private struct NotificationService: Service {
+    let notification: ServiceNotification
+    let runtime: NodeRuntime
+    let renewal: IdentityRenewal.Watch
+    /// Between two signs of life; `nil` when nobody waits for them.
+    let pause: Duration?
+
+    func run() async throws {
+        notification.ready()
+        if let pause {
+            await cancelWhenGracefulShutdown {
+                while (try? await Task.sleep(for: pause)) != nil {
+                    // Answered by the thread that the node runs on, or not at all.
+                    _ = await runtime.status()
+                    notification.alive()
+                }
+            }
+        } else {
+            try await gracefulShutdown()
+        }
+        // The service manager would kill a process that announces its stop and then restarts.
+        if !renewal.wantsRestart { notification.stopping() }
+    }
+}

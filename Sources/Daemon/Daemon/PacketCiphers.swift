@@ -1,0 +1,28 @@
+import Cryptography
+import DataPlane
+import Operations
+import ProcessSupport
+
+/// Decides which library encrypts the packets of this process. Comes before everything that makes
+/// sessions.
+@discardableResult
+package func choosePacketCiphers(_ library: CipherLibrary?) throws(CommandFailure) -> [CipherSpeed]
+{
+    do throws(MissingCipherLibrary) {
+        return try CipherChoice.make(library)
+    } catch {
+        throw .mistake(
+            "--packet-cipher", "\(error.library.rawValue) is not available on this machine",
+            fix: error.library == .ipsecMB
+                ? "install it (Intel and AMD processors only; Debian: libipsec-mb1), or use auto"
+                : "use auto")
+    }
+}
+
+extension PacketCipherModel {
+    package init(_ speed: CipherSpeed) {
+        self.init(
+            speed.suite, by: speed.library, sealNs: Int(speed.sealing / .nanoseconds(1)),
+            openNs: Int(speed.opening / .nanoseconds(1)))
+    }
+}

@@ -1,0 +1,211 @@
+import ClusterHost
+import ClusterPlan
+import Configuration
+import Glibc
+import Kairos
+import MeshBase
+import MeshNode
+import ProcessSupport
+
+/// The cloud-configs of this machine, as `up --cloud-config` and the provider take them.
+package struct CloudConfigInput {
+    package let settings: KairosSettings
+    package let boot: BootKind
+
+    /// - Throws: every mistake in the files, with its line.
+    package init(_ files: [CloudConfigFile]) throws(CommandFailure) {
+        boot = .present
+        do throws(ConfigProblems) {
+            var settings = try KairosSettings(
+                try CloudConfig(files),
+                on: KairosMachine(
+                    hasK3s: locateProgram("k3s") != nil, hasK0s: locateProgram("k0s") != nil,
+                    hasAgent: locateProgram(BootstrapStages.agent) != nil))
+            if boot != .installed { settings.withholdVotes() }
+            self.settings = settings
+        } catch {
+            throw .mistakes(error.problems)
+        }
+    }
+
+    /// Reads what `--cloud-config` names: files, and directories with all that is below them.
+    package init(_ places: Setting) throws(CommandFailure) {
+        var files: [CloudConfigFile] = []
+        for place in places.values {
+            var status = stat()
+            guard stat(place, &status) == 0 else { continue }
+            if status.st_mode & S_IFMT == S_IFDIR {
+                files += Self.files(in: place, depth: 0)
+            } else {
+                files.append(try Self.file(place, saidBy: places))
+            }
+        }
+        guard !files.isEmpty else {
+            throw .mistakes([
+                places.problem(
+                    "no cloud-config found in \(places.values.joined(separator: ", "))",
+                    fix: "specify a directory with *.yaml files that begin with #cloud-config")
+            ])
+        }
+        try self.init(files)
+    }
+
+    private static func file(_ path: String, saidBy places: Setting) throws(CommandFailure)
+        -> CloudConfigFile
+    {
+        do throws(ReadFailure) {
+            let file = try read(path)
+            guard !file.isMarked else { return file }
+        } catch {
+            throw .mistakes([
+                places.problem(
+                    "cannot read \(path): \(error.reason)", fix: "specify a readable file")
+            ])
+        }
+        throw .mistakes([
+            ConfigProblem(
+                path: path, line: 1, message: "the cloud-config header is missing",
+                fix: "begin the file with the line #cloud-config")
+        ])
+    }
+
+    /// As Kairos does (kairos-sdk, `collector.Scan`): in the order of their names, directories at the place of
+    /// theirs, `.yaml` and `.yml` alone, and only what says that it is a cloud-config.
+    private static func files(in directory: String, depth: Int) -> [CloudConfigFile] {
+        // Links that lead in circles are not followed; this is for what is deeper than any such place.
+        guard depth < 16 else { return [] }
+        return directoryEntries(directory).flatMap { name -> [CloudConfigFile] in
+            let path = "\(directory)/\(name)"
+            var status = stat()
+            guard lstat(path, &status) == 0 else { return [] }
+            if status.st_mode & S_IFMT == S_IFDIR { return files(in: path, depth: depth + 1) }
+            guard path.hasSuffix(".yaml") || path.hasSuffix(".yml") else { return [] }
+            guard let file = try? read(path), file.isMarked else {
+                printError("warning: skipping \(path): it does not begin with #cloud-config")
+                return []
+            }
+            return [file]
+        }
+    }
+
+    /// Kairos passes over files of 2 MiB and more.
+    private static let limit = 1 << 21
+
+    private static func read(_ path: String) throws(ReadFailure) -> CloudConfigFile {
+        let bytes = try readFile(path, limit: limit)
+        guard bytes.count < limit else { throw ReadFailure(reason: "the file is 2 MiB or larger") }
+        return CloudConfigFile(
+            name: path, text: String(decoding: savedText(bytes), as: UTF8.self))
+    }
+}
+
+extension CloudConfigInput {
+    /// What is weaker than the program's own settings.
+    package var presets: [NodeOption: Setting] {
+        var presets = settings.options
+        if let token = settings.token {
+            presets[.token] = Setting(option: .token, values: [token.text], path: "cloud-config")
+        }
+        return presets
+    }
+
+    /// Prints what has no effect under `up --cloud-config`.
+    package func warn() {
+        for warning in settings.warnings { printError("warning: \(warning)") }
+        guard settings.plainK3s != nil || settings.plainK0s != nil else { return }
+        printError(
+            "warning: the cloud-config enables Kubernetes without mesh coordination, so `up` "
+                + "does not start it; start it yourself, or use the Kairos provider")
+    }
+
+    /// Writes what the cluster of `up --cloud-config` needs from the cloud-config.
+    func storeSettings(for config: NodeConfig) throws(CommandFailure) {
+        do throws(HostFailure) {
+            if config.clusterKind == Datastore.k3s.kind {
+                try storeK3sSettings(directory: config.k3sConfigDirectory)
+                warnOfUnusedVariables(config)
+            }
+            if config.clusterKind == Datastore.k0s.kind { try storeK0sSettings() }
+            if config.clusterKind.isKubernetes { try storeStageHooks() }
+        } catch {
+            throw .operating("\(error)", fix: "fix that error, then start again")
+        }
+    }
+
+    /// Only K3s' service reads the files that hold `k3s.env` and `k3s-agent.env`.
+    private func warnOfUnusedVariables(_ config: NodeConfig) {
+        guard settings.k3s.environment.values.contains(where: { !$0.isEmpty }) else { return }
+        let setup = DatastoreSetup(
+            config: config, stateDirectory: nil, apiNames: { _ in [] }, gate: [])
+        guard Datastore.k3s.k3s?(setup).keeper == .supervise else { return }
+        printError(
+            "warning: k3s.env and k3s-agent.env have no effect, because K3s does not run as a service "
+                + "here; install K3s with its installer")
+    }
+
+    package func storeK3sSettings(directory: String?) throws(HostFailure) {
+        let files = K3sRoleSettings(directory: directory ?? K3sSettings.defaultConfigDirectory)
+        for role in K3sRoleFiles.Role.allCases {
+            try files.store(
+                DatastoreRole(role), settings: settings.k3s.settings[role] ?? [],
+                variables: settings.k3s.environment[role] ?? [])
+        }
+    }
+
+    package func storeK0sSettings() throws(HostFailure) {
+        for role in K3sRoleFiles.Role.allCases {
+            try K0sRoleSettings().store(
+                DatastoreRole(role), arguments: settings.k0s.arguments[role] ?? [],
+                variables: settings.k0s.environment[role] ?? [])
+        }
+    }
+
+    /// Writes the hooks that run Kairos' bootstrap stages.
+    package func storeStageHooks() throws(HostFailure) {
+        for (name, script) in settings.stages?.hooks ?? [:] {
+            let path = "\(BootstrapHooks.generatedDirectory)/\(name)"
+            try updateFile(path, Array(script.utf8))
+            guard chmod(path, 0o700) == 0, access(path, X_OK) == 0 else {
+                throw HostFailure("cannot make \(path) executable")
+            }
+        }
+    }
+
+    /// On a machine that was started for repairs, or from a medium, the node has an identity of its own for as long
+    /// as that lasts, whatever else it is told: the usual one may have voted.
+    func restrain(_ config: inout NodeConfig) {
+        guard boot != .installed else { return }
+        config.clusterKind = .none
+        config.clusterRole = .none
+        config.stateDirectory = "/run/edgevpn-visit"
+        let what = boot == .recovery ? "in recovery mode" : "from live media or the network"
+        printError(
+            "notice: this machine booted \(what): the node joins the mesh but not the cluster, "
+                + "and never votes")
+    }
+}
+
+extension DatastoreRole {
+    package init(_ role: K3sRoleFiles.Role) {
+        self = role == .server ? .server : .agent
+    }
+}
+
+extension BootKind {
+    /// How the running system was started.
+    package static var present: BootKind {
+        func text(_ path: String) -> String? {
+            (try? readFile(path, limit: 65_536)).map { String(decoding: $0, as: UTF8.self) }
+        }
+        let variables = "/sys/firmware/efi/efivars/"
+        // The boot loader interface of systemd: UTF-16 behind four bytes of attributes.
+        let vendor = "4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
+        let partition = text("\(variables)LoaderDevicePartUUID-\(vendor)")
+        let entry = text("\(variables)LoaderEntrySelected-\(vendor)")
+        return BootKind(
+            commandLine: text("/proc/cmdline") ?? "",
+            loaderEntry: partition == nil
+                ? nil : entry.map { $0.filter { $0.isASCII && ($0.isLetter || $0.isNumber) } } ?? ""
+        )
+    }
+}

@@ -1,0 +1,40 @@
+import Configuration
+import MeshBase
+import MeshNode
+import ProcessSupport
+
+/// Parses a token; `path` says where it stood.
+package func parseToken(
+    _ text: String, path: String, fix: String = "copy the whole line that `token new` printed"
+) throws(CommandFailure) -> NetworkToken {
+    do throws(TokenProblem) {
+        if let seeded = try PredecessorToken.token(from: text) { return seeded }
+        return try NetworkToken(parsing: text)
+    } catch {
+        throw .mistake(path, "\(error)", fix: fix)
+    }
+}
+
+/// Reads and parses the token in a file.
+package func parseToken(inFile file: String, path: String) throws(CommandFailure) -> NetworkToken {
+    let text = try tokenText(inFile: file, path: path)
+    guard !file.hasPrefix("/dev/") else { return try parseToken(text, path: path) }
+    return try parseToken(
+        text, path: path,
+        fix: "copy the file from a machine that has it: `scp MACHINE:\(file) \(file)`")
+}
+
+/// Reads a token from a file or a pipe, which gives it once; `path` says where the file was named.
+package func tokenText(inFile file: String, path: String) throws(CommandFailure) -> String {
+    do throws(ReadFailure) {
+        return String(decoding: savedText(try readFile(file, limit: 65_536)), as: UTF8.self)
+    } catch {
+        if (try? parseToken(file, path: path)) != nil || file.contains(NetworkToken.prefix) {
+            throw .mistake(
+                path, "expected a file name, but this is a token",
+                fix: "save the token in a file and pass its path, or set EDGEVPN_TOKEN")
+        }
+        throw .mistake(
+            path, "\(file) cannot be read: \(error.reason)", fix: "specify a readable file")
+    }
+}

@@ -1,0 +1,45 @@
+import HTTPAPI
+
+extension Routes {
+    /// Every operation that a node serves.
+    package static let nodeOperations: [any NodeOperation.Type] = [
+        AddGuest.self,
+        BypassExit.self,
+        CommandFounding.self,
+        DeleteEntry.self,
+        ExposePort.self,
+        LeaveCluster.self,
+        ListEntries.self,
+        ListExposedPorts.self,
+        ListGuests.self,
+        ListNames.self,
+        ListPeers.self,
+        ListRecords.self,
+        PingMachine.self,
+        PublishRecord.self,
+        PutEntry.self,
+        RejoinCluster.self,
+        RemoveExposedPort.self,
+        RemoveGuest.self,
+        RemoveMachine.self,
+        RequestLease.self,
+        RestoreCluster.self,
+        RevokeMembership.self,
+        ShowCluster.self,
+        ShowEtcdClient.self,
+        ShowGuest.self,
+        ShowNameCounters.self,
+        ShowRestore.self,
+        ShowStatus.self,
+        ShowUpgrade.self,
+        ShowUpkeep.self,
+        UpgradeCluster.self,
+        WatchEntries.self,
+        WithdrawRecord.self,
+    ]
+
+    /// The API of `node`: its operations and its metrics.
+    package init(on node: RunningNode) {
+        self.init(Routes.nodeOperations.map { Endpoint($0, on: node) } + Endpoint.metrics(of: node))
+    }
+}

@@ -1,0 +1,60 @@
+import ClusterPlan
+import Configuration
+import HTTPAPI
+import PortForwarding
+import Runtime
+
+/// Lets members reach a port of this machine's loopback, until it is removed.
+package struct ExposePort: NodeOperation, Codable {
+    package static let route: Route = "POST /v1/ports"
+
+    /// `tcp` or `udp`.
+    let transport: String
+    /// What members ask for.
+    let port: UInt16
+    /// Where the program listens; absent for the same port.
+    let target: UInt16?
+    /// Whether each connection begins with a line of the PROXY protocol.
+    let proxyProtocol: Bool?
+
+    package init(_ port: ExposedPort) {
+        transport = "\(port.port.transport)"
+        self.port = port.port.number
+        target = port.target
+        proxyProtocol = port.announcesClients ? true : nil
+    }
+
+    package func perform(on node: RunningNode) async throws(ControlFailure) -> ExposedPortModel {
+        let target = target ?? port
+        guard let transport = ServicePort.Transport(name: transport), port > 0, target > 0 else {
+            throw ControlFailure(
+                .invalid, "invalid transport or port",
+                fix: "use tcp or udp, and ports from 1 to 65535")
+        }
+        let port = ServicePort(transport: transport, number: port)
+        var exposed = ExposedPort(port, target: target)
+        exposed.announcesClients = proxyProtocol ?? false
+        guard transport == .tcp || !exposed.announcesClients else {
+            throw ControlFailure(
+                .invalid, "the PROXY protocol requires TCP, but \(port.text) is UDP",
+                fix: "expose the port without the PROXY protocol")
+        }
+        let exposure = try node.exposure()
+        do throws(PortExposureProblem) {
+            try await exposure.expose(exposed)
+        } catch {
+            throw ControlFailure(error, port)
+        }
+        let present = node.exposedPorts(await node.runtime.status())
+        guard let model = present.first(where: { $0.isAbout(port) }) else {
+            throw ControlFailure(.missing, port)
+        }
+        return model
+    }
+}
+
+extension ExposedPortModel {
+    fileprivate func isAbout(_ port: ServicePort) -> Bool {
+        transport == "\(port.transport)" && self.port == port.number
+    }
+}

@@ -1,0 +1,33 @@
+import ClusterPlan
+import Configuration
+import HTTPAPI
+import PortForwarding
+import Runtime
+
+/// Closes a port of this machine's loopback to members, and ends their connections.
+package struct RemoveExposedPort: NodeOperation {
+    package static let route: Route = "DELETE /v1/ports/TRANSPORT/PORT"
+
+    private let path: [String]
+
+    package init(_ port: ServicePort) { path = ["\(port.transport)", "\(port.number)"] }
+
+    package init(_ arguments: Arguments) { path = arguments.path }
+    package var arguments: Arguments { Arguments(path: path) }
+
+    package func perform(on node: RunningNode) async throws(ControlFailure) -> EmptyAnswer {
+        let text = path.joined(separator: "/")
+        guard let port = ServicePort(text) else {
+            throw ControlFailure(
+                .invalid, "invalid port \(text.prefix(40))",
+                fix: "use TRANSPORT/PORT, such as tcp/8080")
+        }
+        let exposure = try node.exposure()
+        do throws(PortExposureProblem) {
+            try await exposure.remove(port)
+        } catch {
+            throw ControlFailure(error, port)
+        }
+        return EmptyAnswer()
+    }
+}

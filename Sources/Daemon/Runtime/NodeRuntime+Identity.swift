@@ -1,0 +1,36 @@
+import MeshNode
+import ProcessSupport
+import Storage
+import Synchronization
+
+extension NodeRuntime {
+    /// Marks the state directory once the node has given up its identity, and reports that.
+    func noteConcession() {
+        guard let twin = node.concededTo, !hasConceded.exchange(true, ordering: .relaxed) else {
+            return
+        }
+        startup = nil
+        // A twin of an earlier release does not report its hostname.
+        let hostname = twin.hostname.isEmpty ? node.configuration.hostname : twin.hostname
+        do throws(StorageError) {
+            try store.write(
+                .peerCache(PeerCache.adding(twin.address, to: store.restored.peerCache)))
+            try CopiedState.mark(twinHostname: hostname, in: store.directory)
+            concessions.continuation.yield(nil)
+        } catch {
+            concessions.continuation.yield(error)
+        }
+    }
+
+    /// Waits until the node has given up its identity to a twin. The node is inert from then on.
+    ///
+    /// - Returns: `false` if the task was cancelled first.
+    /// - Throws: if the state directory cannot be marked as a copy.
+    package nonisolated func waitForConcession() async throws(ServiceProblem) -> Bool {
+        for await failure in concessions.stream {
+            if let failure { throw .storage(failure) }
+            return true
+        }
+        return false
+    }
+}

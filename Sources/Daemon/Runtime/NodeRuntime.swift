@@ -1,0 +1,403 @@
+import BridgedSockets
+import ClusterPlan
+import Consensus
+import DNS
+import DNSServer
+import DataPlane
+import HostNetwork
+import Ledger
+import LinuxIO
+import Logging
+import MeshBase
+import MeshNode
+import NetAddress
+import PortForwarding
+import Storage
+import Synchronization
+import WireGuard
+
+/// Interprets a ``Node`` on a real machine: waits, feeds it one input, carries out the actions in
+/// order. It holds no protocol rule.
+///
+///     data plane ring, multicast sockets, netlink, executors, API calls
+///          |                                  (ControlThread, one at a time)
+///     Node.receive(input) -> actions
+///          |
+///     UDP socket, state directory, forwarding table, interface, name server, executor
+package actor NodeRuntime {
+    private nonisolated let thread: ControlThread
+    var node: Node
+    let store: NodeStore
+    private let dataPlane: PacketPlane
+    private let interface: PersistentDevice?
+    private let multicast: MulticastService?
+    private let changes: NetlinkEvents
+    let nameServer: NameServer?
+    /// `nil` without a device.
+    package nonisolated let exposure: PortExposure?
+    /// `nil` if the node changes nothing on the host.
+    package nonisolated let host: HostReconciler?
+    /// Whether the reconciler's last status had no problem.
+    var wasHostWorking: Bool = false
+    private let executor: any HostExecuting
+    private let socketBridge: SocketBridge
+    private let proxy: MeshProxy?
+    let gatewayTalker: GatewaySockets?
+    /// `nil` before the first look.
+    private var network: NetworkView?
+    let logger: Logger
+    private var foundingLog: FoundingLogFile
+    private var forwardingIsDirty = true
+    /// Datagrams that wait for ``publish()``: an answer to one that makes a session must find it.
+    private var heldSends: [NodeAction] = []
+    private var namesAreDirty = true
+    var watchedRevision: UInt64 = 0
+    var waitingPings: [UInt32: CheckedContinuation<Duration?, Never>] = [:]
+    var pingDeadlines: [UInt32: BootInstant] = [:]
+    var nextPing: UInt32 = 1
+    /// Grows with every change of the ledger; where it starts differs from start to start.
+    var ledgerRevision = UInt64(SystemRandom.bytes32().prefix64 >> 16)
+    var ledgerWaiters: [(deadline: BootInstant, done: CheckedContinuation<UInt64, Never>)] =
+        []
+    private var nextStir = BootInstant.zero
+    var stopAt: BootInstant?
+    var hasFailed: String?
+    /// `nil` once everything is there that the node was started for.
+    var startup: StartupProgress?
+    /// Configured peers whose names have no address, as `HOST:PORT`.
+    var peersWithoutAddress: [String] = []
+    /// Whether the log says that something waits for the disk.
+    var saysDiskIsFull = false
+    nonisolated let hasConceded: Atomic<Bool> = Atomic(false)
+    /// Gets one element when the node gives up its identity: why that was not stored, or `nil`.
+    nonisolated let concessions = AsyncStream<StorageError?>.makeStream()
+
+    package nonisolated var unownedExecutor: UnownedSerialExecutor {
+        thread.asUnownedSerialExecutor()
+    }
+
+    init(_ parts: NodeParts) {
+        thread = parts.thread
+        node = parts.node
+        store = parts.store
+        dataPlane = parts.plane
+        interface = parts.interface
+        multicast = parts.multicast
+        changes = parts.changes
+        nameServer = parts.nameServer
+        exposure = parts.exposure
+        host = parts.host
+        executor = parts.executor
+        socketBridge = parts.socketBridge
+        proxy = parts.proxy
+        gatewayTalker = parts.gatewayTalker
+        logger = parts.logger
+        foundingLog = parts.foundingLog
+        let configuration = parts.node.configuration
+        startup = StartupProgress(
+            wantsCluster: configuration.clusterKind != .none && configuration.clusterRole != .none,
+            at: SystemClock.boot())
+    }
+
+    // MARK: - The loop
+
+    /// Runs on the control thread until the node has left; returns why it failed, if it did.
+    nonisolated func run(_ first: [NodeAction]) -> String? {
+        thread.adoptCurrentThread()
+        assumeIsolated { runtime in
+            runtime.carryOut(first, at: SystemClock.now())
+            runtime.refreshNetwork()
+            runtime.hostChanged()
+            runtime.publish()
+            TrapRecord.handleHere()
+        }
+        do throws(SystemCallError) {
+            let descriptors = assumeIsolated { $0.descriptors }
+            try thread.run(watching: descriptors) { ready in
+                assumeIsolated { $0.turn(ready) }
+            }
+        } catch {
+            return error.description
+        }
+        return assumeIsolated { $0.hasFailed }
+    }
+
+    private var descriptors: [Int32] {
+        [dataPlane.doorbell.descriptor, changes.descriptor, socketBridge.eventBell.descriptor]
+            + (gatewayTalker?.descriptors ?? []) + (multicast?.descriptors ?? [])
+    }
+
+    /// Where in ``descriptors`` those of the gateway end.
+    private var gatewayEnd: Int { 3 + (gatewayTalker?.descriptors.count ?? 0) }
+
+    /// One round: everything that is ready, then whatever is due.
+    private func turn(_ ready: [Int]) -> BootInstant?? {
+        stirIfDue()
+        for index in ready {
+            switch index {
+            case 0: drainDataPlane()
+            case 1: networkChanged()
+            case 2: drainSocketEvents()
+            case 3..<gatewayEnd: hearGateway()
+            default: drainMulticast()
+            }
+        }
+        step(.timeout)
+        endOverduePings()
+        endWatches()
+        publish()
+        noteConcession()
+        if hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
+            store.flush(ledger: node.durableLedgerEntries)
+            answerEverybody()
+            return nil
+        }
+        var deadline = node.deadline
+        deadline = earlier(deadline, pingDeadlines.values.min())
+        deadline = earlier(deadline, ledgerWaiters.map(\.deadline).min())
+        deadline = earlier(deadline, reportStartup())
+        return .some(earlier(deadline, stopAt))
+    }
+
+    private func stirIfDue() {
+        let now = SystemClock.boot()
+        guard nextStir <= now else { return }
+        nextStir = now + .seconds(60)
+        node.stir(SystemRandom.bytes32())
+        store.catchUp(at: now, ledger: node.durableLedgerEntries)
+        saveWaiting()
+        if network?.changesSilently == true { refreshNetwork(isNew: false) }
+    }
+
+    private func drainDataPlane() {
+        dataPlane.drainEvents { event in
+            switch event {
+            case .datagram(let bytes, let source):
+                step(.datagram(bytes, from: source))
+            case .controlFrame(let peer, let payload):
+                step(.controlFrame(payload, from: peer))
+            case .sessionWanted(let peer):
+                step(.sessionWanted(peer))
+            case .bulkSent(let peer):
+                step(.bulkSent(peer))
+            case .sessionConfirmed(_, let index):
+                step(.sessionConfirmed(localIndex: index))
+            case .endpointMoved(let peer, let address):
+                step(.endpointMoved(peer, to: address))
+            }
+        }
+    }
+
+    private func drainSocketEvents() {
+        for event in socketBridge.takeEvents() { step(.socket(event)) }
+    }
+
+    private func drainMulticast() {
+        for packet in multicast?.receive() ?? [] {
+            step(
+                .multicast(
+                    packet.bytes, from: packet.source, interface: packet.interface,
+                    toGroup: packet.toGroup))
+        }
+    }
+
+    private func networkChanged() {
+        let changed = changes.drain()
+        if !changed.isEmpty { refreshNetwork(isNew: changed != .routes) }
+    }
+
+    /// - Parameter isNew: whether links or addresses changed; a link that was away and is back looks
+    ///   as before.
+    private func refreshNetwork(isNew: Bool = true) {
+        guard
+            let found = try? NetworkView(
+                Netlink(), overlay: interface?.name, podNetworks: podNetworks)
+        else { return }
+        let former = network
+        network = found
+        interface?.setNeeded(!found.dependents.isEmpty)
+        if former?.localClients != found.localClients {
+            nameServer?.setLocalClients(found.localClients)
+        }
+        if former?.outside != found.outside { step(.outsideNetworks(found.outside)) }
+        if former?.pods != found.pods {
+            host?.update { $0.forwarding?.pods = found.pods.networks }
+            step(.pods(found.pods))
+        }
+        if isNew || former?.networks != found.networks {
+            multicast?.join(found.networks.interfaces)
+            step(.interfaces(found.networks))
+        }
+        setGateway(found.gateway)
+        if let former, former.defaultRoutes != found.defaultRoutes { step(.defaultRouteChanged) }
+    }
+
+    func step(_ input: NodeInput) {
+        let now = SystemClock.now()
+        var actions: [NodeAction] = []
+        node.receive(input, at: now, into: &actions)
+        carryOut(actions, at: now)
+    }
+
+    // MARK: - Actions
+
+    func carryOut(_ actions: [NodeAction], at now: Now) {
+        // Entries that arrive together reach the disk together, and before anything that may
+        // depend on them leaves.
+        var entries: [[UInt8]] = []
+        for action in actions {
+            if case .persist(.ledgerEntry(let bytes)) = action {
+                entries.append(bytes)
+                ledgerRevision &+= 1
+                continue
+            }
+            append(entries, at: now.boot)
+            entries = []
+            guard hasFailed == nil else { return }
+            switch action {
+            case .send, .sendUnfragmented, .sendJoined, .sendShort:
+                if forwardingIsDirty { heldSends.append(action) } else { transmit(action) }
+            case .socket(let command):
+                socketBridge.execute(command)
+            case .gateway(let action):
+                tellGateway(action)
+            case .sendMulticast(let bytes, let target):
+                multicast?.send(bytes, to: target)
+            case .persist(let record):
+                if case .ledgerShrank = record { ledgerRevision &+= 1 }
+                persist(record)
+            case .forwardingChanged:
+                forwardingIsDirty = true
+            case .addressesChanged(let ipv4, let ipv6):
+                setAddresses(ipv4: ipv4, ipv6: ipv6)
+            case .namesChanged:
+                namesAreDirty = true
+            case .host(let command):
+                executor.execute(command)
+            case .pong(let identifier, let roundTrip):
+                pingDeadlines[identifier] = nil
+                waitingPings.removeValue(forKey: identifier)?.resume(returning: roundTrip)
+            case .log(let level, let text):
+                logger.log(level: level.loggerLevel, "\(text)")
+            case .record(let lines):
+                if let end = foundingLog.append(lines) {
+                    logger.warning("stopped writing the bootstrap log: \(end)")
+                }
+            }
+        }
+        append(entries, at: now.boot)
+        noteDisk()
+    }
+
+    private func transmit(_ action: NodeAction) {
+        switch action {
+        case .send(let datagram, let target):
+            dataPlane.send(datagram: datagram, to: target)
+        case .sendUnfragmented(let datagram, let target):
+            dataPlane.send(unfragmented: datagram, to: target)
+        case .sendJoined(let datagrams, let target):
+            dataPlane.send(joined: datagrams, to: target)
+        case .sendShort(let datagram, let target, let hops):
+            dataPlane.send(datagram: datagram, to: target, hops: hops)
+        default: return
+        }
+    }
+
+    /// A vote that cannot be written ends the daemon: it may not act on what it may forget.
+    private func persist(_ record: DurableRecord) {
+        do throws(StorageError) {
+            try store.write(record)
+        } catch {
+            logger.critical("\(error); \(error.fix)")
+            hasFailed = "\(error)"
+        }
+    }
+
+    private func append(_ entries: [[UInt8]], at now: BootInstant) {
+        guard !entries.isEmpty else { return }
+        store.store(
+            entries, on: node.configuration.identity.node, at: now,
+            ledger: node.durableLedgerEntries)
+    }
+
+    private func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {
+        namesAreDirty = true
+        forwardingIsDirty = true
+        host?.update { $0.addresses = node.interfaceAddresses }
+        proxy?.setAddresses(ipv4: ipv4, ipv6: ipv6)
+        if interface == nil {
+            nameServer?.listen(on: [])
+        } else {
+            nameServer?.listen(ipv4: ipv4, ipv6: ipv6)
+        }
+        exposure?.listen(ipv4: ipv4, ipv6: ipv6)
+        joinResolver()
+    }
+
+    func publish() {
+        if forwardingIsDirty {
+            forwardingIsDirty = false
+            dataPlane.publish(
+                ForwardingSnapshot(
+                    node.forwarding, relaying: node.relaying, budget: node.configuration.relay))
+            updateHost()
+            for held in heldSends { transmit(held) }
+            heldSends = []
+        }
+        if namesAreDirty {
+            namesAreDirty = false
+            nameServer?.publish(node.names)
+            proxy?.publish(node.names)
+            if nameServer?.setOfferedRoutes(node.nameRoutes) == true { joinResolver() }
+        }
+    }
+
+    // MARK: - For the API
+
+    package func status() -> NodeStatus {
+        var status = node.status(at: SystemClock.boot())
+        status.warnings += peerWarnings
+        if let problem = store.problem {
+            status.warnings.append("cannot save the node's state: \(problem); \(problem.fix)")
+        }
+        if !store.quarantine.isEmpty {
+            status.warnings.append(
+                "\(store.quarantine.count) ledger entries are quarantined because this node "
+                    + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
+                    + "remove "
+                    + store.directory.path(of: "quarantine"))
+        }
+        for reason in PacketDropReason.allCases {
+            let count = dataPlane.drops(reason)
+            if count > 0 { status.drops["packet \(reason)"] = count }
+        }
+        return status
+    }
+
+    /// Feeds what a host command came to.
+    package func report(_ report: HostReport) {
+        step(.host(report))
+        if let network, network.pods.networks != podNetworks { refreshNetwork(isNew: false) }
+        publish()
+    }
+
+    /// Feeds addresses where members may be.
+    package func addCandidates(_ addresses: [SocketAddress]) {
+        step(.candidates(addresses))
+        publish()
+    }
+
+    /// Feeds addresses where nodes of the DHT may be.
+    package func addDHTBootstrap(_ addresses: [SocketAddress]) {
+        step(.dhtBootstrap(addresses))
+        publish()
+    }
+
+    /// Says goodbye and ends the loop a moment later, so that the goodbyes are on the wire.
+    package func leave() {
+        guard stopAt == nil else { return }
+        step(.command(.leave))
+        publish()
+        stopAt = SystemClock.boot() + .milliseconds(200)
+    }
+}

@@ -1,0 +1,67 @@
+import Configuration
+import DataPlane
+import Glibc
+import HostNetwork
+import LinuxIO
+import Logging
+import ProcessSupport
+
+/// Opening the mesh's device.
+extension NodeService {
+    /// The queues of the device, one for each packet thread: of a new one, or of one that an earlier
+    /// run left because something rests on it. None without an interface.
+    static func openDevice(
+        _ config: NodeConfig, _ shards: Int, _ logger: Logger
+    ) throws(ServiceProblem) -> [TunDevice] {
+        guard let name = config.interfaceName else { return [] }
+        PersistentDevice.awaitEarlier(name)
+        let interfaces: [NetworkInterface]
+        do throws(NetlinkError) {
+            interfaces = try Netlink().interfaces()
+        } catch {
+            throw .netlink(error)
+        }
+        let left = PersistentDevice.find(name, among: interfaces)
+        let holder = interfaces.first { $0.name == name }
+        guard holder == nil || holder == left else { throw .interfaceTaken(name) }
+        do throws(SystemCallError) {
+            guard let left else { return try TunDevice.queues(of: name, count: shards) }
+            return try reopen(left, name: name, shards, logger)
+        } catch {
+            if error.isMissing {
+                // The kernel lists the driver here once it is loaded (sysfs, class misc).
+                throw .noTunDevice(hasDriver: access("/sys/class/misc/tun", F_OK) == 0)
+            }
+            if error.isForbidden { throw geteuid() == 0 ? .missingCapability : .notRoot }
+            if error.isBusy { throw .interfaceTaken(name) }
+            throw .system(error)
+        }
+    }
+
+    /// Takes over a device that an earlier run left. The kernel decides once whether a device may
+    /// have several queues.
+    private static func reopen(
+        _ left: NetworkInterface, name: String, _ shards: Int, _ logger: Logger
+    ) throws(SystemCallError) -> [TunDevice] {
+        do throws(SystemCallError) {
+            return try TunDevice.queues(of: left.name, count: shards)
+        } catch {
+            guard error.isInvalid else { throw error }
+        }
+        guard shards > 1 else { return [try TunDevice(name: left.name, multiQueue: true)] }
+        let netlink = try? Netlink()
+        let dependents = netlink.flatMap { try? DeviceDependents(of: left.index, $0) }
+        if let netlink, let dependents, dependents.isEmpty {
+            try? netlink.removeLink(left.index)
+            return try TunDevice.queues(of: name, count: shards)
+        }
+        logger.warning(
+            """
+            using one packet thread instead of \(shards): \(name) has a single queue, and \
+            recreating it would remove \(dependents?.description ?? "what depends on it"). \
+            To use more threads, stop this node and everything that uses the interface, \
+            then run: ip link delete \(left.name)
+            """)
+        return [try TunDevice(name: left.name)]
+    }
+}

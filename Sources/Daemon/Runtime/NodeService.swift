@@ -1,0 +1,374 @@
+import BridgedSockets
+import ClusterPlan
+import Configuration
+import Cryptography
+import DNS
+import DNSServer
+import DataPlane
+import HostNetwork
+import LinuxIO
+import Logging
+import Membership
+import MeshBase
+import MeshNode
+import NetAddress
+import PortForwarding
+import ProcessSupport
+import ServiceLifecycle
+import Storage
+import Synchronization
+
+/// A node on this machine from start to goodbye.
+///
+/// Starting takes what may be refused first (device, port, lock) and changes the disk last, so a
+/// start that fails leaves no trace.
+package final class NodeService: Service {
+    package let runtime: NodeRuntime
+    private let thread: ControlThread
+    private let plane: PacketPlane
+    private let exposure: PortExposure?
+    private let device: PersistentDevice?
+    /// `nil` if the node changes nothing on the host.
+    let host: HostReconciler?
+    private let first: FirstActions
+    private let executor: any HostExecuting
+    private let socketBridge: SocketBridge
+    /// `nil` with a device, and where nobody asked for one.
+    package let proxy: MeshProxy?
+    let config: NodeConfig
+    let token: NetworkToken
+    /// `nil` without a device.
+    package let inputProbe: InputProbe?
+    private let logger: Logger
+
+    /// Makes the executor of datastore commands: from the state directory's path, the key that
+    /// opens grants, and where reports go.
+    package typealias ExecutorMaker =
+        @Sendable (String, StaticPrivateKey, @escaping @Sendable (HostReport) -> Void)
+        -> any HostExecuting
+
+    /// Actions of the node's birth, carried out on the control thread.
+    private struct FirstActions: Sendable {
+        var actions: [NodeAction]
+    }
+
+    /// Starts a node's parts; nothing moves before ``run()``.
+    ///
+    /// - Parameter datastorePaths: outside the state directory; what is there means that a datastore was
+    ///   set up on this machine.
+    /// - Throws: ``ServiceProblem`` with the fix, and nothing is left behind.
+    package init(
+        _ config: NodeConfig, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
+        makeExecutor: ExecutorMaker
+    ) throws {
+        self.config = config
+        self.token = token
+        self.logger = logger
+        let (location, directory) = try NodeService.findState(config)
+        let wantedShards = ShardCount.resolve(config.shards)
+        let devices = try NodeService.openDevice(config, wantedShards, logger)
+        let proxy =
+            config.proxy.isWanted
+            ? try MeshProxy(config.proxy, mtu: Int(token.mtu), logger) : nil
+        self.proxy = proxy
+        let queues = proxy.map { [$0.device.device] } ?? devices
+        let shards = queues.isEmpty ? wantedShards : queues.count
+        let device = devices.first
+        inputProbe = device.map(InputProbe.init)
+        let savedPort = try NodeService.savedPort(in: directory)
+        let sockets = try NodeService.openSockets(
+            shards, configured: config.listenPort, saved: savedPort,
+            firewallMark: config.firewallMark, logger)
+        let port = sockets[0].port
+
+        let store: NodeStore
+        let identity: NodeIdentity
+        let hadIdentity: Bool
+        do throws(StorageError) {
+            let opened: StateDirectory
+            if let directory { opened = directory } else { opened = try StateDirectory(location) }
+            store = try NodeStore(opened)
+            hadIdentity = try opened.holds(IdentityFile.name)
+            identity = try store.identity()
+        } catch {
+            throw ServiceProblem.storage(error)
+        }
+        let foundingLog = try wrapSystem { () throws(SystemCallError) in
+            try config.foundingLog.map { path throws(SystemCallError) in
+                try FoundingLogFile(path)
+            } ?? FoundingLogFile()
+        }
+        // A machine where even this file cannot be made has a full disk, and goes on without it.
+        if let trap = try? TrapRecord.exchange(at: store.directory.path(of: "trap")) {
+            store.leaveOut(trap, keepers: [identity.node, token.root])
+        }
+        for note in store.notes { logger.error("\(note)") }
+        let takesPart =
+            config.clusterKind != .none
+            && (config.clusterRole == .auto || config.clusterRole == .server)
+        let certificate: MembershipCertificate
+        do {
+            certificate = try store.certificate(
+                for: identity, wantsVoter: takesPart, token: token)
+            if savedPort != port { store.savePort(port) }
+        } catch let error as StorageError {
+            throw ServiceProblem.storage(error)
+        }
+
+        var configuration = NodeConfiguration(
+            token: token, identity: identity, certificate: certificate,
+            hostname: config.hostname, listenPort: port)
+        configuration.choices = config.choices
+        configuration.identityOrigin = NodeService.identityOrigin(
+            isStored: hadIdentity, in: store.directory, logger)
+        configuration.outsideNetworks =
+            (try? OutsideNetwork.current(except: device?.name)) ?? []
+        configuration.canOpenSockets = true
+        configuration.keepsFoundingLog = config.foundingLog != nil
+        configuration.pods =
+            device.flatMap { LocalPods.current(on: $0.name, stateDirectory: store.directory.path) }
+            ?? LocalPods()
+        if token.soleFounder == identity.node {
+            configuration.wantedServers =
+                (try? ServerCountFile.load(meshID: token.meshID, in: store.directory))
+                .flatMap { $0 } ?? NetworkToken.usualServers
+        }
+        configuration.quarantine = Set(store.quarantine)
+        configuration.notesEntry = { TrapRecord.note(entry: $0) }
+        configuration.isDurable = store.directory.isDurable && store.savesVotes
+        configuration.isAmnesiac = store.isAmnesiac
+        configuration.hasClusterData =
+            store.hasClusterData || datastorePaths.contains { store.exists($0) }
+        if !store.directory.isDurable {
+            logger.warning(
+                "\(store.directory.path) is not persistent storage: this node will not vote")
+        }
+
+        var actions: [NodeAction] = []
+        let node = Node(
+            configuration: configuration, restored: store.restored, seed: SystemRandom.bytes32(),
+            at: SystemClock.now(), into: &actions)
+        first = FirstActions(actions: actions)
+        thread = try wrapSystem { () throws(SystemCallError) in try ControlThread() }
+        let socketBridge = try wrapSystem { () throws(SystemCallError) in try SocketBridge() }
+        self.socketBridge = socketBridge
+        plane = try wrapSystem { () throws(SystemCallError) in
+            try PacketPlane(
+                DataPlaneConfiguration(
+                    devices: queues, sockets: sockets, mtu: Int(token.mtu),
+                    workerName: "evpn-packets", followsSources: false))
+        }
+        let interface: PersistentDevice?
+        let changes: NetlinkEvents
+        do throws(NetlinkError) {
+            interface = try device.map { device throws(NetlinkError) in
+                try PersistentDevice(
+                    device, name: config.interfaceName ?? device.name, mtu: Int(token.mtu)
+                ) { logger.warning("\($0)") }
+            }
+            changes = try NetlinkEvents()
+        } catch {
+            throw ServiceProblem.netlink(error)
+        }
+        let integration = NodeService.resolverIntegration(
+            config, isUsual: store.joinsResolver, table: node.names, interface: interface?.name,
+            logger)
+        self.device = interface
+        exposure = try wrapSystem { () throws(SystemCallError) in
+            try interface.map { interface throws(SystemCallError) in
+                try PortExposure(device: interface.name, in: store.directory, logger: logger) {
+                    logger.warning("cannot expose ports: \($0); \($0.fix)")
+                }
+            }
+        }
+        host = try wrapSystem { () throws(SystemCallError) in
+            try NodeService.hostReconciler(config, node, interface, integration, port: port, logger)
+        }
+        let box = RuntimeBox()
+        executor =
+            takesPart || config.clusterKind != .none
+            ? makeExecutor(store.directory.path, identity.staticKey) { box.report($0) }
+            : NoExecutor()
+        runtime = NodeRuntime(
+            NodeParts(
+                thread: thread, node: node, store: store, plane: plane, interface: interface,
+                multicast: NodeService.multicast(config, logger), changes: changes,
+                nameServer: NodeService.nameServer(
+                    config, table: node.names, isLocal: integration != nil, logger),
+                exposure: exposure, host: host,
+                executor: executor, socketBridge: socketBridge, proxy: proxy,
+                gatewayTalker: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
+                foundingLog: foundingLog))
+        box.runtime = runtime
+    }
+
+    /// Runs until the task is told to shut down gracefully, or the node cannot go on.
+    package func run() async throws {
+        let runtime = runtime
+        let first = first
+        do throws(ServiceProblem) {
+            try startHost()
+            try wrapSystem { () throws(SystemCallError) in
+                try plane.start()
+                try proxy?.start()
+                try startSocketBridge()
+            }
+        } catch {
+            host?.stop()
+            throw error
+        }
+        let failure: String? = try await withGracefulShutdownHandler {
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { [self] in try await resolvePeers() }
+                group.addTask {
+                    // By then the first members have usually met.
+                    try await Task.sleep(for: .seconds(10))
+                    StartupMemory.release()
+                }
+                group.addTask { [self] in try await resolveDHTBootstrap() }
+                let failure: String? = try await withCheckedThrowingContinuation { done in
+                    do throws(SystemCallError) {
+                        try WorkerThread(name: "evpn-control") {
+                            done.resume(returning: runtime.run(first.actions))
+                        }.detach()
+                    } catch {
+                        done.resume(throwing: ServiceProblem.system(error))
+                    }
+                }
+                group.cancelAll()
+                return failure
+            }
+        } onGracefulShutdown: { [proxy] in
+            // The proxy's resets can reach members only while the tunnels are up.
+            proxy?.stop()
+            Task { await runtime.leave() }
+        }
+        exposure?.stop()
+        socketBridge.stop()
+        plane.stop()
+        proxy?.stop()
+        // Only a stop that the operator asked for lifts the kill switch.
+        let isRestart = failure != nil || runtime.hasConceded.load(ordering: .relaxed)
+        host?.stop(
+            keepsKillSwitch: config.exitNode != nil && (isRestart || ServiceRestart.isUnderWay))
+        device?.end()
+        executor.shutDown()
+        if let failure { throw ServiceProblem.failed(failure) }
+    }
+
+    private func startSocketBridge() throws(SystemCallError) {
+        let isRelay = config.relay != .off
+        let loop = try SocketBridgeLoop(
+            socketBridge,
+            SocketBridgeSettings(
+                port: plane.port, listens: isRelay, listensTLS: isRelay && config.relaysByTLS,
+                firewallMark: config.firewallMark),
+            logger)
+        try WorkerThread(name: "evpn-sockets") { loop.run() }.detach()
+    }
+
+    /// Resolves the names of configured peers, again and again: addresses behind names move.
+    private func resolvePeers() async throws {
+        let hints = token.peerHints.compactMap { splitHostPort($0) }
+        let peers = config.peers + hints.map { HostAndPort(host: $0.host, port: $0.port) }
+        guard !peers.isEmpty else { return }
+        while true {
+            var addresses: [SocketAddress] = []
+            var unresolved: [String] = []
+            for peer in peers {
+                let found = lookUp(peer)
+                if found.isEmpty { unresolved.append("\(peer.host):\(peer.port)") }
+                addresses += found
+            }
+            await runtime.resolved(addresses, unresolved: unresolved)
+            // Who mends a name wants to see that it helped.
+            try await Task.sleep(for: .seconds(unresolved.isEmpty ? 60 : 10))
+        }
+    }
+}
+
+/// Lets the executor report to a runtime that is made after it.
+private final class RuntimeBox: @unchecked Sendable {
+    /// Written once, before the executor gets its first command.
+    var runtime: NodeRuntime?
+
+    func report(_ report: HostReport) {
+        guard let runtime else { return }
+        Task { await runtime.report(report) }
+    }
+}
+
+/// What a ``NodeRuntime`` is made of.
+struct NodeParts {
+    let thread: ControlThread
+    let node: Node
+    let store: NodeStore
+    let plane: PacketPlane
+    let interface: PersistentDevice?
+    let multicast: MulticastService?
+    let changes: NetlinkEvents
+    let nameServer: NameServer?
+    let exposure: PortExposure?
+    let host: HostReconciler?
+    let executor: any HostExecuting
+    let socketBridge: SocketBridge
+    let proxy: MeshProxy?
+    let gatewayTalker: GatewaySockets?
+    let logger: Logger
+    let foundingLog: FoundingLogFile
+}
+
+// MARK: - Opening
+
+extension NodeService {
+    private static func openSockets(
+        _ shards: Int, configured: UInt16?, saved: UInt16?, firewallMark: UInt32, _ logger: Logger
+    ) throws(ServiceProblem) -> [UDPSocket] {
+        do throws(SystemCallError) {
+            return try UDPSocket.group(
+                of: shards, port: configured ?? saved ?? 0, firewallMark: firewallMark)
+        } catch {
+            guard error.isAddressInUse else { throw .system(error) }
+            guard configured == nil, let saved else { throw .portTaken(configured ?? 0) }
+            logger.warning("the previous UDP port \(saved) is in use; choosing another port")
+        }
+        return try wrapSystem { () throws(SystemCallError) in
+            try UDPSocket.group(of: shards, port: 0, firewallMark: firewallMark)
+        }
+    }
+
+    private static func identityOrigin(
+        isStored: Bool, in directory: StateDirectory, _ logger: Logger
+    ) -> IdentityOrigin {
+        let hasMoved = HardwareFingerprint.record(in: directory)
+        guard isStored else { return .generated }
+        guard hasMoved else { return .stored }
+        logger.notice(
+            """
+            \(directory.path) was last used on other hardware; this machine keeps its identity \
+            unless another running machine has the same identity
+            """)
+        return .storedOnOtherHardware
+    }
+
+    /// Locks the state directory when it exists; making it is left for later.
+    private static func findState(_ config: NodeConfig) throws(ServiceProblem)
+        -> (StateLocation, StateDirectory?)
+    {
+        do throws(StorageError) {
+            let location = try StateLocation.find(chosen: config.stateDirectory)
+            return (location, try location.exists() ? try StateDirectory(location) : nil)
+        } catch {
+            throw .storage(error)
+        }
+    }
+
+    private static func savedPort(in directory: StateDirectory?) throws(ServiceProblem) -> UInt16? {
+        guard let directory else { return nil }
+        do throws(StorageError) {
+            return try NodeStore.savedPort(in: directory)
+        } catch {
+            throw .storage(error)
+        }
+    }
+}

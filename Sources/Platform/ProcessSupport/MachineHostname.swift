@@ -1,0 +1,9 @@
+import Glibc
+
+/// What the kernel calls this machine (gethostname(2)); empty when it does not say.
+package func machineHostname() -> String {
+    var name = [CChar](repeating: 0, count: 256)
+    guard gethostname(&name, name.count - 1) == 0 else { return "" }
+    let bytes = name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
+    return String(decoding: bytes, as: UTF8.self)
+}

@@ -1,0 +1,2 @@
+/// The bare number, as JSON, metrics and package names use it.
+package let productVersion: String = "0.2.0"

@@ -1,0 +1,105 @@
+import Configuration
+import Glibc
+
+/// Writes one message to standard error.
+package func printError(_ message: String) {
+    write(bytes: Array("\(forReader(message, on: STDERR_FILENO))\n".utf8), to: STDERR_FILENO)
+}
+
+/// Writes everything, also to a slow pipe; a reader that went away is no error of ours.
+package func write(bytes: [UInt8], to descriptor: Int32) {
+    var rest = bytes[...]
+    while !rest.isEmpty {
+        let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+        if count > 0 {
+            rest = rest.dropFirst(count)
+        } else if errno != EINTR {
+            return
+        }
+    }
+}
+
+/// For a person at a terminal in lines of 80 columns; for a program as it is, a line for each sentence.
+package func forReader(_ text: String, on descriptor: Int32) -> String {
+    guard isatty(descriptor) == 1 else { return text }
+    return text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
+        guard line.count > readerWidth else { return String(line) }
+        let column = secondColumn(of: line)
+        let rows = String(line.dropFirst(column)).folded(to: readerWidth - column, indent: 0)
+        let indent = String(repeating: " ", count: column)
+        return line.prefix(column) + rows.joined(separator: "\n\(indent)")
+    }.joined(separator: "\n")
+}
+
+package let readerWidth = 80
+
+/// Where the text begins that stands behind a label and two spaces or more.
+private func secondColumn(of line: Substring) -> Int {
+    let indent = line.prefix { $0 == " " }.count
+    guard indent == 0 else { return indent }
+    guard let gap = line.firstRange(of: "  ") else { return line.hasPrefix("- ") ? 2 : 0 }
+    let text = line[gap.lowerBound...].drop { $0 == " " }
+    return line.distance(from: line.startIndex, to: text.startIndex)
+}
+
+extension String {
+    /// As it may be shown on a terminal: values that other machines wrote could otherwise move the
+    /// cursor, write lines of their own, or turn what stands behind them around.
+    package var printable: String {
+        var shown = ""
+        for scalar in unicodeScalars {
+            let isHarmless =
+                switch scalar.properties.generalCategory {
+                case .control, .lineSeparator, .paragraphSeparator: false
+                default: !scalar.properties.isBidiControl
+                }
+            if isHarmless {
+                shown.unicodeScalars.append(scalar)
+            } else {
+                shown += scalar.escaped(asASCII: true)
+            }
+        }
+        return shown
+    }
+}
+
+/// Lays `rows` out in columns under `header`; the last column keeps its own width. Control
+/// characters are shown as in Swift's literals.
+package func table(_ header: [String], _ rows: [[String]]) -> String {
+    let lines = ([header] + rows).map { $0.map(\.printable) }
+    let widths = header.indices.map { column in lines.map { $0[column].count }.max() ?? 0 }
+    return lines.map { line in
+        let cells = line.indices.map { column -> String in
+            let cell = line[column]
+            if column == line.count - 1 { return cell }
+            return cell + String(repeating: " ", count: widths[column] - cell.count)
+        }
+        return cells.joined(separator: "  ")
+    }.joined(separator: "\n")
+}
+
+/// A byte count for people: `1.5 MiB`.
+package func byteCount(_ bytes: UInt64) -> String {
+    var value = Double(bytes)
+    for unit in ["B", "KiB", "MiB", "GiB"] {
+        if value < 1_024 { return unit == "B" ? "\(bytes) B" : "\(rounded(value, 1)) \(unit)" }
+        value /= 1_024
+    }
+    return "\(rounded(value, 1)) TiB"
+}
+
+/// `value` with at most `digits` digits behind the point.
+package func rounded(_ value: Double, _ digits: Int) -> String {
+    var scale = 1.0
+    for _ in 0..<digits { scale *= 10 }
+    let number = (value * scale).rounded() / scale
+    return digits == 0 ? "\(Int(number))" : "\(number)"
+}
+
+/// The beginning of a node id that people compare.
+package func shortID(_ id: String) -> String { String(id.prefix(8)) }
+
+/// A number with its noun: `1 node`, `3 nodes`.
+package func counted(_ number: Int, _ one: String, _ many: String? = nil) -> String {
+    "\(number) \(number == 1 ? one : many ?? one + "s")"
+}

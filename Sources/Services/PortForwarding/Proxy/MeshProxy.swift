@@ -1,0 +1,176 @@
+import Configuration
+import DNS
+import LinuxIO
+import Logging
+import NetAddress
+import ProcessSupport
+import Proxy
+import Synchronization
+import Transport
+
+/// Leads programs of this machine to members, and members to ports of this machine, where the kernel has no
+/// interface for the mesh:
+///
+///     programs --- SOCKS5, HTTP, ports --- proxy --- TCP/IP stack --- device --- packet threads
+///
+/// The proxy and the stack have one thread, and the device is two ends of a socket. The node hands over
+/// names and addresses through a mailbox; nobody waits for anybody.
+package final class MeshProxy: Sendable {
+    /// What the node says. Each part is taken once.
+    struct News {
+        var addresses: (ipv4: IPAddress?, ipv6: IPAddress)?
+        var names: NameTable?
+        var isStopping = false
+    }
+
+    package let choices: ProxyChoices
+    package let device: InProcessDevice
+    let bell: Doorbell
+    private let news = Mutex(News())
+    private let openConnections = Atomic<Int>(0)
+    private let loop: ProxyLoop
+
+    /// Opens everything that may be refused; nothing moves before ``start()``.
+    package init(_ choices: ProxyChoices, mtu: Int, _ logger: Logger) throws(ServiceProblem) {
+        self.choices = choices
+        let login = choices.login.map { ProxyLogin($0.text) }
+        if case .some(.none) = login {
+            throw .noProxy(
+                "\(choices.loginFile ?? "the file") does not contain a valid proxy login",
+                fix: "write USER:PASSWORD to the file, each 1 to 255 bytes long")
+        }
+        device = try wrapSystem { () throws(SystemCallError) in
+            try InProcessDevice(name: "none")
+        }
+        bell = try wrapSystem { () throws(SystemCallError) in try Doorbell() }
+        let listeners = try MeshProxy.listeners(choices)
+        for forward in choices.forwards where !forward.listen.ip.isLoopback {
+            logger.warning(
+                "any client of \(forward.listen) can reach \(forward.target) without a password"
+            )
+        }
+        let stack = try MeshProxy.stack(device, mtu: mtu)
+        do throws(SystemCallError) {
+            loop = try ProxyLoop(
+                stack, device: device.otherEnd, bell: bell, listeners: listeners,
+                login: login.flatMap { $0 }, servedPorts: choices.servedPorts, logger)
+        } catch {
+            throw .system(error)
+        }
+    }
+
+    private static func stack(
+        _ device: InProcessDevice, mtu: Int
+    ) throws(ServiceProblem) -> UserStack {
+        do throws(UserStack.Problem) {
+            return try UserStack(
+                device: device.otherEnd.number, headerCount: TunDevice.headerCount, mtu: mtu,
+                seed: .random(in: 0...UInt32.max))
+        } catch {
+            throw ServiceProblem(error)
+        }
+    }
+
+    private static func listeners(
+        _ choices: ProxyChoices
+    ) throws(ServiceProblem) -> [(StreamListener, PortForward?)] {
+        var wanted: [(SocketAddress, PortForward?)] = choices.forwards.map { ($0.listen, $0) }
+        if let address = choices.address { wanted.append((address, nil)) }
+        var listeners: [(StreamListener, PortForward?)] = []
+        for (address, forward) in wanted {
+            do throws(SystemCallError) {
+                listeners.append((try StreamListener(boundTo: address), forward))
+            } catch {
+                throw .noProxy(
+                    "\(error)",
+                    fix: "choose another port with "
+                        + (forward == nil ? "--proxy ADDRESS:PORT" : "--forward PORT:HOST:PORT"))
+            }
+        }
+        return listeners
+    }
+
+    // MARK: - For the node
+
+    package func start() throws(SystemCallError) {
+        try WorkerThread(name: "evpn-proxy") { [self] in loop.run(self) }.detach()
+    }
+
+    package func stop() { post { $0.isStopping = true } }
+
+    package func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {
+        post { $0.addresses = (ipv4, ipv6) }
+    }
+
+    package func publish(_ names: NameTable) { post { $0.names = names } }
+
+    private func post(_ change: (inout News) -> Void) {
+        news.withLock { change(&$0) }
+        bell.ring()
+    }
+
+    // MARK: - For the thread
+
+    func takeNews() -> News {
+        bell.answer()
+        return news.withLock { news in
+            defer { news = News() }
+            return news
+        }
+    }
+
+    func report(connections: Int) { openConnections.store(connections, ordering: .relaxed) }
+
+    // MARK: - For people
+
+    /// Connections that lead somewhere or are about to.
+    package var connectionCount: Int { openConnections.load(ordering: .relaxed) }
+
+    /// What works on a machine without an interface, and what does not, a sentence each.
+    package static func introduction(_ config: NodeConfig) -> [String] {
+        guard config.interfaceName == nil else { return [] }
+        let proxy = config.proxy
+        var lines: [String] = []
+        if let address = proxy.address {
+            lines.append(
+                "applications can reach members through the proxy at \(address): SOCKS5, "
+                    + "HTTP CONNECT, plain HTTP")
+        }
+        lines += proxy.forwards.map { "\($0.listen) forwards to \($0.target) in the mesh" }
+        if !proxy.servedPorts.isEmpty {
+            let ports = proxy.servedPorts.map(String.init).joined(separator: ", ")
+            lines.append("members can reach TCP port \(ports) on this machine's loopback address")
+        }
+        if proxy.address == nil, proxy.forwards.isEmpty {
+            lines.append(
+                "without an interface, local applications cannot reach members: enable the "
+                    + "proxy with --proxy 127.0.0.1:1080")
+        }
+        return lines
+    }
+}
+
+extension ServiceProblem {
+    fileprivate init(_ problem: UserStack.Problem) {
+        self =
+            switch problem {
+            case .noLibrary:
+                .noProxy(
+                    "the proxy requires the lwIP library, which is not installed",
+                    fix: "install it, for example with `apt install liblwip-dev`")
+            case .otherVersion:
+                .noProxy(
+                    "the installed lwIP version differs from the one this binary was built with",
+                    fix: "build edgevpn-swift on this system, or use the static binary"
+                )
+            case .notBuilt:
+                .noProxy(
+                    "this binary was built without lwIP, which the proxy requires",
+                    fix: "rebuild it with Debian's liblwip-dev installed")
+            case .inUse:
+                .noProxy(
+                    "this process already runs a proxy",
+                    fix: "start a separate process for each mesh")
+            }
+    }
+}

@@ -1,0 +1,177 @@
+import Configuration
+import Cryptography
+import DataPlane
+import Glibc
+import HostNetwork
+import LinuxIO
+import MeshBase
+import NetAddress
+import ProcessSupport
+import WireGuard
+
+/// A plain WireGuard tunnel on this machine, from a configuration file to a signal.
+///
+///     packet threads --doorbell--> events --> TunnelDevice --actions--> socket, forwarding table
+///     timer, signals ------------^
+///
+/// One thread, the caller's, runs all of it; packets pass on threads of their own. Without a state
+/// directory the handshake stamps rest on the wall clock alone, as they do in every WireGuard
+/// implementation: after a restart with a clock set back, peers wait until it has caught up.
+package enum TunnelRuntime {
+    /// The interface's name if the user gives none.
+    package static let usualInterfaceName = "edgevpn-wg0"
+
+    /// Makes the interface, runs the tunnel until SIGTERM or SIGINT arrives, and removes what it
+    /// made. Nothing outlives it: interface, addresses and routes go with the process even when
+    /// it is killed.
+    ///
+    /// - Parameters:
+    ///   - interfaceName: at most 15 bytes; must not exist yet.
+    ///   - shards: packet threads; 0 leaves their number to the machine.
+    ///   - report: what the user may want to read, called on the calling thread.
+    package static func run(
+        configuration: TunnelConfiguration, interfaceName: String = usualInterfaceName,
+        shards: Int = 0, report: (TunnelReport) -> Void = { _ in }
+    ) throws(TunnelProblem) {
+        let signals = try TunnelProblem.wrapping { () throws(SystemCallError) in
+            try StopSignals()
+        }
+        let hooks = configuration.hooks
+        try TunnelCommands.run(hooks.preUp, interface: interfaceName)
+        try hold(configuration, interfaceName, shards, until: signals, report)
+        try TunnelCommands.run(hooks.postDown, interface: interfaceName)
+        report(.stopped)
+    }
+
+    private static func hold(
+        _ configuration: TunnelConfiguration, _ interfaceName: String, _ shards: Int,
+        until signals: borrowing StopSignals, _ report: (TunnelReport) -> Void
+    ) throws(TunnelProblem) {
+        var control = try TunnelControl(
+            configuration, interfaceName: interfaceName, shards: ShardCount.resolve(shards),
+            report)
+        defer { control.close() }
+        let host = try configureHost(
+            configuration, control.routes, interface: interfaceName, report)
+        defer { host.stop() }
+        try control.run(configuration.hooks.postUp, report: report)
+        guard control.configuration.hasPrivateKey else { throw .noPrivateKey }
+        report(
+            .listening(
+                interface: interfaceName, port: control.plane.port,
+                publicKey: control.configuration.privateKey.publicKey))
+        StartupMemory.release()
+        try control.run(until: signals.descriptor, report: report)
+        try control.run(configuration.hooks.preDown, report: report)
+    }
+}
+
+/// What a running tunnel tells its user.
+package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
+    case listening(interface: String, port: UInt16, publicKey: StaticPublicKey)
+    /// A handshake completed, the first or one that renews the keys; packets flow.
+    case handshakeCompleted(StaticPublicKey, SocketAddress?)
+    /// The peer has not answered for 90 seconds.
+    case unreachable(StaticPublicKey)
+    /// The peer's name has no address yet; it is looked up again.
+    case unresolved(String)
+    /// The way to the peer leads into the tunnel itself.
+    case endpointInside(StaticPublicKey, SocketAddress)
+    /// Nobody on this machine takes name servers.
+    case resolverUntouched([IPAddress])
+    /// `wg show` cannot ask this tunnel.
+    case unseenByTools(SystemCallError)
+    /// The tunnel runs, but a change to the host failed.
+    case hostWarning(HostFinding)
+    case stopped
+
+    package var description: String {
+        switch self {
+        case .listening(let interface, let port, let key):
+            "\(interface) is up, UDP port \(port), public key \(key)"
+        case .handshakeCompleted(let peer, let endpoint?): "handshake with \(peer) at \(endpoint)"
+        case .handshakeCompleted(let peer, nil): "handshake with \(peer)"
+        case .unreachable(let peer): "\(peer) does not respond"
+        case .unresolved(let host): "cannot resolve \(host) yet; retrying"
+        case .endpointInside(let peer, let endpoint):
+            "AllowedIPs routes \(endpoint), the endpoint of \(peer), into the tunnel: "
+                + "restart the tunnel"
+        case .resolverUntouched(let servers):
+            "cannot set the DNS servers \(servers.map { "\($0)" }.joined(separator: ", ")): "
+                + "neither resolvconf nor systemd-resolved is available"
+        case .unseenByTools(let error): "`wg show` will not list this tunnel: \(error)"
+        case .hostWarning(let finding): "\(finding.text); \(finding.fix)"
+        case .stopped: "stopped"
+        }
+    }
+}
+
+/// Why a tunnel cannot start or go on. Everything that was made has been removed again.
+package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
+    case notRoot
+    case missingCapability
+    case noTunDevice
+    case badInterfaceName(String)
+    case interfaceTaken(String)
+    case portTaken(UInt16)
+    case noProgram(String)
+    /// A command of the system, or a line of the configuration, ended with this code.
+    case commandFailed(String, Int32)
+    case badPeerKey(StaticPublicKey)
+    /// The file leaves it to PostUp.
+    case noPrivateKey
+    case system(SystemCallError)
+    case netlink(NetlinkError)
+    case host(HostFinding)
+    /// The host's resolver rejected the tunnel's DNS servers, with its message.
+    case resolver(String)
+
+    /// One sentence: what is wrong.
+    package var description: String {
+        switch self {
+        case .notRoot: "creating a network interface requires root"
+        case .missingCapability: ServiceProblem.missingCapability.description
+        case .host(let finding): finding.text
+        case .resolver(let message): "cannot register the tunnel's DNS servers: \(message)"
+        case .noTunDevice: "/dev/net/tun is missing"
+        case .badInterfaceName(let name): "\"\(name)\" is not a valid interface name"
+        case .interfaceTaken(let name): "the interface \(name) already exists"
+        case .portTaken(let port): "UDP port \(port) is already in use"
+        case .noProgram(let name): "\(name) is not installed"
+        case .commandFailed(let command, let code): "`\(command)` exited with status \(code)"
+        case .badPeerKey(let peer): "\(peer) is not a valid peer public key"
+        case .noPrivateKey: "PostUp has not set the private key"
+        case .system(let error): "\(error)"
+        case .netlink(let error): "\(error)"
+        }
+    }
+
+    /// One sentence: what to do.
+    package var fix: String {
+        switch self {
+        case .notRoot: "run as root"
+        case .missingCapability: "in a container, pass --cap-add NET_ADMIN --device /dev/net/tun"
+        case .host(let finding): finding.fix
+        case .resolver: "fix the resolver, or remove DNS from the file"
+        case .noTunDevice: "load the tun module (modprobe tun)"
+        case .badInterfaceName: "use 1 to 15 letters, digits, - and _"
+        case .interfaceTaken: "choose another name with --interface"
+        case .portTaken: "stop the process that uses it, or change ListenPort"
+        case .noProgram: "install it"
+        case .commandFailed: "run the command manually to see why, or edit the file"
+        case .badPeerKey: "set PublicKey to the public key of the other machine"
+        case .noPrivateKey: "add PostUp = wg set %i private-key FILE, or PrivateKey = KEY"
+        case .system, .netlink: "see the reason above"
+        }
+    }
+
+    static func wrapping<Result: ~Copyable>(_ body: () throws(SystemCallError) -> Result)
+        throws(TunnelProblem) -> Result
+    {
+        do {
+            return try body()
+        } catch {
+            throw .system(error)
+        }
+    }
+}

@@ -1,0 +1,116 @@
+import ArgumentParser
+import ClusterHost
+import ClusterPlan
+import Daemon
+import Glibc
+import MeshNode
+import NetAddress
+import ProcessSupport
+import Storage
+
+private func clusterDirectory(_ stateDirectory: String?) throws -> String {
+    do throws(StorageError) {
+        return try StateLocation.find(chosen: stateDirectory).path + "/cluster"
+    } catch {
+        throw CommandFailure.operating("\(error)", fix: error.fix)
+    }
+}
+
+extension ClusterCommand {
+    struct MayStart: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "may-start",
+            abstract: "Check whether K3s may start on this machine.",
+            discussion: """
+                The K3s service runs this check before every start. It exits with status 0 if K3s \
+                may start, and 3 if not. It reads only local files, so it also works while the \
+                node is stopped. If the result is uncertain, it exits with status 3, and the node \
+                starts the service later.
+                """)
+
+        @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
+        var stateDir: String?
+        @Option(
+            name: .customLong("k3s-data-dir"),
+            help: ArgumentHelp(
+                "Use this K3s data directory. (default: /var/lib/rancher/k3s)", valueName: "dir"))
+        var k3sDataDir: String?
+        @Option(
+            name: .customLong("k3s-config-dir"),
+            help: ArgumentHelp(
+                "Use this K3s configuration directory. (default: /etc/rancher/k3s)",
+                valueName: "dir"))
+        var k3sConfigDir: String?
+        @Flag(name: .long, help: "Check for the k3s-agent service instead of the server.")
+        var agent = false
+        @OptionGroup var output: OutputOptions
+
+        private struct Answer: Codable {
+            var mayStart: Bool
+            var reason: String
+        }
+
+        func run() throws {
+            let verdict = UnitGate.verdict(
+                directory: try clusterDirectory(stateDir),
+                k3s: K3sPlaces(dataDirectory: k3sDataDir, configDirectory: k3sConfigDir).settings,
+                role: agent ? .agent : .server)
+            switch verdict {
+            case .allowed(let reason):
+                try output.show(Answer(mayStart: true, reason: reason)) { "allowed: \(reason)" }
+            case .refused(let reason):
+                if output.json {
+                    try output.show(Answer(mayStart: false, reason: reason)) { "" }
+                    exitProgram(.refusedForSafety)
+                }
+                throw CommandFailure.refused(
+                    reason,
+                    fix: "run `edgevpn-swift cluster status` to see what the node is waiting for")
+            }
+        }
+    }
+
+    struct Kubeconfig: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "kubeconfig",
+            abstract: "Print an admin kubeconfig that works from any machine in the mesh.",
+            discussion: """
+                Run this as root on a server. The kubeconfig uses the API's shared address, which \
+                forwards to a healthy server, so it keeps working when this server fails. It grants \
+                full access to the cluster.
+                """)
+
+        @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
+        var stateDir: String?
+        @Option(
+            name: .customLong("k3s-config-dir"),
+            help: ArgumentHelp(
+                "Use this K3s configuration directory. (default: /etc/rancher/k3s)",
+                valueName: "dir"))
+        var k3sConfigDir: String?
+
+        func run() throws {
+            let directory = try clusterDirectory(stateDir)
+            let source = KubeconfigSource(in: directory)
+            let k3s = K3sPlaces(configDirectory: k3sConfigDir).settings
+            let path = (k3sConfigDir == nil ? source?.path : nil) ?? k3s.adminKubeconfig
+            do throws(HostFailure) {
+                let text = try serverKubeconfig(directory: directory, path: path) { server in
+                    let range = source.flatMap { IPPrefix(server, length: $0.prefixLength) }
+                    return range.flatMap(Node.serviceAddress(in:)) ?? server
+                }
+                write(bytes: Array(text.utf8), to: STDOUT_FILENO)
+            } catch {
+                throw CommandFailure.operating(
+                    error.description,
+                    fix: "run it as root on a server of a Kubernetes cluster; for plain etcd, run "
+                        + "`\(Env.usage)`")
+            }
+            if source == nil {
+                printError(
+                    "note: this kubeconfig uses this server's own address; to get the shared "
+                        + "address, restart the node and run the command again")
+            }
+        }
+    }
+}

@@ -1,0 +1,47 @@
+import ArgumentParser
+import Operations
+
+extension ClusterCommand {
+    struct Upgrade: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "upgrade",
+            abstract: "Upgrade K3s on all machines, one at a time.",
+            discussion: """
+                Copy the new K3s binary to the same path on every machine, then run this command \
+                on a server. Each machine makes a private copy and verifies its hash before it runs \
+                the copy. Servers are upgraded first, each while all servers are ready. The upgrade \
+                stops at the first machine that does not become ready. The previous binary is kept \
+                as k3s.previous: pass that file to roll back.
+                """)
+
+        @Option(
+            name: .customLong("k3s"),
+            help: ArgumentHelp(
+                "Install this K3s binary, which must be at the same path on every machine.",
+                valueName: "file"))
+        var file: String
+
+        @Flag(
+            name: .long,
+            help: "Allow a downgrade to an earlier minor version, or skipping a minor version.")
+        var anyVersion = false
+
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let client = try node.client(timeout: .seconds(120))
+            let begun = try await client.ask(
+                UpgradeCluster(
+                    file: try absolutePath(file, option: "--k3s"), anyVersion: anyVersion))
+            try await OperationWatch(output: output).follow(
+                begun,
+                fix:
+                    "the upgrade stopped at that machine; fix it and run this command "
+                    + "again, or roll back by passing the k3s.previous file to --k3s"
+            ) {
+                try await client.ask(ShowUpgrade())
+            }
+        }
+    }
+}

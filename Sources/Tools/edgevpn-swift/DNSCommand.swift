@@ -1,0 +1,185 @@
+import ArgumentParser
+import Configuration
+import NetAddress
+import Operations
+import ProcessSupport
+
+struct DNSCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "dns", abstract: "List and manage the mesh's DNS records.",
+        discussion: """
+            Every node gets a DNS name automatically. You can publish additional records from any \
+            node. All members see them, and only the node that published a record can delete it. \
+            Names are relative to the mesh's zone. End a name with a dot if it is outside the \
+            zone.
+
+            Examples:
+
+              edgevpn-swift dns add printer 192.168.7.9
+              edgevpn-swift dns add www CNAME alpha
+              edgevpn-swift dns add '*.apps' A 10.1.0.7
+              edgevpn-swift dns service add _http._tcp 80 --name Wiki --text path=/wiki
+            """,
+        subcommands: [List.self, Add.self, Remove.self, DNSServiceCommand.self, Counters.self],
+        defaultSubcommand: List.self)
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list",
+            abstract: "List the nodes' DNS names and all published records.")
+
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        private struct Listing: Encodable {
+            var names: [NameModel]
+            var records: [NameRecordModel]
+        }
+
+        func run() async throws {
+            let client = try node.client()
+            let listing = Listing(
+                names: try await client.ask(ListNames()),
+                records: try await client.ask(ListRecords()))
+            try output.show(listing) {
+                let hosts = table(
+                    ["NAME", "ADDRESSES", "ID"],
+                    listing.names.map {
+                        [
+                            $0.name, $0.addresses.joined(separator: ", "),
+                            $0.id.map(shortID) ?? "-",
+                        ]
+                    })
+                return listing.records.isEmpty
+                    ? hosts : "\(hosts)\n\n\(recordTable(listing.records))"
+            }
+            warn(about: listing.records)
+        }
+    }
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "add", abstract: "Publish a DNS record from this node.")
+
+        @Argument(
+            help: "A name relative to the zone, @, *.NAME, or a pattern such as /web-[0-9]+/.")
+        var name: String
+        @Argument(
+            help: ArgumentHelp(
+                """
+                One or more IP addresses, or a record type: A, AAAA, CNAME, PTR, MX, TXT, SRV, \
+                NAPTR, CAA, TLSA, SVCB, HTTPS or TYPEn.
+                """, valueName: "address|type"))
+        var type: String
+        @Argument(parsing: .remaining, help: "The record data, in zone file format.")
+        var data: [String] = []
+        @Option(name: .long, help: "Set the record's TTL in seconds. (default: 20)") var ttl:
+            UInt32?
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func validate() throws {
+            if data.isEmpty, IPAddress(type) == nil {
+                throw ValidationError(
+                    "\(quoted(type)) is not an IP address; specify an address, or a record "
+                        + "type and its data: `dns add \(name) CNAME alpha`")
+            }
+        }
+
+        func run() async throws {
+            let addresses = ([type] + data).compactMap { IPAddress($0) }
+            let wanted =
+                addresses.count == data.count + 1
+                ? addresses.map { ($0.isIPv4 ? "A" : "AAAA", "\($0)") }
+                : [(type, recordText(type, data))]
+            let client = try node.client()
+            var records: [NameRecordModel] = []
+            for (type, text) in wanted {
+                records = try await client.ask(
+                    PublishRecord(name: name, type: type, data: text, ttl: ttl))
+            }
+            try output.show(records) { recordTable(records) }
+            warn(about: records)
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rm", abstract: "Delete DNS records that this node published.")
+
+        @Argument(help: "The record's name, as it was published.") var name: String
+        @Argument(help: "Delete only records of this type.") var type: String?
+        @Argument(parsing: .remaining, help: "Delete only the record with this data.")
+        var data: [String] = []
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let wanted = type.flatMap { self.data.isEmpty ? nil : recordText($0, self.data) }
+            let records = try await node.ask(WithdrawRecord(name, type: type, data: wanted))
+            try output.show(records) {
+                "deleted: " + counted(records.count, "record")
+            }
+        }
+    }
+
+    struct Counters: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "counters",
+            abstract: "Show the DNS server's query statistics since it started.")
+
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let counters = try await node.ask(ShowNameCounters())
+            try output.show(counters) {
+                table(
+                    ["WHAT", "NUMBER"],
+                    [
+                        ("queries", counters.queries), ("over TCP", counters.streamQueries),
+                        ("from the zone", counters.ownAnswers),
+                        ("from the cache", counters.cacheHits),
+                        ("stale", counters.staleAnswers),
+                        ("sent upstream", counters.upstreamQueries),
+                        ("upstream hedges", counters.hedges),
+                        ("upstream prefetches", counters.prefetches),
+                        ("filtered", counters.filteredReplies), ("failed", counters.failures),
+                        ("rejected", counters.rejected), ("rate limited", counters.rateLimited),
+                        ("ignored", counters.dropped),
+                    ].map { [$0.0, "\($0.1)"] }
+                        + [["upstreams", counters.upstreams.joined(separator: ", ")]])
+            }
+        }
+    }
+}
+
+/// The words of the command line as a record's text. The shell has taken the quotation marks of
+/// texts with blanks away.
+private func recordText(_ type: String, _ words: [String]) -> String {
+    let holdsTexts = ["TXT", "CAA", "NAPTR"].contains(type.uppercased())
+    return words.map { holdsTexts && !$0.hasPrefix("\"") ? quotedForZone($0) : $0 }
+        .joined(separator: " ")
+}
+
+/// In the quotation marks of the presentation format, if it needs them.
+func quotedForZone(_ text: String) -> String {
+    guard text.isEmpty || text.contains(where: { $0 == " " || $0 == "\t" || $0 == "\"" }) else {
+        return text
+    }
+    let escaped = text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"")
+    return "\"\(escaped)\""
+}
+
+/// Says on standard error which records lead nowhere.
+private func warn(about records: [NameRecordModel]) {
+    for warning in records.compactMap(\.warning) { printError("warning: \(warning.printable)") }
+}
+
+func recordTable(_ records: [NameRecordModel]) -> String {
+    table(
+        ["NAME", "TTL", "TYPE", "OWNER", "SERVED", "DATA"],
+        records.map {
+            [$0.name, "\($0.ttl)", $0.type, shortID($0.owner), $0.served ? "yes" : "no", $0.data]
+        })
+}

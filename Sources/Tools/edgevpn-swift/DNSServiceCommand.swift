@@ -1,0 +1,93 @@
+import ArgumentParser
+import Operations
+import ProcessSupport
+
+/// Services that browsers find (DNS-SD, RFC 6763).
+struct DNSServiceCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "service", abstract: "Manage services for DNS service discovery (DNS-SD).",
+        subcommands: [Add.self, Remove.self])
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "add", abstract: "Publish a DNS-SD service from this node.")
+
+        @OptionGroup var service: ServiceOptions
+        @Argument(help: "The port that the service listens on.") var port: UInt16
+        @Option(name: .long, help: "Add a KEY=VALUE pair to the TXT record. Can be repeated.")
+        var text: [String] =
+            []
+        @Option(name: .long, help: "Set the host that runs the service. (default: this machine)")
+        var host: String?
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let client = try node.client()
+            let own = try await client.ask(ShowStatus()).node.hostname
+            let instance = service.instance(own)
+            let texts = text.isEmpty ? "\"\"" : text.map(quotedForZone).joined(separator: " ")
+            var records: [NameRecordModel] = []
+            for (name, type, data) in [
+                (instance, "SRV", "0 0 \(port) \(host ?? own)"), (instance, "TXT", texts),
+                (service.type, "PTR", instance),
+            ] {
+                records += try await client.ask(PublishRecord(name: name, type: type, data: data))
+                    .filter { $0.type == type }
+            }
+            try output.show(records) { recordTable(records) }
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rm", abstract: "Delete a DNS-SD service that this node published.")
+
+        @OptionGroup var service: ServiceOptions
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let client = try node.client()
+            let instance = service.instance(try await client.ask(ShowStatus()).node.hostname)
+            let records =
+                try await client.ask(WithdrawRecord(service.type, type: "PTR", data: instance))
+                + client.ask(WithdrawRecord(instance))
+            try output.show(records) { "deleted: " + counted(records.count, "record") }
+        }
+    }
+}
+
+/// Which service is meant.
+struct ServiceOptions: ParsableArguments {
+    @Argument(help: "The service type, for example _http._tcp.") var type: String
+    @Option(name: .long, help: "Set the service's display name. (default: this node's hostname)")
+    var name: String?
+
+    func validate() throws {
+        let parts = type.split(separator: ".", omittingEmptySubsequences: false)
+        guard parts.count == 2, parts[0].hasPrefix("_"), parts[0].count > 1,
+            ["_tcp", "_udp"].contains(parts[1].lowercased())
+        else {
+            throw ValidationError("\(type) is not a service type; use _NAME._tcp or _NAME._udp")
+        }
+        if let name, !(1...63).contains(name.utf8.count) {
+            throw ValidationError("a service name must be 1 to 63 bytes long")
+        }
+    }
+
+    /// The name of the instance, with everything escaped that would not be one label.
+    func instance(_ hostname: String) -> String {
+        let label = (name ?? hostname).utf8.reduce(into: "") { text, byte in
+            switch byte {
+            case UInt8(ascii: "."), UInt8(ascii: "\\"), UInt8(ascii: "\""):
+                text += "\\\(Character(Unicode.Scalar(byte)))"
+            case 0x21...0x7E: text.unicodeScalars.append(Unicode.Scalar(byte))
+            default:
+                let digits = String(byte)
+                text += "\\" + String(repeating: "0", count: 3 - digits.count) + digits
+            }
+        }
+        return "\(label).\(type)"
+    }
+}

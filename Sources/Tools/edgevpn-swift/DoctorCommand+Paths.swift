@@ -1,0 +1,134 @@
+import HTTPAPI
+import Operations
+import ProcessSupport
+
+/// How the node gets through to the others, and what stands in its way.
+struct PathsSection: DoctorSection {
+    func examine(_ client: APIClient?) async -> [DoctorFinding] {
+        guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }
+        var findings = [nat(status)]
+        if let gateway = gateway(status) { findings.append(gateway) }
+        findings += reach(status)
+        for other in status.peers where other.state == .alive { findings.append(peer(other)) }
+        if let segmentation = segmentation(status) { findings.append(segmentation) }
+        return findings
+    }
+
+    /// Whether joined datagrams are lost on the way out of this machine.
+    private func segmentation(_ status: StatusModel) -> DoctorFinding? {
+        let peers = status.peers.filter { $0.refusesJoined == true }
+        guard !peers.isEmpty else { return nil }
+        let names = peers.map { $0.hostname ?? shortID($0.id) }.joined(separator: ", ")
+        return finding(
+            .note,
+            "UDP segmentation offload (UDP_SEGMENT) is off for \(names), because this machine's "
+                + "kernel or network card corrupts such packets",
+            fix: "to restore full throughput, upgrade the kernel or run `ethtool -K INTERFACE "
+                + "tx-udp-segmentation off` for the outgoing interface")
+    }
+
+    private func nat(_ status: StatusModel) -> DoctorFinding {
+        let seen = status.node.observed.map {
+            "; external address: \($0.joined(separator: ", "))"
+        }
+        switch status.node.nat {
+        case nil:
+            return finding(
+                .note,
+                "NAT type unknown: too few peers on other networks have responded"
+                    + (seen ?? ""))
+        case "none": return finding(.good, "this machine is not behind a NAT" + (seen ?? ""))
+        case let nat? where nat.hasPrefix("symmetric"):
+            return finding(
+                .note, "the NAT maps each connection to a different port (\(nat))" + (seen ?? ""),
+                fix: "traffic to peers behind such NATs stays relayed; enable UPnP, NAT-PMP "
+                    + "or PCP on the router, forward \(port(status)) to this machine, or set "
+                    + "--birthday-punching on for both nodes")
+        case let nat?: return finding(.good, "the NAT allows hole punching (\(nat))" + (seen ?? ""))
+        }
+    }
+
+    private func gateway(_ status: StatusModel) -> DoctorFinding? {
+        if let mapped = status.node.mapped {
+            return finding(
+                .good,
+                "the gateway forwards \(mapped) to this node "
+                    + "(\(status.node.mappedBy ?? "port mapping"))")
+        }
+        guard status.node.nat != "none" else { return nil }
+        return finding(.note, "no port mapping on the gateway (--port-mapping auto requests one)")
+    }
+
+    /// Whether UDP goes through at all.
+    private func reach(_ status: StatusModel) -> [DoctorFinding] {
+        let alive = status.peers.filter { $0.path != nil && $0.state == .alive }
+        if status.peers.isEmpty {
+            return [
+                // The first machine of a mesh is well.
+                finding(
+                    .note, "no peers discovered",
+                    fix:
+                        "set --peer to the HOST:PORT of a running member, or use --dht or "
+                        + "multicast discovery; allow outbound traffic from \(port(status))")
+            ]
+        }
+        let streams = alive.filter { $0.via != nil }
+        let direct = alive.filter { $0.path == .direct && $0.via == nil }
+        if alive.isEmpty {
+            return [
+                finding(
+                    .problem, "no peer responds over UDP or TCP",
+                    fix: "check that the other nodes are running and that this network allows "
+                        + "outbound traffic from \(port(status))")
+            ]
+        }
+        guard direct.isEmpty, !streams.isEmpty else { return [] }
+        let names = streams.map { $0.hostname ?? shortID($0.id) }.joined(separator: ", ")
+        return [
+            finding(
+                .note, "this network blocks UDP; traffic uses TCP through \(names)",
+                fix: "allow outbound UDP (any port) for direct connections; TCP is slower on "
+                    + "lossy links")
+        ]
+    }
+
+    private func peer(_ peer: PeerModel) -> DoctorFinding {
+        let name = peer.hostname ?? shortID(peer.id)
+        let speed = peer.rttMs.map { ", \(rounded($0, 1)) ms" } ?? ""
+        var others = peer.ways ?? []
+        let used = others.firstIndex { $0.address == peer.endpoint ?? "relayed" }
+        if let used { others.remove(at: used) }
+        let relays = others.count { $0.address == "relayed" }
+        var spares = others.map(\.address).filter { $0 != "relayed" }
+        if relays > 0 { spares.append(counted(relays, "relay")) }
+        let rest = spares.isEmpty ? "" : "; other paths: " + spares.joined(separator: ", ")
+        let why = peer.pathReason.map { " (\($0))" } ?? ""
+        switch (peer.path, peer.via) {
+        case (.direct?, nil):
+            return finding(
+                .good, "\(name) is direct at \(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
+        case (.direct?, let via?):
+            return finding(
+                .note,
+                "\(name) is connected over \(via.uppercased()) at "
+                    + "\(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
+        case (.relay?, _):
+            let tried = (peer.candidates ?? []).prefix(4).joined(separator: ", ")
+            return finding(
+                .note,
+                "\(name) is relayed through \(peer.relay ?? "a relay")\(speed)\(why)\(rest)"
+                    + (tried.isEmpty ? "" : "; no response from \(tried)"))
+        case (nil, _): return finding(.note, "\(name) has not responded")
+        }
+    }
+
+    private func port(_ status: StatusModel) -> String {
+        status.node.port.map { "UDP port \($0)" } ?? "the node's UDP port"
+    }
+
+    private func finding(_ level: DoctorFinding.Level, _ text: String, fix: String? = nil)
+        -> DoctorFinding
+    {
+        DoctorFinding(section: "paths", level: level, text: text, fix: fix)
+    }
+}

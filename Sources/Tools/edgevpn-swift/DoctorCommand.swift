@@ -1,0 +1,93 @@
+import ArgumentParser
+import HTTPAPI
+import Operations
+import ProcessSupport
+
+/// Looks at this machine and its node, and explains what it sees. Each section is a file of its own.
+struct DoctorCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "doctor",
+        abstract: "Diagnose problems with this machine and its node, and suggest fixes.",
+        discussion:
+            "Problems are listed first. Suggested commands appear between backticks, ready to "
+            + "paste. Exits with status 1 if there is a problem, for example if the node is "
+            + "not running.")
+
+    @OptionGroup var node: NodeOptions
+    @OptionGroup var output: OutputOptions
+
+    /// In the order in which they are shown.
+    private static let sections: [any DoctorSection] = [
+        PathsSection(), RoutesSection(), ExitSection(), PodsSection(), GuestsSection(),
+        ProxySection(), ExposedSection(), PacketsSection(), NamesSection(), DHTSection(),
+        ClusterSection(), EtcdSection(),
+    ]
+
+    func run() async throws {
+        let client = try node.client(timeout: .seconds(3))
+        var findings: [DoctorFinding] = []
+        var hostname = machineHostname()
+        var isThere = false
+        // Sections in which the host contradicts what the node intends.
+        var broken: Set<String> = []
+        do throws(APIClientFailure) {
+            let status = try await client.ask(ShowStatus())
+            let host = status.host ?? []
+            isThere = true
+            hostname = status.node.hostname
+            findings = (status.node.warnings ?? []).filter { !host.map(\.warning).contains($0) }
+                .map { DoctorFinding(section: "node", level: .problem, text: $0) }
+            findings += host.map {
+                DoctorFinding(
+                    section: $0.subject, level: $0.isProblem ? .problem : .note, text: $0.text,
+                    fix: $0.fix)
+            }
+            broken = Set(host.filter(\.isProblem).map(\.subject))
+        } catch {
+            let (text, fix) = error.words
+            findings = [DoctorFinding(section: "node", level: .problem, text: text, fix: fix)]
+        }
+        for section in DoctorCommand.sections {
+            findings += await section.examine(isThere ? client : nil).filter {
+                $0.level != .good || !broken.contains($0.section)
+            }
+        }
+        let problems = findings.filter { $0.level == .problem }
+        findings = problems + findings.filter { $0.level != .problem }
+        try output.show(findings, isProse: true) {
+            let verdict =
+                problems.isEmpty
+                ? "\(hostname) is healthy" : "\(hostname) has \(counted(problems.count, "problem"))"
+            return (["\(verdict):"] + findings.map(\.line)).joined(separator: "\n")
+        }
+        if !problems.isEmpty { exitProgram(.operatingFailure) }
+    }
+}
+
+/// One subject that the doctor knows about.
+protocol DoctorSection: Sendable {
+    /// - Parameter client: reaches the node; `nil` when none answers.
+    func examine(_ client: APIClient?) async -> [DoctorFinding]
+}
+
+/// One sentence about the machine, and what to do about it.
+struct DoctorFinding: Encodable, Sendable {
+    enum Level: String, Encodable, Sendable {
+        case good, note, problem
+    }
+
+    var section: String
+    var level: Level
+    var text: String
+    var fix: String?
+
+    var line: String {
+        let mark =
+            switch level {
+            case .good: "ok     "
+            case .note: "note   "
+            case .problem: "PROBLEM"
+            }
+        return "\(mark)  \(section): \(text)" + (fix.map { "\n         \($0)" } ?? "")
+    }
+}

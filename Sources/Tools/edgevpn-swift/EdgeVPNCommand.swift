@@ -1,0 +1,106 @@
+import ArgumentParser
+import ClusterHost
+import Daemon
+import Glibc
+import HTTPAPI
+import HostNetwork
+import LinuxIO
+import MeshNode
+import ProcessSupport
+import Runtime
+
+/// The program: one file per subcommand beside this one.
+struct EdgeVPNCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "edgevpn-swift",
+        abstract: "A peer-to-peer mesh VPN that bootstraps a cluster from one token.",
+        discussion: """
+            Create a token once, copy it to every machine, and start a node on each:
+
+              edgevpn-swift token new --nodes 3 > token
+              sudo edgevpn-swift up --token-file token --cluster etcd
+
+            Then check the result:
+
+              sudo edgevpn-swift status
+
+            Exit codes: 0 success, 1 operating failure, 2 usage error, 3 refused for safety.
+            """,
+        version: "\(productVersion) (protocol release \(ProtocolRelease.current.rawValue))",
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Get started",
+                subcommands: [
+                    DemoCommand.self, TokenCommand.self, PairCommand.self, UpCommand.self,
+                    InstallCommand.self, UninstallCommand.self,
+                ]),
+            CommandGroup(
+                name: "Inspect",
+                subcommands: [
+                    StatusCommand.self, PeersCommand.self, PingCommand.self, DoctorCommand.self,
+                    IdentityCommand.self,
+                ]),
+            CommandGroup(
+                name: "Network",
+                subcommands: [
+                    DNSCommand.self, ExposeCommand.self, ExitCommand.self, GuestCommand.self,
+                    WithdrawCommand.self,
+                ]),
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    ClusterCommand.self, ElectCommand.self, LockCommand.self, WaitForCommand.self,
+                ]),
+            CommandGroup(
+                name: "Advanced",
+                subcommands: [LedgerCommand.self, TunnelCommand.self, SimulateCommand.self]),
+        ])
+}
+
+@main
+enum Program {
+    /// Runs the command that the arguments name and turns its outcome into an exit code.
+    static func main() async {
+        if CommandLine.arguments.dropFirst().first == supervisorArgument {
+            exit(superviseDatastore(CommandLine.arguments))
+        }
+        if CommandLine.arguments.dropFirst().first == ResolverIntegration.guardArgument {
+            exit(ResolverIntegration.runGuard(Array(CommandLine.arguments.dropFirst(2))))
+        }
+        if CommandLine.arguments.dropFirst().first == PersistentDevice.guardArgument {
+            exit(PersistentDevice.runGuard(Array(CommandLine.arguments.dropFirst(2))))
+        }
+        if CommandLine.arguments.dropFirst().first == HostCleanup.guardArgument {
+            exit(HostCleanup.runGuard(Array(CommandLine.arguments.dropFirst(2))))
+        }
+        CoreFiles.forbid()
+        if KairosProvider.isCalled(CommandLine.arguments.first ?? "") {
+            exitProgram(KairosProvider.run(Array(CommandLine.arguments.dropFirst())))
+        }
+        HostResolver.prepareProcess()
+        let input = ProcessInput.current
+        if input.hadTokenArgument {
+            printError(
+                "warning: other users can read a token on the command line; use --token-file")
+        }
+        do {
+            let arguments = protectingDashedValues(EdgeVPNCompatibility.arguments(input))
+            try checkSubcommands(in: arguments)
+            var command = try EdgeVPNCommand.parseAsRoot(arguments)
+            if var asynchronous = command as? any AsyncParsableCommand {
+                try await asynchronous.run()
+            } else {
+                try command.run()
+            }
+        } catch let failure as CommandFailure {
+            exitProgram(failure)
+        } catch let failure as APIClientFailure {
+            exitProgram(CommandFailure(failure))
+        } catch {
+            let isHelp = EdgeVPNCommand.exitCode(for: error).isSuccess
+            let message = EdgeVPNCommand.fullMessage(for: error)
+            if isHelp { print(message) } else { printError(message) }
+            exitProgram(isHelp ? .done : .userMistake)
+        }
+    }
+}

@@ -1,0 +1,113 @@
+import ArgumentParser
+import ClusterPlan
+import Configuration
+import Operations
+import ProcessSupport
+
+struct ExposeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "expose",
+        abstract: "Make a service that listens on 127.0.0.1 reachable from the mesh.",
+        discussion: """
+            Members connect to the service at this node's DNS name. The port stays exposed until \
+            you remove it, even across restarts. A service that listens on all addresses is \
+            reachable without this command.
+
+            Examples:
+
+              edgevpn-swift expose tcp/8080       # members connect to port 8080
+              edgevpn-swift expose tcp/80=8080    # members connect to port 80
+              edgevpn-swift expose list
+              edgevpn-swift expose rm tcp/80
+            """,
+        subcommands: [Add.self, List.self, Remove.self], defaultSubcommand: Add.self)
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "add", abstract: "Expose a port. You can omit `add`.")
+
+        @Argument(
+            help: ArgumentHelp(
+                "tcp/PORT or udp/PORT. Append =PORT if the service listens on a different port.",
+                valueName: "port"))
+        var ports: [String]
+        @Flag(
+            name: .long,
+            help: """
+                Send the client's address to the service in a PROXY protocol version 1 header. \
+                Without it, all connections appear to come from 127.0.0.1.
+                """)
+        var proxyProtocol = false
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let wanted = try ports.map { text in
+                guard var port = ExposedPort(text) else {
+                    throw CommandFailure.mistake(
+                        "PORT", "\(quoted(text)) is not a valid port",
+                        fix:
+                            "use a value such as tcp/8080, or tcp/80=8080 to forward port "
+                            + "80 to 8080"
+                    )
+                }
+                port.announcesClients = proxyProtocol
+                return port
+            }
+            let client = try node.client()
+            var exposed: [ExposedPortModel] = []
+            for port in wanted { exposed.append(try await client.ask(ExposePort(port))) }
+            try output.show(exposed, isProse: true) {
+                exposed.map(describe).joined(separator: "\n")
+            }
+        }
+
+        private func describe(_ port: ExposedPortModel) -> String {
+            let place = "members reach it at \(port.address)"
+            let client = proxyProtocol ? "" : "; connections appear to come from 127.0.0.1"
+            return port.state == .open || port.state == .idle
+                ? "\(port.words); \(place)\(client)" : port.words
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List the exposed ports.")
+
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let ports = try await node.ask(ListExposedPorts())
+            try output.show(ports) {
+                table(
+                    ["PORT", "LEADS TO", "MEMBERS USE", "STATE"],
+                    ports.map {
+                        [
+                            "\($0.transport)/\($0.port)", "127.0.0.1:\($0.target)", $0.address,
+                            $0.state.rawValue,
+                        ]
+                    })
+            }
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rm", abstract: "Stop exposing a port and close its connections.")
+
+        @Argument(help: "The exposed port, for example tcp/80.") var port: String
+        @OptionGroup var node: NodeOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            guard let exposed = ExposedPort(port) else {
+                throw CommandFailure.mistake(
+                    "PORT", "\(quoted(port)) is not a valid port",
+                    fix: "use a value such as tcp/8080")
+            }
+            let answer = try await node.ask(RemoveExposedPort(exposed.port))
+            try output.show(answer) { "\(exposed.port.text) is no longer exposed" }
+        }
+    }
+}

@@ -1,0 +1,103 @@
+import ArgumentParser
+import Configuration
+import Operations
+import ProcessSupport
+
+/// Where a guest's app finds the machine that serves it.
+struct GuestEndpointOption: ParsableArguments {
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Set the address or DNS name that the app connects to. (default: the node's "
+                + "own address)",
+            valueName: "host[:port]"))
+    var endpoint: String?
+
+    /// Refuses what is no place on a network, before anything is changed.
+    func check() throws(CommandFailure) {
+        if let endpoint { _ = try place(endpoint, port: 1) }
+    }
+
+    /// `HOST:PORT`, with the port of the machine where the option has none.
+    func value(for access: GuestAccessModel) throws(CommandFailure) -> String {
+        let port = access.endpoints.first?.split(separator: ":").last.flatMap { UInt16($0) }
+        if let endpoint { return "\(try place(endpoint, port: port ?? 0))" }
+        guard let first = access.endpoints.first else {
+            throw .operating(
+                "no address of \(access.member) is known",
+                fix: "specify one with `--endpoint HOST:PORT`")
+        }
+        return first
+    }
+
+    private func place(_ text: String, port: UInt16) throws(CommandFailure) -> TunnelEndpoint {
+        guard let place = TunnelEndpoint(text, port: port) else {
+            throw .mistake(
+                "--endpoint", "\(text.prefix(80)) is not a valid endpoint",
+                fix: "use HOST:PORT, for example home.example.org:41641")
+        }
+        return place
+    }
+}
+
+/// A WireGuard configuration as stock apps read it.
+struct GuestConfiguration {
+    private let access: GuestAccessModel
+    private let endpoint: String
+
+    /// Every path carries it, and apps choose no more by themselves.
+    private static let mtu = 1_280
+    /// Seconds; routers forget silent flows after 30 and more.
+    private static let keepalive = 25
+
+    init(_ access: GuestAccessModel, endpoint: String) {
+        self.access = access
+        self.endpoint = endpoint
+    }
+
+    /// The file, with comments that say what it is.
+    func text(privateKey: String) -> String {
+        "# \(access.guest.name) in the mesh \(access.zone), via \(access.member)\n"
+            + exitComment + "[Interface]\n"
+            + lines(interface(privateKey), separator: " = ") + "\n" + peerSection + "\n"
+    }
+
+    /// The same with as few characters as possible.
+    func shortText(privateKey: String) -> String {
+        "[Interface]\n" + lines(interface(privateKey), separator: "=") + "[Peer]\n"
+            + lines(peer, separator: "=")
+    }
+
+    /// A comment line for a guest that may use an exit node; empty for other guests.
+    var exitComment: String {
+        guard access.guest.allowExit == true else { return "" }
+        return access.usesExit == true
+            ? "# exit allowed: Internet traffic goes through \(access.member)\n"
+            : "# exit allowed, but \(access.member) is not an exit node: Internet traffic bypasses the tunnel\n"
+    }
+
+    var peerSection: String { "[Peer]\n" + lines(peer, separator: " = ").dropLast() }
+
+    private func interface(_ privateKey: String) -> [(String, [String])] {
+        let addresses =
+            [access.guest.ipv4.map { "\($0)/32" }, "\(access.guest.ipv6)/128"].compactMap { $0 }
+        let names = access.nameServers.isEmpty ? [] : access.nameServers + [access.zone]
+        return [
+            ("PrivateKey", [privateKey]), ("Address", addresses), ("DNS", names),
+            ("MTU", ["\(GuestConfiguration.mtu)"]),
+        ]
+    }
+
+    private var peer: [(String, [String])] {
+        [
+            ("PublicKey", [access.publicKey]), ("AllowedIPs", access.networks),
+            ("Endpoint", [endpoint]), ("PersistentKeepalive", ["\(GuestConfiguration.keepalive)"]),
+        ]
+    }
+
+    private func lines(_ settings: [(String, [String])], separator: String) -> String {
+        let comma = separator == "=" ? "," : ", "
+        return settings.filter { !$0.1.isEmpty }
+            .map { "\($0.0)\(separator)\($0.1.joined(separator: comma))\n" }.joined()
+    }
+}

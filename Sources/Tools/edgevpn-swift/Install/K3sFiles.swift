@@ -1,0 +1,82 @@
+import ArgumentParser
+import ClusterHost
+import Glibc
+import ProcessSupport
+import Storage
+
+/// K3s' program and container images, for machines that cannot fetch them.
+struct K3sFiles: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Copy this K3s binary to /usr/local/bin/k3s.", valueName: "file"))
+    var k3s: String?
+    @Option(
+        help: ArgumentHelp(
+            "Install this archive of container images from a K3s release (k3s-airgap-images-*). "
+                + "Can be repeated.", valueName: "file"))
+    var k3sImages: [String] = []
+
+    /// One file, and where K3s looks for it.
+    struct Copy {
+        var file: String
+        var path: String
+        var mode: mode_t
+    }
+
+    /// - Parameter dataDirectory: K3s' own for its data; `nil` for the usual one.
+    func copies(dataDirectory: String?) -> [Copy] {
+        let images = (dataDirectory ?? K3sSettings.defaultDataDirectory) + "/agent/images"
+        let program = k3s.map { Copy(file: $0, path: "/usr/local/bin/k3s", mode: 0o755) }
+        return (program.map { [$0] } ?? [])
+            + k3sImages.map { file in
+                let name = file.split(separator: "/").last ?? ""
+                return Copy(file: file, path: "\(images)/\(name)", mode: 0o644)
+            }
+    }
+
+    /// What K3s unpacks from its directory of images.
+    private static let imageEndings = [
+        ".tar", ".tar.gz", ".tgz", ".tar.zst", ".tzst", ".tar.lz4", ".tar.bz2", ".tbz",
+    ]
+
+    /// - Throws: when a file is not what K3s can use on this machine.
+    func check() throws(CommandFailure) {
+        if let k3s {
+            let start = try K3sFiles.start(of: k3s, option: "--k3s")
+            let own = try K3sFiles.start(of: "/proc/self/exe", option: "--k3s")
+            // ELF's e_machine, as this program has it; a script runs on any machine.
+            let isOwnKind = start.starts(with: own.prefix(4)) && start[18..<20] == own[18..<20]
+            guard isOwnKind || start.starts(with: Array("#!".utf8)) else {
+                throw .mistake(
+                    "--k3s", "\(k3s) is not an executable for this machine's architecture",
+                    fix: "download the K3s binary for this architecture")
+            }
+        }
+        for file in k3sImages {
+            _ = try K3sFiles.start(of: file, option: "--k3s-images")
+            guard K3sFiles.imageEndings.contains(where: file.hasSuffix)
+            else {
+                throw .mistake(
+                    "--k3s-images",
+                    "K3s ignores \(file) without an archive extension such as .tar.zst",
+                    fix: "use the file name from the K3s release")
+            }
+        }
+    }
+
+    private static func start(of path: String, option: String) throws(CommandFailure) -> [UInt8] {
+        let file = open(path, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else {
+            throw .mistake(
+                option, "cannot read \(path): \(String(cString: strerror(errno)))",
+                fix: "specify a readable file")
+        }
+        defer { close(file) }
+        var bytes = [UInt8](repeating: 0, count: 64)
+        guard read(file, &bytes, bytes.count) == bytes.count else {
+            throw .mistake(
+                option, "\(path) is truncated or is not a file", fix: "download it again")
+        }
+        return bytes
+    }
+}

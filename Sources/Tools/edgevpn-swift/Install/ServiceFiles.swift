@@ -1,0 +1,129 @@
+import ProcessSupport
+
+extension Installation {
+    /// The unit of systemd 247 or later.
+    var systemdUnit: String {
+        """
+        # Runs the edgevpn-swift node. Set its options in \(InstalledService.configFile).
+
+        [Unit]
+        Description=edgevpn-swift peer-to-peer mesh VPN
+        Documentation=man:edgevpn-swift(1)
+        After=network.target
+        ConditionPathExists=\(InstalledService.tokenFile)
+        StartLimitIntervalSec=0
+
+        [Service]
+        Type=notify
+        ExecStart=\(program) up --config \(InstalledService.configFile)
+        LoadCredential=edgevpn-token:\(InstalledService.tokenFile)
+        StateDirectory=edgevpn
+        StateDirectoryMode=0700
+        WatchdogSec=2min
+        Restart=on-failure
+        RestartSec=2
+        # Restarting does not fix a configuration error (2) or a refusal for safety (3).
+        RestartPreventExitStatus=2 3
+
+        # The datastore keeps running while the node restarts, and a cleanup process outlives
+        # the node to undo its changes to this machine.
+        KillMode=process
+        OOMScoreAdjust=-900
+        OOMPolicy=continue
+
+        # K3s may run as a child process, and its containers inherit these limits.
+        Delegate=yes
+        LimitNOFILE=1048576
+        LimitNPROC=infinity
+        TasksMax=infinity
+
+        [Install]
+        WantedBy=multi-user.target
+
+        """
+    }
+
+    /// For machines that nobody has given a token yet, if somebody enables it.
+    var pairingUnit: String {
+        """
+        # Shows a pairing code on the console until this machine has a token.
+
+        [Unit]
+        Description=edgevpn-swift pairing code on the console
+        Documentation=man:edgevpn-swift(1)
+        After=network.target getty.target
+        ConditionFileNotEmpty=!\(InstalledService.tokenFile)
+        StartLimitIntervalSec=0
+
+        [Service]
+        Type=idle
+        ExecStart=\(program) pair --at-boot
+        Restart=on-failure
+        RestartSec=10
+        RestartPreventExitStatus=2 3
+
+        [Install]
+        WantedBy=multi-user.target
+
+        """
+    }
+
+    var openRCScript: String {
+        """
+        #!/sbin/openrc-run
+        # Runs the edgevpn-swift node. Set its options in \(InstalledService.configFile).
+
+        description="edgevpn-swift peer-to-peer mesh VPN"
+        supervisor=supervise-daemon
+        command=\(program)
+        command_args="up --config \(InstalledService.configFile) --token-file \(InstalledService.tokenFile)"
+        output_log=\(InstalledService.logFile)
+        error_log=\(InstalledService.logFile)
+        respawn_delay=2
+        respawn_max=0
+
+        depend() {
+            after localmount bootmisc net firewall
+        }
+
+        start_pre() {
+            if [ ! -s \(InstalledService.tokenFile) ]; then
+                eerror "\(InstalledService.tokenFile) is missing: save the mesh's token to that file"
+                return 1
+            fi
+            # Inherited by the node.
+            echo -900 >/proc/self/oom_score_adj || true
+        }
+
+        """
+    }
+
+    /// As ``pairingUnit``.
+    var pairingOpenRCScript: String {
+        """
+        #!/sbin/openrc-run
+        # Shows a pairing code on the console until this machine has a token.
+
+        description="edgevpn-swift pairing code on the console"
+        pidfile=/run/edgevpn-swift-pair.pid
+
+        depend() {
+            after *
+        }
+
+        start() {
+            [ ! -s \(InstalledService.tokenFile) ] || return 0
+            ebegin "Showing a pairing code on the console"
+            # Otherwise OpenRC reports the service as crashed once pairing has finished.
+            env -u RC_SVCNAME start-stop-daemon --start --background --make-pidfile \\
+                --pidfile "$pidfile" --exec \(program) -- pair --at-boot
+            eend $?
+        }
+
+        stop() {
+            start-stop-daemon --stop --pidfile "$pidfile" --exec \(program) || true
+        }
+
+        """
+    }
+}

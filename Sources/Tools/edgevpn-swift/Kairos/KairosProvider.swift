@@ -1,0 +1,207 @@
+import ClusterHost
+import ClusterPlan
+import Configuration
+import Daemon
+import Glibc
+import Kairos
+import LinuxIO
+import MeshNode
+import ProcessSupport
+
+/// The program as a provider of Kairos' agent: `/system/providers/agent-provider-edgevpn-swift` is a link to it.
+///
+/// At each boot the agent hands over the cloud-config that it has put together. The provider writes what that
+/// comes to into the files of the service `edgevpn-swift`, which lie in memory there, starts it and is done.
+enum KairosProvider {
+    /// What the agent looks for in its directories.
+    static let prefix = "agent-provider-"
+
+    /// Whether the program was started under such a name.
+    static func isCalled(_ program: String) -> Bool {
+        program.split(separator: "/").last?.hasPrefix(prefix) ?? false
+    }
+
+    /// Answers one event on standard output. Errors are part of an answer; the exit code is about the question.
+    static func run(_ arguments: [String]) -> CommandExit {
+        guard arguments.count == 1, let name = ProviderEventName(rawValue: arguments[0]) else {
+            printError("error: expected one argument, the name of a Kairos agent event")
+            return .userMistake
+        }
+        // The config and a token or two; the agent itself takes no larger files.
+        guard let input = try? readFile("/dev/stdin", limit: 1 << 22),
+            var event = ProviderEvent(json: input)
+        else {
+            printError("error: standard input does not contain a Kairos agent event")
+            return .userMistake
+        }
+        if let file = event.file {
+            guard let data = try? readFile(file, limit: 1 << 22) else {
+                printError("error: cannot read \(file)")
+                return .operatingFailure
+            }
+            event.data = String(decoding: data, as: UTF8.self)
+        }
+        write(bytes: answer(to: name, event).json, to: STDOUT_FILENO)
+        return .done
+    }
+
+    private static func answer(to name: ProviderEventName, _ event: ProviderEvent) -> ProviderAnswer
+    {
+        let hasK3s = locateProgram("k3s") != nil
+        if let answer = ProviderAnswer(
+            to: name, hasK3s: hasK3s, newToken: EdgeVPNCompatibility.newToken)
+        {
+            return answer
+        }
+        if name == .providerInfo { return versions() }
+        guard let config = event.cloudConfig else {
+            return ProviderAnswer(error: "the event contains no cloud-config")
+        }
+        do throws(CommandFailure) {
+            var answer = try bootstrap(config)
+            // The agent prints the state and discards the log (Kairos v4.2, agent/internal/bus/bus.go).
+            if !answer.log.isEmpty { answer.state += "\n" + answer.log.dropLast() }
+            return answer
+        } catch {
+            // The agent says itself that it is an error.
+            return ProviderAnswer(error: error.description.replacing("error: ", with: ""))
+        }
+    }
+
+    /// Which distribution of Kubernetes the image has.
+    private static func versions() -> ProviderAnswer {
+        for name in ["k3s", "k0s"] {
+            guard let program = locateProgram(name) else { continue }
+            let words = [program, name == "k3s" ? "--version" : "version"]
+            let output = ChildProgram.output(of: words, limit: 4_096) ?? ""
+            let version =
+                name == "k3s"
+                ? K3sVersion(output: output)?.text
+                : output.split(whereSeparator: \.isNewline).first.map(String.init)
+            return ProviderAnswer(provider: name, version: version ?? "")
+        }
+        return ProviderAnswer(state: "non-applicable")
+    }
+
+    // MARK: - Bootstrap
+
+    private static func bootstrap(_ config: CloudConfigFile) throws(CommandFailure)
+        -> ProviderAnswer
+    {
+        let input = try CloudConfigInput([config])
+        var log = input.settings.warnings.map { "warning: \($0)\n" }.joined()
+        guard input.boot == .installed else {
+            let what = input.boot == .recovery ? "recovery" : "installation"
+            return ProviderAnswer(
+                state:
+                    "this system booted in \(what) mode: no service is started, and this machine "
+                    + "does not vote",
+                log: log)
+        }
+        let settings = input.settings
+        guard settings.token != nil || settings.plainK3s != nil || settings.plainK0s != nil else {
+            return ProviderAnswer(
+                state: "the cloud-config enables neither a mesh nor Kubernetes", log: log)
+        }
+        try refuseRivals()
+        log += runBootStage()
+        var started: [String] = []
+        do throws(HostFailure) {
+            try input.storeK3sSettings(directory: nil)
+            try input.storeK0sSettings()
+            try input.storeStageHooks()
+            if let role = settings.plainK3s {
+                try K3sRoleSettings().choose(DatastoreRole(role))
+                started.append(role == .server ? "k3s" : "k3s-agent")
+            }
+            if let role = settings.plainK0s {
+                try K0sRoleSettings().configureService(DatastoreRole(role))
+                ServiceManager.present?.reload()
+                started.append(K0sRoleSettings.unit(DatastoreRole(role)))
+            }
+        } catch {
+            throw .operating("\(error)", fix: "fix that error, then start again")
+        }
+        for unit in started { try KairosServices.start(unit, isChanged: false) }
+        if let token = input.settings.token {
+            let files = NodeServiceFiles(token: token, presets: input.settings.options)
+            try KairosServices.start(InstalledService.name, isChanged: try files.write())
+            started.append(InstalledService.name)
+        }
+        return ProviderAnswer(state: "started: \(started.joined(separator: ", "))", log: log)
+    }
+
+    /// Runs what provider-kairos runs at each boot before it starts anything (internal/provider/bootstrap.go).
+    ///
+    /// - Returns: a warning line for each command that failed. A failure does not stop the bootstrap.
+    private static func runBootStage() -> String {
+        let commands = [
+            [BootstrapStages.agent, "run-stage", "kairos-agent.bootstrap"],
+            ["/usr/bin/kairos-agent.bootstrap.hook"],
+        ]
+        return commands.map { words in
+            guard let program = locateProgram(words[0]),
+                (try? ChildProgram.run([program] + words.dropFirst())) != 0
+            else { return "" }
+            return "warning: `\(words.joined(separator: " "))` failed\n"
+        }.joined()
+    }
+
+    /// Kairos' own provider gets the same events and would bring up a second mesh and a second cluster.
+    private static func refuseRivals() throws(CommandFailure) {
+        for directory in ["/system/providers", "/usr/local/system/providers"] {
+            let rival = "\(directory)/agent-provider-kairos"
+            guard access(rival, F_OK) != 0 else {
+                throw .refused(
+                    "\(rival) would bootstrap a second cluster", fix: "remove it from the image")
+            }
+        }
+    }
+}
+
+extension ProviderAnswer {
+    fileprivate init(provider: String, version: String) {
+        self.init(state: "success", data: #"{"provider":"\#(provider)","version":"\#(version)"}"#)
+    }
+}
+
+/// What the service `edgevpn-swift` reads when it starts.
+private struct NodeServiceFiles {
+    private static let mark = "# From the cloud-config, at each boot."
+    private let token: String
+    private let options: String
+
+    init(token: NetworkToken, presets: [NodeOption: Setting]) {
+        var given = presets.mapValues(\.values)
+        // The service keeps its state on the disk that upgrades leave alone.
+        if given[.stateDirectory] == nil { given[.stateDirectory] = ["/usr/local/.edgevpn"] }
+        self.token = token.text + "\n"
+        options = Self.mark + "\n" + NodeOptionsFile.text(given)
+    }
+
+    /// - Returns: whether anything changed.
+    func write() throws(CommandFailure) -> Bool {
+        let known = (try? readFile(InstalledService.configFile, limit: 65_536)).map {
+            String(decoding: $0, as: UTF8.self)
+        }
+        // A package brings a file in which every option is a comment.
+        let isFree = known.map { text in
+            text.hasPrefix(Self.mark)
+                || text.split(separator: "\n").allSatisfy { $0.hasPrefix("#") }
+        }
+        guard isFree ?? true else {
+            throw .refused(
+                "\(InstalledService.configFile) already sets options",
+                fix: "move them to p2p.vpn.env in the cloud-config, and remove the file")
+        }
+        do throws(HostFailure) {
+            let changes = [
+                try updateFile(InstalledService.tokenFile, Array(token.utf8)),
+                try updateFile(InstalledService.configFile, Array(options.utf8)),
+            ]
+            return changes.contains(true)
+        } catch {
+            throw .operating("\(error)", fix: "fix that error, then start again")
+        }
+    }
+}

@@ -1,0 +1,28 @@
+import Daemon
+import LinuxIO
+import ProcessSupport
+
+/// Services that an image brings, at the time when the agent starts providers: nobody waits for them, since
+/// others of the same boot may have to come first.
+enum KairosServices {
+    /// Starts a service, or starts it anew where what it reads has changed.
+    static func start(_ name: String, isChanged: Bool) throws(CommandFailure) {
+        let words: [String]
+        switch ServiceManager.present {
+        case .systemd:
+            words = ["systemctl", "--no-block", isChanged ? "restart" : "start", name]
+        case .openRC:
+            words =
+                ["rc-service"] + (isChanged ? [name, "restart"] : ["--ifstopped", name, "start"])
+        case nil:
+            throw .operating(
+                "neither systemd nor OpenRC is running", fix: "run `edgevpn-swift up` manually")
+        }
+        let program = ChildProgram.find(words[0]) ?? words[0]
+        guard (try? ChildProgram.run([program] + words.dropFirst())) == 0 else {
+            throw .operating(
+                "`\(words.joined(separator: " "))` failed",
+                fix: "check that the image includes the \(name) service")
+        }
+    }
+}

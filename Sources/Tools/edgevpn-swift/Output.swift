@@ -1,0 +1,52 @@
+import ArgumentParser
+import Configuration
+import Daemon
+import Glibc
+import HTTPAPI
+import MeshNode
+import ProcessSupport
+
+/// `--json`, on every command that prints.
+struct OutputOptions: ParsableArguments {
+    @Flag(name: .long, help: "Print JSON instead of text.")
+    var json = false
+
+    /// Prints `value` as JSON, or the text that `text` makes of it.
+    ///
+    /// - Parameter isProse: whether the text has sentences, which are broken for a terminal.
+    func show(_ value: some Encodable, isProse: Bool = false, text: () -> String) throws {
+        if json {
+            write(bytes: try encodeJSON(value, pretty: true) + [10], to: STDOUT_FILENO)
+        } else {
+            let shown = isProse ? forReader(text(), on: STDOUT_FILENO) : text()
+            if !shown.isEmpty { write(bytes: Array("\(shown)\n".utf8), to: STDOUT_FILENO) }
+        }
+    }
+}
+
+/// `--api`, on every command that talks to a running node.
+struct NodeOptions: ParsableArguments {
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Connect to the node's API at unix:PATH or ADDRESS:PORT. You can also set EDGEVPN_API.",
+            valueName: "address"))
+    var api: String?
+
+    /// A client for the node that the user means.
+    func client(timeout: Duration = .seconds(10)) throws -> APIClient {
+        let fromEnvironment = getenv("EDGEVPN_API").map { String(cString: $0) } ?? ""
+        let path = api == nil ? "EDGEVPN_API" : "--api"
+        let text = api ?? (fromEnvironment.isEmpty ? "\(UsualAPI.ofClient)" : fromEnvironment)
+        guard let address = APIAddress(text) else {
+            throw CommandFailure.mistake(
+                path, "this is not a valid API address", fix: "use unix:/PATH or ADDRESS:PORT")
+        }
+        return APIClient(address, timeout: timeout, bearer: try APIToken.forClient(of: address))
+    }
+
+    /// Has the node that the user means perform an operation.
+    func ask<Action: Operation>(_ operation: Action) async throws -> Action.Answer {
+        try await client().ask(operation)
+    }
+}

@@ -1,0 +1,256 @@
+import ArgumentParser
+import Cryptography
+import Daemon
+import Glibc
+import HostNetwork
+import LinuxIO
+import MeshBase
+import Pairing
+import ProcessSupport
+import Runtime
+
+struct PairCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "pair",
+        abstract: "Send the token to a new machine with a pairing code.",
+        discussion: """
+            Run `pair` on the new machine to show a code. Then run `pair accept CODE` on a member \
+            on the same local network to send the token and the mesh-wide options.
+            """,
+        subcommands: [PairWaitCommand.self, PairAcceptCommand.self],
+        defaultSubcommand: PairWaitCommand.self)
+}
+
+/// The new machine's side.
+struct PairWaitCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "wait",
+        abstract: "Show a pairing code on a new machine and wait for the token.")
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Save the token to this file.", valueName: "file"))
+    var tokenFile = InstalledService.tokenFile
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Save the options to this file.", valueName: "file"))
+    var config = InstalledService.configFile
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Keep the code valid for this many minutes, from 1 to 1440.", valueName: "minutes"))
+    var validFor = 10
+
+    @Flag(
+        name: .long,
+        help: "Show codes on the console until pairing succeeds. For use in a service.")
+    var atBoot = false
+
+    func run() throws {
+        guard (1...1440).contains(validFor) else {
+            throw CommandFailure.mistake(
+                "--valid-for", "\(validFor) is out of range",
+                fix: "use 1 to 1440 minutes")
+        }
+        let files = PairedFiles(token: tokenFile, options: config)
+        try files.check()
+        let network: PairingNetwork
+        do throws(SystemCallError) {
+            network = try PairingNetwork(port: PairingNetwork.port)
+        } catch {
+            throw CommandFailure.operating(
+                "\(error)", fix: "stop the process that uses the port, such as another `pair`")
+        }
+        Interruption.watch()
+        if atBoot {
+            pause(until: SystemClock.boot() + Self.loginDelay, network)
+            openConsole()
+        }
+        let firewall = openFirewall()
+        let end = showCodes(network, files)
+        firewall?.stop()
+        Interruption.unwatch()
+        if let end { try finish(end, files) }
+    }
+
+    /// A login prompt clears the screen when it comes up, as one of the last things at boot.
+    private static let loginDelay = Duration.seconds(3)
+
+    private func pause(until end: BootInstant, _ network: PairingNetwork) {
+        while SystemClock.boot() < end, Interruption.signal == nil { _ = network.wait(until: end) }
+    }
+
+    /// Sends to the console what is written from now on. A terminal that is hung up, as logins do, has to be
+    /// opened anew.
+    private func openConsole() {
+        let console = open("/dev/console", O_WRONLY | O_NOCTTY | O_CLOEXEC)
+        guard console >= 0 else { return }
+        for file in [STDOUT_FILENO, STDERR_FILENO] { dup2(console, file) }
+        close(console)
+    }
+
+    /// Lets members in while the machine is to be found.
+    private func openFirewall() -> HostReconciler? {
+        let port = PairingNetwork.port
+        let firewall = try? HostReconciler(HostIntent(openingPort: port))
+        guard let status = try? firewall?.start(cleansUpAfterCrash: false) else { return nil }
+        if let failure = status.failures.first {
+            let commands = HostFirewall.read()?.remedies(for: .input(toUDPPort: port)) ?? []
+            say(
+                "warning: the firewall blocks pairing: \(failure.text); "
+                    + "run `\(commands.joined(separator: "; "))`")
+        } else if status.hasOpenings {
+            say("opened UDP port \(port) in the firewall until pairing ends")
+        }
+        try? firewall?.watch()
+        return firewall
+    }
+
+    /// - Returns: how the last code ended; `nil` when a signal did it.
+    private func showCodes(_ network: PairingNetwork, _ files: PairedFiles) -> EnrolleeEnd? {
+        var random = SystemRandom.generator()
+        while true {
+            let key = SigningKey(seed: SecretBytes(SystemRandom.bytes32()))
+            let code = PairingCode(key: key.publicKey, random: &random)
+            let validity = Duration.seconds(60 * validFor)
+            let expiry = SystemClock.boot() + validity
+            var enrollee = Enrollee(
+                code: code, key: key, host: kernelHostname(), validity: validity,
+                at: SystemClock.boot())
+            show(code)
+            let end = wait(network, &enrollee, &random, files)
+            guard atBoot, end == .expired || end == .guessesUsedUp, !files.hasToken else {
+                return end
+            }
+            // Whoever guesses gets no more tries for it.
+            pause(until: expiry, network)
+            openConsole()
+        }
+    }
+
+    private func show(_ code: PairingCode) {
+        let isConsole = isatty(STDOUT_FILENO) == 1
+        let picture = isConsole ? QRPicture(code.long)?.text : nil
+        say(
+            (picture ?? "")
+                + """
+                On a member of the mesh:  edgevpn-swift pair accept \(code.short)
+                \(picture == nil
+                    ? "or use the long code to skip comparing words:\n  \(code.long)"
+                    : "or scan the QR code and pass its text to skip comparing words.")
+                The code is valid for \(counted(validFor, "minute")).
+                """)
+    }
+
+    /// Answers members until one has delivered, time or guesses have run out, or a signal comes.
+    private func wait(
+        _ network: PairingNetwork, _ enrollee: inout Enrollee, _ random: inout SeededGenerator,
+        _ files: PairedFiles
+    ) -> EnrolleeEnd? {
+        while Interruption.signal == nil {
+            // An interface may have come up since.
+            network.joinGroups()
+            var actions: [EnrolleeAction] = []
+            for datagram in network.wait(until: enrollee.deadline).datagrams {
+                enrollee.receive(
+                    datagram.bytes, from: datagram.source, at: SystemClock.boot(),
+                    random: &random, into: &actions)
+            }
+            enrollee.timeout(at: SystemClock.boot(), into: &actions)
+            while !actions.isEmpty {
+                switch actions.removeFirst() {
+                case .send(let bytes, let address): network.send(bytes, to: address)
+                case .show(let news): say(news.text)
+                case .store(let package, let member):
+                    var problem: String?
+                    do throws(ReadFailure) {
+                        try files.store(package, from: member.ip)
+                    } catch {
+                        problem = error.reason
+                    }
+                    if problem == nil { say("saved the token and the options") }
+                    enrollee.stored(problem: problem, at: SystemClock.boot(), into: &actions)
+                case .end(let end): return end
+                }
+            }
+        }
+        return nil
+    }
+
+    private func finish(_ end: EnrolleeEnd, _ files: PairedFiles) throws(CommandFailure) {
+        switch end {
+        case .paired: break
+        case .storingFailed(let reason):
+            throw .operating("nothing was saved: \(reason)", fix: "fix that error, then pair again")
+        case .expired:
+            throw .operating("the code expired", fix: "run `pair` again for a new code")
+        case .guessesUsedUp:
+            throw .operating(
+                "too many wrong codes were tried, by mistake or by an attacker",
+                fix: "run `pair` again for a new code")
+        }
+        guard files.areUsual else {
+            let options = "--config \(files.options) --token-file \(files.token)"
+            return say(
+                "next: run `edgevpn-swift up \(options)`, or `install` with the same options")
+        }
+        guard let manager = ServiceManager.present, manager.knowsService else {
+            return say("next: run `edgevpn-swift install` to install and start the service")
+        }
+        try manager.start(InstalledService.name)
+        say("the service is running and starts at boot; check it with `edgevpn-swift status`")
+    }
+}
+
+extension EnrolleeNews {
+    /// For the new machine's screen.
+    fileprivate var text: String {
+        switch self {
+        case .member(let name, let mesh, let address, let words):
+            """
+            \(name.printable) (mesh \(mesh.printable)) connected from \(address.ip).
+            Its screen must show the same words:
+
+                \(words)
+
+            """
+        case .memberSilent:
+            "the member stopped responding and sent nothing; the code is still valid"
+        case .memberCancelled: "pairing was canceled on the member; the code is still valid"
+        case .wrongCode(let address, let left):
+            "\(address.ip) tried a wrong code; \(counted(left, "attempt")) left"
+        case .rivalRefused(let name, let mesh, let address):
+            "warning: \(name.printable) (mesh \(mesh.printable)) at \(address.ip) also used this "
+                + "code and was rejected"
+        }
+    }
+}
+
+extension ServiceManager {
+    /// Whether the service's files are there.
+    fileprivate var knowsService: Bool {
+        let name = InstalledService.name
+        let question =
+            switch self {
+            case .systemd: ["systemctl", "cat", name]
+            case .openRC: ["rc-service", "--exists", name]
+            }
+        guard let program = ChildProgram.find(question[0]) else { return false }
+        return (try? ChildProgram.run([program] + question.dropFirst())) == 0
+    }
+}
+
+/// What the kernel calls this machine.
+func kernelHostname() -> String {
+    let name = (try? readFile("/proc/sys/kernel/hostname", limit: 256)) ?? []
+    return String(decoding: name.prefix { $0 != 10 }, as: UTF8.self)
+}
+
+/// Writes lines to standard output at once.
+func say(_ text: String) {
+    write(bytes: Array("\(text)\n".utf8), to: STDOUT_FILENO)
+}

@@ -1,0 +1,52 @@
+import ArgumentParser
+import Configuration
+import Daemon
+import Glibc
+import MeshBase
+import MeshNode
+import ProcessSupport
+
+/// `--token` and `--token-file`, for the commands that look at a token.
+struct TokenOptions: ParsableArguments {
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Use this token. Prefer --token-file or EDGEVPN_TOKEN, because other users can "
+                + "read the command line.",
+            valueName: "token"))
+    var token: String?
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Read the token from this file. /dev/fd/N and /dev/stdin also work.", valueName: "file")
+    )
+    var tokenFile: String?
+
+    /// The token that the user means, from the flags or the environment.
+    func read() throws(CommandFailure) -> NetworkToken {
+        let environment = ProcessInput.current.environment
+        var text = token
+        var path = "--token"
+        if let tokenFile {
+            guard text == nil else {
+                throw .mistake(
+                    "--token-file", "both a token and a token file are specified",
+                    fix: "use only one of them")
+            }
+            return try parseToken(inFile: tokenFile, path: "--token-file")
+        }
+        for name in ["EDGEVPN_TOKEN", "EDGEVPNTOKEN"] where text == nil {
+            guard let value = environment[name], !value.isEmpty else { continue }
+            text = value
+            path = name
+        }
+        guard let text else {
+            throw .mistake(
+                "--token-file", "no token is specified",
+                fix: "pass --token-file FILE or set EDGEVPN_TOKEN; to create a token, run "
+                    + "`edgevpn-swift token new --nodes 3 > token`")
+        }
+        return try parseToken(text, path: path)
+    }
+}

@@ -1,0 +1,93 @@
+import ArgumentParser
+import Configuration
+import Daemon
+import LinuxIO
+import ProcessSupport
+import Runtime
+import Tunnel
+
+/// Runs on the main thread from start to end: the tunnel waits for its signals on that thread.
+struct TunnelCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "tunnel",
+        abstract: "Run a plain WireGuard tunnel from a standard configuration file.",
+        discussion: """
+            Accepts wg-quick(8) files, including default routes, DNS, Table, and the PreUp, \
+            PostUp, PreDown and PostDown hooks. The hooks run as root, so use only files that you \
+            trust.
+
+            Example:
+
+              edgevpn-swift tunnel --config /etc/wireguard/wg0.conf
+            """)
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Read the WireGuard configuration from this file.", valueName: "file"))
+    var config: String
+
+    @Option(
+        name: .long, help: ArgumentHelp("Create an interface with this name.", valueName: "name"))
+    var interface = TunnelRuntime.usualInterfaceName
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Set the number of packet threads; 0 selects it automatically.", valueName: "count"))
+    var shards = "0"
+
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Select the packet encryption library: \(cipherLibraryWords). With auto, the "
+                + "fastest available library is used.", valueName: "library"))
+    var packetCipher = "auto"
+
+    func run() throws {
+        guard let shards = shardCount(shards) else {
+            throw CommandFailure.mistake(
+                "--shards", "\(self.shards) is not a valid number of packet threads",
+                fix: "use a number from 0 (automatic) to \(shardLimit)")
+        }
+        guard let library = cipherLibrary(packetCipher.lowercased()) else {
+            throw CommandFailure.mistake(
+                "--packet-cipher", "\(packetCipher) is not a supported encryption library",
+                fix: "use \(cipherLibraryWords)")
+        }
+        let bytes: [UInt8]
+        do throws(ReadFailure) {
+            bytes = try readFile(config, limit: TunnelConfiguration.sizeLimit + 1)
+        } catch {
+            throw CommandFailure.mistake(
+                "--config", "\(config) cannot be read: \(error.reason)",
+                fix: "specify a readable file")
+        }
+        let configuration: TunnelConfiguration
+        do throws(ConfigProblems) {
+            configuration = try TunnelConfiguration(parsing: bytes, path: config)
+        } catch {
+            throw CommandFailure.mistakes(error.problems)
+        }
+        try choosePacketCiphers(library)
+        let manager = ServiceNotification(
+            socket: ProcessInput.current.environment["NOTIFY_SOCKET"])
+        do throws(TunnelProblem) {
+            try TunnelRuntime.run(
+                configuration: configuration, interfaceName: interface, shards: shards
+            ) {
+                printError("\($0)")
+                if case .listening = $0 { manager?.ready() }
+            }
+        } catch {
+            switch error {
+            case .badInterfaceName:
+                throw CommandFailure.mistake("--interface", "\(error)", fix: error.fix)
+            case .badPeerKey, .noPrivateKey:
+                throw CommandFailure.mistake(config, "\(error)", fix: error.fix)
+            case .notRoot, .noTunDevice, .interfaceTaken, .portTaken, .noProgram, .commandFailed,
+                .system, .netlink, .missingCapability, .host, .resolver:
+                throw CommandFailure.operating("\(error)", fix: error.fix)
+            }
+        }
+    }
+}

@@ -1,0 +1,15 @@
+import Foundation
+import Testing
+
+@Suite struct DaemonCorpusTests {
+    @Test(
+        "No kept input of the fuzzer ends a running node, locks its operator out or makes it spin")
+    func corpus() async throws {
+        let isolated = checkout.appending(path: "Tests/FuzzTests/isolated").path
+        try await withLab { lab in
+            let played = try await lab.host("node").run(
+                [isolated, Lab.helper("DaemonReplay")], within: .seconds(300))
+            #expect(Int(played.prefix { $0.isNumber }) ?? 0 >= 50, "\(played)")
+        }
+    }
+}

@@ -1,0 +1,60 @@
+import Foundation
+import Testing
+
+/// The Dockerfile of docs/guides/kairos.md, carried out in a copy of this machine's files that has what an
+/// image of Kairos has.
+@Suite struct KairosImageTests {
+    private static let page = checkout.appending(path: "docs/guides/kairos.md")
+
+    /// The instructions called `name`, with the lines that continue them.
+    private func steps(_ name: String) throws -> [String] {
+        let text = try String(contentsOf: Self.page, encoding: .utf8)
+        let block = try #require(text.components(separatedBy: "```dockerfile\n").dropFirst().first)
+        let file = block.components(separatedBy: "```")[0]
+        return file.replacing("\\\n", with: " ").split(separator: "\n")
+            .filter { $0.hasPrefix("\(name) ") }.map { String($0.dropFirst(name.count + 1)) }
+    }
+
+    @Test("The image of the page has this program for its provider, until it is uninstalled")
+    func dockerfile() async throws {
+        try await withLab { lab in
+            let host = try await lab.host("kairos")
+            let copies = try steps("COPY").map { step in
+                let place = try #require(step.split(separator: " ").last)
+                return "cp '\(try Lab.binary())' root\(place)"
+            }
+            // The first step runs Kairos' own builder, which the script below stands in for.
+            let runs = try steps("RUN").filter { !$0.contains("/kairos-init") }
+            #expect(copies.count == 1 && runs.count == 1)
+            let build = try lab.file("build", runs.joined(separator: "\n"))
+            let script = """
+                set -e
+                mount --make-rprivate /
+                mount -t tmpfs tmpfs /mnt
+                cd /mnt
+                mkdir new work root
+                mount -t overlay overlay -o lowerdir=/,upperdir=new,workdir=work root
+                mount -t proc proc root/proc
+                rm -rf root/etc/edgevpn
+                mkdir -p root/system/providers
+                mkdir -p root/etc/rancher/k3s
+                touch root/system/providers/agent-provider-kairos root/etc/rancher/k3s/k3s.env
+                \(copies.joined(separator: "\n"))
+                cp '\(build)' root/build
+                chroot root sh -e /build
+                ls root/etc/rancher/k3s
+                readlink root/system/providers/*
+                ls root/usr/lib/systemd/system/edgevpn-swift*
+                chroot root edgevpn-swift uninstall --as-package
+                ls root/system/providers
+                """
+            let output = try await host.run(["unshare", "-m", "sh", "-c", script])
+            #expect(
+                output.split(separator: "\n") == [
+                    "/usr/bin/edgevpn-swift",
+                    "root/usr/lib/systemd/system/edgevpn-swift-pair.service",
+                    "root/usr/lib/systemd/system/edgevpn-swift.service",
+                ])
+        }
+    }
+}

@@ -1,0 +1,18 @@
+import Foundation
+import Testing
+
+/// Files as people have them, next to wg-quick(8) over wireguard-go. Tests/WireGuardFiles/compare takes
+/// all of them; this takes every WIREGUARD_FILES_EVERYth.
+@Test func filesBecomeWhatWgQuickMakesOfThem() async throws {
+    let every = setting("WIREGUARD_FILES_EVERY", default: 5)
+    try await withLab { lab in
+        let machines = [try await lab.host("left"), try await lab.host("right")]
+        let program = checkout.appending(path: "Tests/WireGuardFiles/compare").path
+        let comparison = try LabProcess.start(
+            [
+                "env", "EDGEVPN_BINARY=\(try Lab.binary())", "PYTHONDONTWRITEBYTECODE=1",
+                "TMPDIR=\(lab.directory)", program, "--every", "\(every)", "--within",
+            ] + machines.map(\.namespace), in: lab.directory)
+        _ = try await comparison.succeed(within: .seconds(1_200))
+    }
+}
