@@ -324,3 +324,18 @@ let package = Package(
         tests("LayeringTests", []),
     ]
 )
+
+// SwiftPM builds every target before it runs one test. EDGEVPN_TARGETS, a list separated by commas,
+// reduces the package to those targets and what they depend on.
+if let selection = Context.environment["EDGEVPN_TARGETS"], !selection.isEmpty {
+    var needed: Set<String> = []
+    var pending = selection.split(separator: ",").map(String.init)
+    while let name = pending.popLast() {
+        guard needed.insert(name).inserted else { continue }
+        for dependency in package.targets.first(where: { $0.name == name })?.dependencies ?? [] {
+            if case .byNameItem(let target, _) = dependency { pending.append(target) }
+        }
+    }
+    package.targets.removeAll { !needed.contains($0.name) }
+    package.products.removeAll { !needed.contains($0.name) }
+}
