@@ -2,14 +2,14 @@ import CProcess
 import Glibc
 import Testing
 
-/// A command has ended when it has ended, whatever it left running with its outputs.
-@Suite("The end of a command") struct CommandEndTests {
+/// A command is finished when it exits, even if its descendants keep its output pipes open.
+@Suite("Command exit") struct CommandEndTests {
     struct Outcome {
         var result = cprocess_result()
         var output = ""
     }
 
-    /// Runs a line of the shell, at most for 20 s.
+    /// Runs a shell command, with a default timeout of 20 s.
     private func run(_ script: String, limit: Int32 = 20_000) -> Outcome {
         let words = ["/bin/sh", "-c", script]
         var arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) }
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(
-        "is told although a grandchild holds its output, silent or not",
+        "An exit is reported while an idle or writing grandchild holds the output open",
         arguments: [
             "sleep 30", "while sleep 0.05; do echo more || exit; done",
         ])
@@ -42,14 +42,14 @@ import Testing
         if let process { kill(process, SIGKILL) }
     }
 
-    @Test("comes with everything that it printed")
+    @Test("A command's long output is captured completely")
     func longOutput() {
         let outcome = run("head -c 900000 /dev/zero | tr '\\0' x; echo end")
         #expect(outcome.result.out_count == 900_004)
         #expect(outcome.output.hasSuffix("xend\n"))
     }
 
-    @Test("comes at the limit although it closed its outputs")
+    @Test("A command that closed its outputs is still killed on timeout")
     func closedOutputs() {
         let outcome = run("exec >&- 2>&-; exec sleep 30", limit: 300)
         #expect(outcome.result.timed_out == 1)

@@ -6,10 +6,11 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Two servers of one cluster are asked at the same time, each by another machine.
+/// Two servers of one cluster receive concurrent join requests from different machines.
 ///
-/// The cluster is a program that keeps Nodes, and the one reservation, in files.
-@Suite struct AdmissionTests {
+/// The cluster is a script that keeps the Nodes and the join lock in files.
+@Suite("Server admission")
+struct AdmissionTests {
     private final class Server {
         let scratch: ScratchDirectory
         private let box = ReportBox()
@@ -70,7 +71,7 @@ import Testing
         }
     }
 
-    /// The machines 1 to `count`, all servers.
+    /// Lists machines 1 to `count` as servers.
     private static func list(_ count: Int, in scratch: ScratchDirectory) {
         let numbers = 1...count
         write(
@@ -112,7 +113,8 @@ import Testing
         return scratch
     }
 
-    @Test func theLastServerThatJoinedHoldsNobodyUpOnceItIsRemoved() {
+    @Test("Removing the last server that joined releases the join lock")
+    func theLastServerThatJoinedHoldsNobodyUpOnceItIsRemoved() {
         let scratch = clusterOfTwo()
         let server = Server(1, of: scratch)
         for number in UInt64(3)...4 {
@@ -127,7 +129,8 @@ import Testing
         }
     }
 
-    @Test func thePlacesForServersAreGivenOnce() throws {
+    @Test("The last server slot is granted once when two servers admit concurrently")
+    func thePlacesForServersAreGivenOnce() throws {
         let scratch = clusterOfTwo()
         let servers = [Server(1, of: scratch), Server(2, of: scratch)]
 
@@ -136,7 +139,7 @@ import Testing
             Issue.record("the first has the last place: \(String(describing: first))")
             return
         }
-        // The first has not arrived yet; only the reservation tells of it.
+        // The first joiner is not listed yet; only the join lock records it.
         for server in servers {
             let second = server.admit(4)
             guard case .postponed(testNode(4), _, .anotherJoining) = second else {

@@ -2,9 +2,11 @@ import ClusterHost
 import ClusterPlan
 import Testing
 
-/// What the rest of the program reads from the drivers.
-@Suite struct DatastoreTests {
-    @Test func eachIsNamedOnceAndNoneIsLeftOut() {
+/// The datastore descriptions that the drivers provide.
+@Suite("Datastore registry")
+struct DatastoreTests {
+    @Test("Every datastore has a unique name and can be selected with --cluster")
+    func eachIsNamedOnceAndNoneIsLeftOut() {
         #expect(Datastore.choices == "none, etcd, k3s, kubeadm, k0s (experimental) or exec:PATH")
         #expect(Set(Datastore.all.map(\.kind.name)).count == Datastore.all.count)
         #expect(Datastore.of(.none) == nil)
@@ -16,7 +18,8 @@ import Testing
         }
     }
 
-    @Test func kubernetesHasItsNamesAndItsPorts() {
+    @Test("Kubernetes datastores declare their name limits and ports")
+    func kubernetesHasItsNamesAndItsPorts() {
         let k3s = Datastore.k3s.kind
         #expect(k3s.isKubernetes && k3s.isRestorable && k3s.nameLimit == 63)
         #expect(

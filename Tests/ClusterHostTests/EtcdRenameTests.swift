@@ -4,7 +4,8 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct EtcdRenameTests {
+@Suite("Renaming an etcd founder")
+struct EtcdRenameTests {
     @Test("A founder that is renamed between two attempts continues with the same CA")
     func renamedFounder() throws {
         let scratch = ScratchDirectory()

@@ -5,8 +5,8 @@ import Glibc
 import MeshBase
 import Testing
 
-/// The restore of a plain etcd on one machine, with the installed etcd.
-@Suite(.serialized) struct EtcdRestoreTests {
+/// Restores a plain etcd on one machine, with the installed etcd.
+@Suite("etcd restore", .serialized) struct EtcdRestoreTests {
     private func bootstrap(firstHost: Int) throws -> LiveMesh {
         let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: firstHost)
         mesh.setFounding(

@@ -6,8 +6,8 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// What the admitting server signs and what the joiner accepts, with a real etcd.
-@Suite(.serialized) struct GrantTests {
+/// What the admitting server signs and what the joiner accepts, tested with a real etcd.
+@Suite("Join grants", .serialized) struct GrantTests {
     /// One executor and its reports.
     final class Host {
         let scratch = ScratchDirectory()
@@ -43,7 +43,7 @@ import Testing
     private let joiner = Host(2, host: 62)
     private let nonce = Array(UInt8(1)...16)
 
-    /// Founds and releases.
+    /// Bootstraps and releases a cluster.
     private func found(on server: Host) throws -> ClusterIdentity {
         let report = server.ask(
             .found(server.identity, generation: 1, deadline: bootTime() + .seconds(600)))
@@ -64,8 +64,9 @@ import Testing
             request: request, preference: preference, serverLimit: 3, replaces: 0, cluster: cluster)
     }
 
-    /// Any agent has a certificate with which it can change a member of etcd.
-    @Test func aMemberWithAnOverlongURLPostponesAServerAndEndsNoNode() throws {
+    /// Any agent's certificate can modify an etcd member.
+    @Test("An overlong member URL postpones a server's join without crashing the node")
+    func aMemberWithAnOverlongURLPostponesAServerAndEndsNoNode() throws {
         let etcdctl = joiner.scratch.path + "/etcdctl"
         write(
             etcdctl,
@@ -85,7 +86,8 @@ import Testing
         #expect(report == .postponed(joiner: joiner.identity.node, nonce: nonce, .unhealthy))
     }
 
-    @Test func aGrantServesOneMachineOneRequestAndOneCluster() throws {
+    @Test("A grant is valid for only one machine, request and cluster")
+    func aGrantServesOneMachineOneRequestAndOneCluster() throws {
         let cluster = try found(on: server)
         guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)),
             case .admitted(_, _, .agent, let sealed) = server.ask(
@@ -134,7 +136,8 @@ import Testing
         #expect(joiner.ask(.inspect) == .inspected(.agent(cluster)))
     }
 
-    @Test func onlyAProperRequestIsSigned() throws {
+    @Test("A malformed, forged or RSA certificate request is rejected")
+    func onlyAProperRequestIsSigned() throws {
         let cluster = try found(on: server)
         guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)) else {
             throw Problem(text: "no request")
@@ -158,14 +161,15 @@ import Testing
                 #expect(report == refused, "\(what)")
             }
         }
-        // Nothing of it reached the datastore.
+        // The rejected requests did not change the membership.
         guard case .observed(let observation) = server.ask(.probe) else {
             throw Problem(text: "no observation")
         }
         #expect(observation.members.map { $0.name } == [server.identity.name])
     }
 
-    @Test func theAuthoritysKeyIsNowhereInClear() throws {
+    @Test("The CA key never appears in plaintext in grants, logs, configuration or arguments")
+    func theAuthoritysKeyIsNowhereInClear() throws {
         let cluster = try found(on: server)
         guard case .requestMade(let request) = joiner.ask(.makeRequest(joiner.identity)),
             case .admitted(_, _, .server, let sealed) = server.ask(

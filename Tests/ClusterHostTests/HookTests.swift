@@ -6,8 +6,8 @@ import Glibc
 import MeshBase
 import Testing
 
-/// The operator's programs around a founding, with a real etcd.
-@Suite(.serialized) struct HookTests {
+/// The operator's bootstrap hooks, tested with a real etcd.
+@Suite("Bootstrap hooks", .serialized) struct HookTests {
     private let scratch = ScratchDirectory()
     private let identity = HostIdentity(
         name: "hooked-000000", node: testNode(71), ipv4: testAddress(71),
@@ -24,7 +24,8 @@ import Testing
 
     private var calls: String { run(["/bin/cat", scratch.path + "/calls"]).output }
 
-    @Test func theyRunBeforeAndAfterAndAFailureDelaysTheStart() throws {
+    @Test("Hooks run before and after the bootstrap, and a failed before hook delays it")
+    func theyRunBeforeAndAfterAndAFailureDelaysTheStart() throws {
         let box = ReportBox()
         var settings = settings(scratch.path + "/cluster", key: 71)
         settings.hookDirectory = scratch.path + "/hooks"
@@ -60,8 +61,9 @@ import Testing
         #expect(eventually { run(["/bin/cat", problem]).output.contains("cannot label") })
     }
 
-    /// Who joins has them too, whatever the datastore.
-    @Test(arguments: [false, true]) func theyRunAroundTheFirstStartOfAJoiner(isDriven: Bool) throws
+    @Test(
+        "Hooks run around a joiner's first start, with or without a driver",
+        arguments: [false, true]) func theyRunAroundTheFirstStartOfAJoiner(isDriven: Bool) throws
     {
         let program = URL(filePath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent().appending(path: "DatastoreStandIns/plain-etcd").path
@@ -107,7 +109,7 @@ import Testing
     }
 }
 
-/// One machine with an executor and the operator's programs.
+/// A machine with an executor and hooks.
 private final class HookedMachine {
     let scratch = ScratchDirectory()
     let box = ReportBox()

@@ -5,7 +5,7 @@ import MeshBase
 import Testing
 
 /// The k0s driver with a script in place of k0s.
-@Suite(.serialized) struct K0sDriverTests {
+@Suite("k0s driver", .serialized) struct K0sDriverTests {
     private final class Machine {
         let scratch = ScratchDirectory()
         private let box = ReportBox()

@@ -2,15 +2,16 @@ import ClusterHost
 import ClusterPlan
 import Testing
 
-/// A server starts with the certified authority and with one that was renewed from it, as the script
-/// that K3s' documentation gives for `certificate rotate-ca` makes it: the new root comes signed by
-/// itself and by the old one.
-@Suite struct K3sAuthorityTests {
+/// A server starts with the certified CA, or with one rotated from it. Rotation follows the script
+/// in K3s' documentation of `certificate rotate-ca`: the new root is both self-signed and
+/// cross-signed by the old one.
+@Suite("K3s CA rotation")
+struct K3sAuthorityTests {
     private final class Machine {
         let scratch = ScratchDirectory()
         private var tls: String { scratch.path + "/k3s/server/tls" }
 
-        /// A member of a cluster with an authority that K3s made itself.
+        /// A member of a cluster with a CA that K3s generated.
         init() {
             run(["/bin/mkdir", "-p", scratch.path + "/cluster", scratch.path + "/etc", tls])
             run(["/bin/mkdir", "-p", scratch.path + "/k3s/server/db/etcd/member/wal"])
@@ -61,7 +62,7 @@ import Testing
             #expect(made.status == 0, "\(made.output)")
         }
 
-        /// What the daemon writes down while K3s serves with a renewed authority.
+        /// Records the rotated CA, as the daemon does while K3s serves with it.
         func rememberNewRoot() {
             make("openssl x509 -in new.crt -outform DER | sha256sum >hash; cp new.key first.key")
             make("cp new.crt first.crt")
@@ -70,10 +71,11 @@ import Testing
             write(scratch.path + "/cluster/record", record + "renewed=\(hash)\n")
         }
 
-        /// Makes what a command prints the server's authority.
+        /// Writes a command's output to the server's CA file.
         func use(_ words: String) { make("(\(words)) >\(tls)/server-ca.crt") }
 
-        /// The new root is signed by `signer`'s key, and the old one stands behind it.
+        /// Rotates the CA. `signer` cross-signs the new root, and its certificate comes last in the
+        /// file.
         func renew(signedBy signer: String) {
             make("root new k3s-server-root@2; key leaf; sign leaf k3s-server-ca@2 new >leaf.crt")
             use("cat leaf.crt new.crt; sign new k3s-server-root@2 \(signer); cat \(signer).crt")
@@ -89,19 +91,21 @@ import Testing
         }
     }
 
-    @Test func aServerStartsWithAnAuthorityThatWasRenewedFromTheCertifiedOne() {
+    @Test("A server starts with a CA that was rotated from the certified CA")
+    func aServerStartsWithAnAuthorityThatWasRenewedFromTheCertifiedOne() {
         let machine = Machine()
         #expect(machine.mayStart)
         machine.renew(signedBy: "old")
         #expect(machine.mayStart)
-        // The next renewal leaves nothing of the certified one.
+        // The next rotation drops the certified CA from the file.
         machine.rememberNewRoot()
         machine.renew(signedBy: "first")
         #expect(machine.mayStart)
     }
 
-    /// Anybody can write the old certificate behind a new one.
-    @Test func anAuthorityThatOnlyCarriesTheCertifiedOneIsAnother() {
+    /// An attacker can append the old certificate to a new one.
+    @Test("A CA file that only includes the certified CA without chaining to it is rejected")
+    func anAuthorityThatOnlyCarriesTheCertifiedOneIsAnother() {
         let machine = Machine()
         machine.renew(signedBy: "other")
         #expect(!machine.mayStart)
@@ -113,16 +117,17 @@ import Testing
         #expect(!machine.mayStart)
     }
 
-    /// Each of them is the issuer of all others, and none is a root: 14^16 chains.
-    @Test func certificatesThatSignEachOtherAreAnotherAuthority() {
+    /// Each certificate is the issuer of all the others, and none is a root: 14^16 chains.
+    @Test("A CA file with certificates that sign each other is rejected")
+    func certificatesThatSignEachOtherAreAnotherAuthority() {
         let machine = Machine()
         machine.make("root ring ring")
         machine.use("sed -i s/=hash/=00:01/ ca; for n in $(seq 16); do sign ring ring ring; done")
         #expect(!machine.mayStart)
     }
 
-    /// Whoever has a certificate of the authority is not one itself.
-    @Test func aCertificateOfTheAuthorityRenewsNothing() {
+    @Test("A CA that chains to the certified CA through a leaf certificate is rejected")
+    func aCertificateOfTheAuthorityRenewsNothing() {
         let machine = Machine()
         machine.make("key serving; printf 'basicConstraints=critical,CA:false\\n' >leaf-ca")
         machine.make(

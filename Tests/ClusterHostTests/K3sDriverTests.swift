@@ -5,9 +5,8 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// What K3s leaves on the disk and prints decides what becomes of a machine: here a shell script says
-/// it.
-@Suite(.serialized) struct K3sDriverTests {
+/// The K3s driver, with a shell script that simulates K3s' files and output.
+@Suite("K3s driver", .serialized) struct K3sDriverTests {
     private final class Machine {
         let scratch = ScratchDirectory()
         private let box = ReportBox()
@@ -86,7 +85,7 @@ import Testing
                         cluster: cluster)))
         }
 
-        /// Writes a file below the scratch directory, and the directories above it.
+        /// Writes a file under the scratch directory, creating its parent directories.
         func put(_ name: String, _ text: String = "") {
             let path = scratch.path + "/" + name
             run(["/usr/bin/install", "-D", "/dev/null", path])
@@ -112,7 +111,8 @@ import Testing
     }
 
     /// K3s writes `server/agent-token` since mid-2022.
-    @Test func aK3sWithoutATokenFileForAgentsFounds() {
+    @Test("A K3s that writes no agent token file can bootstrap")
+    func aK3sWithoutATokenFileForAgentsFounds() {
         let machine = Machine()
         let report = machine.found()
         guard case .founded = report else {
@@ -121,7 +121,8 @@ import Testing
         }
     }
 
-    @Test func settingsThatNoGrantCouldCarryAreRefusedUntilTheyAreCorrected() {
+    @Test("Settings that a grant cannot carry block the bootstrap until they are corrected")
+    func settingsThatNoGrantCouldCarryAreRefusedUntilTheyAreCorrected() {
         let machine = Machine()
         run(["/bin/mkdir", "-p", machine.scratch.path + "/etc"])
         write(machine.scratch.path + "/etc/config.yaml", "cluster-domain: bücher.local\n")
@@ -134,7 +135,8 @@ import Testing
         }
     }
 
-    @Test func aDamagedTokenFilePostponesAnAgentAndEndsNoNode() {
+    @Test("A damaged token file postpones an agent's join without crashing the node")
+    func aDamagedTokenFilePostponesAnAgentAndEndsNoNode() {
         let machine = Machine()
         guard case .founded(let cluster, _) = machine.found() else {
             Issue.record("it did not found")
@@ -147,10 +149,12 @@ import Testing
         #expect(report == .postponed(joiner: testNode(2), nonce: Array(1...16), .unhealthy))
     }
 
-    /// Pods of a machine that drops their packets would be unreachable, and nobody would know why.
-    @Test(arguments: [
-        ("flannel-backend: host-gw\n", true), ("", true), ("flannel-backend: vxlan\n", false),
-    ])
+    /// Such a machine would silently drop its pods' packets.
+    @Test(
+        "A machine without pod routes is rejected if the flannel backend needs them",
+        arguments: [
+            ("flannel-backend: host-gw\n", true), ("", true), ("flannel-backend: vxlan\n", false),
+        ])
     func aMachineWithoutPodRoutesIsRefusedWhereTheyAreNeeded(main: String, isNeeded: Bool) {
         let machine = Machine()
         run(["/bin/mkdir", "-p", machine.scratch.path + "/etc"])
@@ -169,8 +173,9 @@ import Testing
         }
     }
 
-    /// K3s notes that others removed its member, and runs on.
-    @Test func aServerWhoseMemberWasRemovedStopsAndJoinsAnew() throws {
+    /// K3s writes a tombstone when its member is removed, and keeps running.
+    @Test("A server whose etcd member was removed stops and must rejoin")
+    func aServerWhoseMemberWasRemovedStopsAndJoinsAnew() throws {
         let machine = Machine()
         guard case .founded(let cluster, _) = machine.found() else {
             Issue.record("it did not found")
@@ -192,8 +197,10 @@ import Testing
         #expect(access(machine.scratch.path + "/data/server", F_OK) != 0)
     }
 
-    /// Its token may have been deleted by a second grant before it was used.
-    @Test(arguments: [false, true])
+    /// A second grant may have deleted its token before first use.
+    @Test(
+        "An agent that never joined requests admission again after a failed start",
+        arguments: [false, true])
     func anAgentThatNeverGotInAsksForAdmissionAgain(hasJoined: Bool) {
         let machine = Machine()
         let path = machine.scratch.path
@@ -211,7 +218,9 @@ import Testing
         #expect(machine.ask(.inspect) == .inspected(hasJoined ? .agent(cluster) : .none))
     }
 
-    @Test(arguments: [false, true])
+    @Test(
+        "The operator's files stay when cluster data is moved aside, even after a crash",
+        arguments: [false, true])
     func theOperatorsFilesStayWhenDataIsMovedAside(afterCrash: Bool) {
         let machine = Machine()
         let kept = [
@@ -244,10 +253,12 @@ import Testing
         #expect(machine.ask(.inspect) == .inspected(.none))
     }
 
-    @Test(arguments: [
-        "data/agent/kubelet.kubeconfig", "data/server/db/state.db", "data/server/token",
-        "elsewhere/server/db/state.db",
-    ])
+    @Test(
+        "A K3s that the mesh did not set up is neither configured nor moved",
+        arguments: [
+            "data/agent/kubelet.kubeconfig", "data/server/db/state.db", "data/server/token",
+            "elsewhere/server/db/state.db",
+        ])
     func aForeignK3sIsNeitherConfiguredNorMoved(file: String) {
         let machine = Machine()
         machine.put(file)
@@ -258,7 +269,8 @@ import Testing
         #expect(machine.has(file) && !machine.has("etc/config.yaml.d") && !machine.has("calls"))
     }
 
-    @Test func anExitIsReportedWithTheFirstLineOfItsPanic() {
+    @Test("A K3s exit is reported with the first line of its panic")
+    func anExitIsReportedWithTheFirstLineOfItsPanic() {
         let machine = Machine()
         let trace = String(repeating: "goroutine 7 [select]:\n\t/src/raft.go:20 +0x1\n", count: 500)
         machine.put("crash", "panic: tocommit(14) is out of range\n\n" + trace)
@@ -271,7 +283,8 @@ import Testing
             machine.found() == .foundingFailed(generation: 1, reason: "k3s exited: out of disk"))
     }
 
-    @Test func onlyK3sGetsTheProxyAndItBypassesItForTheCluster() throws {
+    @Test("Only K3s gets the proxy variables, and NO_PROXY covers the cluster")
+    func onlyK3sGetsTheProxyAndItBypassesItForTheCluster() throws {
         let proxy = "http://user:hunter2@proxy.invalid:3128"
         let machine = Machine(environment: [
             "HTTPS_PROXY": proxy, "no_proxy": "nas.lan", "EDGEVPN_TOKEN": "secret",
@@ -292,7 +305,8 @@ import Testing
         #expect(found == machine.scratch.path + "/environment\n")
     }
 
-    @Test func aSlowFirstStartOfAnAcceptedServerIsNotAborted() throws {
+    @Test("A slow first start of an accepted server is not aborted")
+    func aSlowFirstStartOfAnAcceptedServerIsNotAborted() throws {
         let machine = Machine()
         try #require(machine.stopped(inPhase: "joining"))
         let nodes = machine.text("nodes")
@@ -304,7 +318,8 @@ import Testing
         #expect(machine.text("started").split(separator: "\n").count == 1)
     }
 
-    @Test func anAgentCancelsLateServerOnlyKeysOrReportsThem() throws {
+    @Test("An agent cancels server-only keys in later files, or reports them")
+    func anAgentCancelsLateServerOnlyKeysOrReportsThem() throws {
         let machine = Machine()
         try #require(machine.stopped(inPhase: "agent"))
         machine.put("etc/config.yaml.d/95-pods.yaml", "flannel-backend: vxlan\n")
@@ -317,15 +332,16 @@ import Testing
         #expect(!machine.has(late), "the machine may become a server")
     }
 
-    @Test func aClusterWhoseFirstNetworkIsIPv6IsRejected() {
+    @Test("A cluster whose first network is IPv6 is rejected")
+    func aClusterWhoseFirstNetworkIsIPv6IsRejected() {
         let machine = Machine()
         machine.put("etc/config.yaml", "service-cidr: fd00:43::/112,10.43.0.0/16\n")
         #expect("\(String(describing: machine.found()))".contains("must start with an IPv4"))
         #expect(!machine.has("started"))
     }
 
-    /// A Node that waits for its finalizers is no part of the cluster.
-    @Test func aNodeThatIsBeingDeletedIsNoMember() {
+    @Test("A Node that is waiting for its finalizers is not listed as a member")
+    func aNodeThatIsBeingDeletedIsNoMember() {
         let machine = Machine()
         guard case .founded(let cluster, _) = machine.found() else {
             Issue.record("it did not found")
@@ -344,8 +360,9 @@ import Testing
         #expect(seen.members.map(\.name) == ["n1-111111"])
     }
 
-    /// Without CoreDNS one finalizer of K3s never ends.
-    @Test func theNodeOfAFormerLifeDoesNotStayInItsDeletion() {
+    /// Without CoreDNS, one of K3s' finalizers never completes.
+    @Test("The Node of a previous installation is deleted even if a finalizer is stuck")
+    func theNodeOfAFormerLifeDoesNotStayInItsDeletion() {
         let machine = Machine()
         guard case .founded(let cluster, _) = machine.found() else {
             Issue.record("it did not found")
@@ -363,8 +380,9 @@ import Testing
         #expect(run(["/bin/cat", list]).output == own)
     }
 
-    /// Machines without a battery say 1970 until they have asked a time server.
-    @Test func noAuthorityIsMadeBeforeTheProgramWasBuilt() {
+    /// A machine without an RTC battery reports 1970 until it has synchronized.
+    @Test("A system clock earlier than the build date is reported")
+    func noAuthorityIsMadeBeforeTheProgramWasBuilt() {
         let built: Int64 = 1_766_000_000
         #expect(clockProblem(now: built, built: built) == nil)
         let problem = clockProblem(now: 60, built: built) ?? ""

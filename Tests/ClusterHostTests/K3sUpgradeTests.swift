@@ -4,7 +4,8 @@ import Glibc
 import MeshBase
 import Testing
 
-@Suite struct K3sUpgradeTests {
+@Suite("K3s upgrade")
+struct K3sUpgradeTests {
     private let scratch = ScratchDirectory()
     private let upgrade: K3sUpgrade
 

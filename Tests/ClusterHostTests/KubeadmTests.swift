@@ -24,7 +24,8 @@ private func node(_ name: String, _ address: String, pods: String = "") throws -
 }
 
 /// Tests/FreshMachines/kubernetes gives these files to the real kubeadm.
-@Suite struct KubeadmConfigurationTests {
+@Suite("kubeadm configuration")
+struct KubeadmConfigurationTests {
     private let machine = HostIdentity(
         name: "alpha-1a2b3c", node: NodeID(.zero), ipv4: .v4(0x0A01_0005), ipv6: .v6(0, 1),
         dnsName: "alpha.mesh.internal")
@@ -113,7 +114,8 @@ private func node(_ name: String, _ address: String, pods: String = "") throws -
     }
 }
 
-@Suite struct KubeadmTests {
+@Suite("kubeadm driver")
+struct KubeadmTests {
     @Test("A grant opens only for the role that it was made for")
     func grants() throws {
         let server = try grant(certificateKey: String(repeating: "ab", count: 32))
@@ -167,7 +169,7 @@ private func node(_ name: String, _ address: String, pods: String = "") throws -
         }
     }
 
-    @Test("Routes lead only to other Nodes' podCIDRs inside the cluster's pod subnet")
+    @Test("Pod routes cover only other Nodes' podCIDRs inside the cluster's pod subnet")
     func podRoutes() throws {
         let nodes = [
             try node("own", "10.1.0.1", pods: "10.42.0.0/24"),

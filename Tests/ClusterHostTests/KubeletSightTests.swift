@@ -4,9 +4,8 @@ import Glibc
 import MeshBase
 import Testing
 
-/// Since Kubernetes 1.32 a kubelet may read its own Node and no other: an agent that sees no more is as
-/// healthy as one that sees everybody.
-@Suite(.serialized) struct KubeletSightTests {
+/// Since Kubernetes 1.32, a kubelet may read only its own Node.
+@Suite("Restricted kubelet access", .serialized) struct KubeletSightTests {
     enum Kind: String, CaseIterable {
         case k0s
     }
@@ -21,7 +20,8 @@ import Testing
         }
     }
 
-    @Test(arguments: Kind.allCases) func anAgentThatSeesOnlyItselfIsHealthy(_ kind: Kind) {
+    @Test("An agent that can read only its own Node is healthy", arguments: Kind.allCases)
+    func anAgentThatSeesOnlyItselfIsHealthy(_ kind: Kind) {
         let scratch = ScratchDirectory()
         run(["/bin/mkdir", "-p", scratch.path + "/cluster", scratch.path + "/data/agent"])
         write(scratch.path + "/data/kubelet.conf", "")

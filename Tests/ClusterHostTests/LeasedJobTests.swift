@@ -4,8 +4,9 @@ import Glibc
 import MeshBase
 import Testing
 
-/// Work under a lease tells how it ended, whichever signal it was.
-@Suite struct LeasedJobTests {
+/// A leased job distinguishes its own exit from a lost lease, whatever the signal.
+@Suite("Leased jobs")
+struct LeasedJobTests {
     private func job(_ script: String, for seconds: Int) throws -> LeasedJob {
         try LeasedJob(
             ["sh", "-c", script], environment: ["PATH=/usr/bin:/bin"],
@@ -21,17 +22,21 @@ import Testing
         return end
     }
 
-    @Test(arguments: [
-        ("exit 7", Int32(7)), ("kill -KILL $$", 128 + SIGKILL), ("kill -TERM $$", 128 + SIGTERM),
-        ("kill -SEGV $$", 128 + SIGSEGV), ("exit 143", 143),
-    ])
+    @Test(
+        "A job that exits or signals itself is not reported as lost",
+        arguments: [
+            ("exit 7", Int32(7)), ("kill -KILL $$", 128 + SIGKILL),
+            ("kill -TERM $$", 128 + SIGTERM),
+            ("kill -SEGV $$", 128 + SIGSEGV), ("exit 143", 143),
+        ])
     func whatEndsByItselfIsNotLost(script: String, code: Int32) throws {
         let job = try job(script, for: 600)
         #expect(end(of: job) == .ended(code))
         #expect(job.hasEnded() == .ended(code))
     }
 
-    @Test func whatIsToldToEndIsNotLost() throws {
+    @Test("A job that is terminated or killed on request is not reported as lost")
+    func whatIsToldToEndIsNotLost() throws {
         let gentle = try job("sleep 600", for: 600)
         gentle.terminate()
         #expect(end(of: gentle) == .ended(128 + SIGTERM))
@@ -40,8 +45,9 @@ import Testing
         #expect(end(of: hard) == .ended(128 + SIGKILL))
     }
 
-    /// The last renewals of a lease may come when nobody reads them any more.
-    @Test func whatEndsWhileItsLeaseIsRenewedIsNotLost() throws {
+    /// The last renewals may arrive after the watchdog has stopped reading.
+    @Test("A job that exits while its lease is being renewed is not reported as lost")
+    func whatEndsWhileItsLeaseIsRenewedIsNotLost() throws {
         let directory = ScratchDirectory()
         let file = directory.path + "/ids"
         let script = "kill -STOP $PPID; echo $PPID $$ > \(file)+; mv \(file)+ \(file); exit 7"
@@ -59,11 +65,13 @@ import Testing
         #expect(end(of: job) == .ended(7))
     }
 
-    /// However it takes the news: it ends by the signal, says goodbye, or has to be killed.
-    @Test(arguments: [
-        "sleep 600", "trap 'exit 0' TERM; while :; do sleep 0.1; done",
-        "trap '' TERM; sleep 600; sleep 600",
-    ])
+    /// The job dies from SIGTERM, handles it, or ignores it and is killed.
+    @Test(
+        "A job whose lease expires is reported as lost",
+        arguments: [
+            "sleep 600", "trap 'exit 0' TERM; while :; do sleep 0.1; done",
+            "trap '' TERM; sleep 600; sleep 600",
+        ])
     func whatTheLeaseEndsIsLost(script: String) throws {
         let job = try job(script, for: 3)
         #expect(end(of: job) == .lost)

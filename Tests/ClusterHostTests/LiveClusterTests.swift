@@ -6,12 +6,12 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Real etcd processes, founded and joined by coordinators:
+/// Coordinators bootstrap and join a cluster of real etcd processes:
 ///
 ///     node1 founder   127.x.y.N      node3 server   127.x.y.N+2
 ///     node2 server    127.x.y.N+1    node4 agent    127.x.y.N+3
-@Suite(.serialized) struct LiveClusterTests {
-    /// Founds on node 1 and certifies READY.
+@Suite("Live etcd cluster", .serialized) struct LiveClusterTests {
+    /// Bootstraps on node 1 and certifies READY.
     private func found(_ mesh: LiveMesh) -> Bool {
         mesh.setFounding(
             FoundingSummary(
@@ -36,14 +36,15 @@ import Testing
         }
     }
 
-    @Test func threeServersAndAnAgentFormOneCluster() throws {
+    @Test("Three servers and an agent form one cluster that survives a frozen leader")
+    func threeServersAndAnAgentFormOneCluster() throws {
         let mesh = LiveMesh(roles: [.auto, .auto, .auto, .auto], firstHost: 21)
         #expect(found(mesh), "\(mesh.story)")
         #expect(mesh.leftBeforeReady == [])
         #expect(mesh.run { isComplete($0, servers: 3, agents: 1) }, "\(mesh.story)")
         let agent = try #require(mesh.members.indices.first { mesh.view($0).role == .agent })
 
-        // Only servers hold the authority's key; nobody else may read any of it.
+        // Only servers hold the CA key, and node keys are readable only by their owner.
         for index in mesh.members.indices {
             let holdsKey = access(mesh.path(index, "ca.key"), F_OK) == 0
             #expect(holdsKey == (index != agent))
@@ -64,7 +65,7 @@ import Testing
         #expect(names.contains("Not After : Dec 31 23:59:59 9999 GMT"))
         #expect(names.contains("TLS Web Server Authentication, TLS Web Client Authentication"))
 
-        // The agent's certificate works at every server; no certificate works nowhere.
+        // Every server accepts the agent's certificate. A client without a certificate is rejected.
         for server in mesh.members.indices where server != agent {
             #expect(mesh.etcdctl(as: agent, at: server, ["put", "k\(server)", "v"]).0 == 0)
         }
@@ -95,7 +96,8 @@ import Testing
             }, "\(mesh.story)")
     }
 
-    @Test func aFounderWhoseDataIsLostNeverFoundsAgain() throws {
+    @Test("A founder that lost its data never bootstraps again")
+    func aFounderWhoseDataIsLostNeverFoundsAgain() throws {
         let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: 51)
         #expect(found(mesh), "\(mesh.story)")
         #expect(mesh.run { isComplete($0, servers: 1, agents: 0) }, "\(mesh.story)")
@@ -111,7 +113,8 @@ import Testing
         #expect(etcdProcess(in: mesh.members[0].directory) == nil)
     }
 
-    @Test func aKilledDatastoreProcessIsStartedAgain() throws {
+    @Test("A killed datastore process is restarted with its data")
+    func aKilledDatastoreProcessIsStartedAgain() throws {
         let mesh = LiveMesh(roles: [.auto], serverLimit: 1, firstHost: 31)
         #expect(found(mesh), "\(mesh.story)")
         #expect(mesh.run { isComplete($0, servers: 1, agents: 0) }, "\(mesh.story)")
@@ -124,13 +127,14 @@ import Testing
                 return process != nil && process != first
                     && isComplete(mesh, servers: 1, agents: 0)
             }, "\(mesh.story)")
-        // The process is back before the datastore answers again.
+        // The process is back before the datastore responds.
         #expect(
             mesh.run { $0.etcdctl(as: 0, at: 0, ["get", "kept"]).1.contains("yes") },
             "\(mesh.story)")
     }
 
-    @Test func aMemberWhoseDataIsLostJoinsAgain() throws {
+    @Test("A member that lost its data rejoins the cluster")
+    func aMemberWhoseDataIsLostJoinsAgain() throws {
         let mesh = LiveMesh(roles: [.auto, .auto, .auto], firstHost: 41)
         #expect(found(mesh), "\(mesh.story)")
         #expect(mesh.run { isComplete($0, servers: 3, agents: 0) }, "\(mesh.story)")
@@ -147,8 +151,9 @@ import Testing
         #expect(kept.status == 0, "the old data must be renamed, not deleted")
     }
 
-    /// The founder hangs while the second machine joins it, and an operator resets the founding.
-    @Test func aResetEndsAJoinThatHangs() throws {
+    /// The founder hangs while the second machine joins, and an operator resets the bootstrap.
+    @Test("A reset aborts a join that hangs")
+    func aResetEndsAJoinThatHangs() throws {
         let mesh = LiveMesh(roles: [.auto, .auto], firstHost: 91)
         #expect(found(mesh), "\(mesh.story)")
         let former = try #require(mesh.foundingReady)
@@ -161,10 +166,10 @@ import Testing
             FoundingSummary(
                 phase: .starting, generation: 2, startDeadline: mesh.now.boot + .seconds(60)),
             owner: 1)
-        // Alone it would try for two minutes.
+        // Without the reset, the join would be retried for two minutes.
         #expect(mesh.run(within: 60) { $0.foundingReady != former }, "\(mesh.story)")
         #expect(record(of: 1, in: mesh).contains("generation=2"))
-        // The data is renamed, not deleted; what hangs takes a while to be stopped.
+        // The data is renamed, not deleted. Stopping the hung process takes a while.
         #expect(
             mesh.run { mesh in
                 mesh.members.allSatisfy { access($0.directory + ".fenced-g1", F_OK) == 0 }

@@ -5,8 +5,8 @@ import Glibc
 import MeshBase
 import NetAddress
 
-/// Nodes whose coordinators talk through this value and whose executors run real etcd on loopback
-/// addresses. The founding registers are the test's own: it plays the certified decisions.
+/// An in-memory mesh of coordinators whose executors run real etcd on loopback addresses. The test
+/// supplies the certified bootstrap decisions instead of running the registers.
 final class LiveMesh {
     struct Member {
         var coordinator: ClusterCoordinator
@@ -24,7 +24,7 @@ final class LiveMesh {
     private(set) var facts: [String: [UInt8]] = [:]
     var foundingReady: Bytes32?
     private var queue: [(from: NodeID, to: NodeID, message: [UInt8])] = []
-    /// Everything that ever left a node before READY was certified.
+    /// Everything that any node sent or published before READY was certified.
     private(set) var leftBeforeReady: [String] = []
     private(set) var isReadyCertified = false
     let firstHost: Int
@@ -110,8 +110,8 @@ final class LiveMesh {
         }
     }
 
-    /// A daemon that is killed: its coordinator is gone and nobody hears its executor any more.
-    /// What it started stays, as after READY.
+    /// Simulates a killed daemon: replaces its coordinator and ignores its old executor. Its
+    /// processes keep running, as after READY.
     func crash(_ index: Int) {
         let old = members[index]
         members[index] = makeMember(index, old.coordinator.configuration)
@@ -139,7 +139,7 @@ final class LiveMesh {
         }
     }
 
-    /// Runs until the condition holds; the limit only ends a test that has already failed.
+    /// Runs until the condition holds. The timeout only ends a test that has already failed.
     func run(within seconds: Int = 120, until condition: (LiveMesh) -> Bool) -> Bool {
         let end = bootTime() + .seconds(seconds)
         while bootTime() < end {
@@ -173,7 +173,7 @@ final class LiveMesh {
 
     func view(_ index: Int) -> ClusterView { members[index].coordinator.view }
 
-    /// The state of all nodes, for a failing test's story.
+    /// The state of all nodes, for failure messages.
     var story: String {
         members.indices.map { index in
             let view = view(index)

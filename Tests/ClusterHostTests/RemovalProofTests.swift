@@ -8,7 +8,8 @@ import Synchronization
 import Testing
 
 /// What a K3s server deletes or renames, and what it logs. A shell script stands in for K3s.
-@Suite struct RemovalProofTests {
+@Suite("Removal of members and data")
+struct RemovalProofTests {
     private final class Log: Sendable {
         let lines = Mutex<[String]>([])
         var text: String { lines.withLock { $0.joined(separator: "\n") } }
@@ -22,7 +23,8 @@ import Testing
         private let cluster = ClusterIdentity(
             generation: 1, caHash: sha256(Array("authority\n".utf8)))
 
-        /// - Parameter reason: of the third server's EtcdIsVoter condition, whose status is False.
+        /// - Parameter reason: the reason of the third server's EtcdIsVoter condition, whose status
+        ///   is False.
         init(reason: String = "Unhealthy") {
             let path = scratch.path
             run([

@@ -4,10 +4,11 @@ import Glibc
 import MeshBase
 import Testing
 
-/// The daemon ends while a datastore starts again that is not ready yet: its others may be down.
+/// The daemon exits while a restarted datastore is not ready yet, as when the other servers are
+/// down.
 ///
-/// The datastore is a program that runs and never answers.
-@Suite(.serialized) struct RestartTests {
+/// The datastore is a script that runs and never responds.
+@Suite("Daemon exit during a datastore start", .serialized) struct RestartTests {
     enum Kind: CaseIterable {
         case etcd, k3s, program
     }
@@ -61,7 +62,7 @@ import Testing
         private var cluster: String { scratch.path + "/cluster" }
         private var program: String { scratch.path + "/datastore" }
 
-        /// A life of the daemon.
+        /// Starts a new run of the daemon.
         func daemon() -> ClusterExecutor {
             var settings = settings(cluster, key: 81)
             switch kind {
@@ -78,7 +79,7 @@ import Testing
             return ClusterExecutor(settings: settings) { [box] in box.put($0) }
         }
 
-        /// The datastore's process, once it runs.
+        /// Waits for the datastore's process and returns its PID.
         func process() -> pid_t? {
             var found: pid_t?
             _ = eventually(within: 30) {
@@ -89,11 +90,12 @@ import Testing
             return found
         }
 
-        /// What the last command came to.
+        /// Returns the report of the last command.
         func answer() -> HostReport? { box.next() }
     }
 
-    @Test(arguments: Kind.allCases) func aMemberOutlivesADaemonThatEndsAtAnyTime(_ kind: Kind)
+    @Test("A member that is still starting outlives the daemon", arguments: Kind.allCases)
+    func aMemberOutlivesADaemonThatEndsAtAnyTime(_ kind: Kind)
         throws
     {
         let machine = Machine(kind, phase: "server")
@@ -103,7 +105,7 @@ import Testing
         first.shutDown()
         #expect(isAlive(process), "the daemon's end took a member with it")
 
-        // The next life is told to stop it before it has taken it over.
+        // The next daemon is asked to stop the process before it has adopted it.
         let second = machine.daemon()
         second.execute(.stop(reason: "fenced"))
         second.shutDown()
@@ -111,7 +113,8 @@ import Testing
         kill(process, SIGKILL)
     }
 
-    @Test(arguments: Kind.allCases) func aJoinerEndsWithItsDaemon(_ kind: Kind) throws {
+    @Test("A datastore that is still joining stops with the daemon", arguments: Kind.allCases)
+    func aJoinerEndsWithItsDaemon(_ kind: Kind) throws {
         let machine = Machine(kind, phase: "joining")
         let daemon = machine.daemon()
         daemon.execute(.restartExisting())

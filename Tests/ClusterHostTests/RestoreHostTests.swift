@@ -5,8 +5,9 @@ import Glibc
 import MeshBase
 import Testing
 
-/// What `cluster restore` does on the machine where it is said, with a shell script as K3s.
-@Suite struct RestoreHostTests {
+/// The local steps of `cluster restore`, with a shell script in place of K3s.
+@Suite("K3s restore")
+struct RestoreHostTests {
     private final class Machine {
         let scratch = ScratchDirectory()
         let authority = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"
@@ -20,7 +21,7 @@ import Testing
                 directory: cluster)
         }
 
-        /// - Parameter script: K3s; `$D` is the directory of its databases.
+        /// - Parameter script: the fake K3s; `$D` is its database directory.
         init(script: String = "exit 0") {
             run([
                 "/bin/mkdir", "-p", cluster, databases + "/etcd/member/wal",
@@ -82,7 +83,8 @@ import Testing
         }
     }
 
-    @Test func onlyAServerCanUseUpTheNumbersOfRestores() throws {
+    @Test("A large restore number counts only with a server's proof")
+    func onlyAServerCanUseUpTheNumbersOfRestores() throws {
         let machine = Machine()
         let cluster = try #require(machine.restore.cluster)
         func order(_ number: UInt32, proof: Bytes32 = .zero) -> RestoreOrder {
@@ -96,8 +98,9 @@ import Testing
         #expect(machine.restore.lastNumber(among: orders) == 100_000)
     }
 
-    /// The authority's text crosses the border of two reads.
-    @Test func onlyAWholeSnapshotOfThisClusterIsTaken() {
+    /// The CA certificate spans two read chunks.
+    @Test("Only an intact snapshot of this cluster is accepted")
+    func onlyAWholeSnapshotOfThisClusterIsTaken() {
         let machine = Machine()
         let check = { (path: String) in
             machine.problem { try machine.restore.check(snapshot: path, allowsForeign: true) }
@@ -117,7 +120,8 @@ import Testing
         )
     }
 
-    @Test func k3sResetsWithoutAServerToJoin() throws {
+    @Test("K3s is reset with a configuration that has no server to join")
+    func k3sResetsWithoutAServerToJoin() throws {
         let machine = Machine(
             script: """
                 cat "$3" "$3".d/* >$D/../configuration
@@ -140,7 +144,7 @@ import Testing
         #expect(own.contains("server:"), "the files themselves stay")
     }
 
-    @Test(arguments: [true, false])
+    @Test("A failed reset restores the previous data", arguments: [true, false])
     func aFailedResetPutsTheDataBack(hasSnapshot: Bool) {
         let machine = Machine(
             script: """
@@ -156,10 +160,11 @@ import Testing
         #expect(machine.text(machine.databases + "/etcd/member/wal/0") == "old")
     }
 
-    /// Killed in the middle, then tried again: what counts as the old data is that of the first try.
-    @Test func aRepeatedResetStillKnowsTheOldData() {
+    /// The first attempt is killed halfway.
+    @Test("A repeated reset that fails restores the data from before the first attempt")
+    func aRepeatedResetStillKnowsTheOldData() {
         let machine = Machine(script: "mv $D/etcd $D/etcd-old-2; exit 1")
-        // As a power cut during the first try leaves it.
+        // The state after a power loss during the first attempt.
         run(["/bin/mkdir", "-p", machine.cluster + "/reset"])
         write(machine.cluster + "/reset/known", "etcd\n")
         write(machine.cluster + "/reset/authority", machine.authority)
@@ -182,8 +187,9 @@ import Testing
         #expect(text == "- cluster:\n    server: https://10.1.0.1:6443\n  name: local\n")
     }
 
-    /// The datastore is held, then outdated; each start is refused with the reason.
-    @Test func aPausedDatastoreDoesNotStart() async throws {
+    /// The datastore is held, then outdated.
+    @Test("A paused datastore does not start, and reports the reason")
+    func aPausedDatastoreDoesNotStart() async throws {
         let machine = Machine()
         let box = ReportBox()
         let settings = settings(machine.cluster, key: 1)

@@ -2,8 +2,9 @@ import CProcess
 import Glibc
 import Testing
 
-/// A datastore's helpers may outlive it and go on to write where it wrote.
-@Test func theEndOfAProcessIsToldThoughItsHelperGoesOnToWrite() throws {
+/// A datastore's child processes may outlive it and keep writing to its output.
+@Test("The supervisor reports an exit while a grandchild keeps writing")
+func theEndOfAProcessIsToldThoughItsHelperGoesOnToWrite() throws {
     let scratch = ScratchDirectory()
     var ends: [Int32] = [-1, -1]
     try #require(socketpair(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue), 0, &ends) == 0)

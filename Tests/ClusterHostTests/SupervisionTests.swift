@@ -5,10 +5,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Who dies with whom. Every process here is real: a small daemon (the probe), its supervisor and
+/// Tests process lifetimes with real processes: a small daemon (the probe), its supervisor and
 /// etcd.
-@Suite(.serialized) struct SupervisionTests {
-    /// A running probe; killed at the end whatever happens.
+@Suite("Datastore supervision", .serialized) struct SupervisionTests {
+    /// A running probe, which is killed on deinit.
     final class Daemon {
         let process: pid_t
         private let output: Int32
@@ -64,7 +64,8 @@ import Testing
         Daemon(["daemon", directory, "\(testAddress(host))", "\(seconds)", mode])
     }
 
-    @Test func beforeReadyTheDatastoreDiesWithTheDaemon() throws {
+    @Test("Before READY, the datastore dies with the daemon")
+    func beforeReadyTheDatastoreDiesWithTheDaemon() throws {
         let daemon = start(11, seconds: 600, "hold")
         #expect(daemon.line() == "founded")
         let etcd = try #require(etcdProcess(in: directory))
@@ -73,7 +74,8 @@ import Testing
         #expect(eventually(within: 20) { !isAlive(etcd) }, "etcd outlived the daemon before READY")
     }
 
-    @Test func afterReadyTheDatastoreSurvivesAndIsAdopted() throws {
+    @Test("After READY, the datastore outlives the daemon and is adopted")
+    func afterReadyTheDatastoreSurvivesAndIsAdopted() throws {
         let daemon = start(12, seconds: 600, "release")
         #expect(daemon.line() == "released")
         let etcd = try #require(etcdProcess(in: directory))
@@ -92,7 +94,7 @@ import Testing
         #expect(box.next() == .running(cluster, .server))
         #expect(etcdProcess(in: directory) == etcd, "the running etcd was not adopted")
 
-        // Its end is noticed although it is no child of this process.
+        // The exit is detected although etcd is not a child of this process.
         kill(etcd, SIGKILL)
         guard case .exited = box.next() else {
             Issue.record("the end of an adopted etcd went unnoticed")
@@ -107,7 +109,8 @@ import Testing
         #expect(!isAlive(again))
     }
 
-    @Test func theDeadlineEndsADatastoreThatIsNotReady() throws {
+    @Test("An unreleased datastore is killed at its deadline")
+    func theDeadlineEndsADatastoreThatIsNotReady() throws {
         let daemon = start(13, seconds: 6, "hold")
         #expect(daemon.line() == "founded")
         let etcd = try #require(etcdProcess(in: directory))
@@ -115,7 +118,8 @@ import Testing
         #expect(isAlive(daemon.process))
     }
 
-    @Test func aDeadSupervisorTakesTheDatastoreAlong() throws {
+    @Test("Killing the supervisor kills the datastore")
+    func aDeadSupervisorTakesTheDatastoreAlong() throws {
         let daemon = start(14, seconds: 600, "hold")
         #expect(daemon.line() == "founded")
         let etcd = try #require(etcdProcess(in: directory))
@@ -127,7 +131,8 @@ import Testing
         #expect(daemon.line().hasPrefix("unexpected exited"))
     }
 
-    @Test func childrenInheritNeitherEnvironmentNorSecrets() throws {
+    @Test("The datastore does not inherit the daemon's environment, and its files are private")
+    func childrenInheritNeitherEnvironmentNorSecrets() throws {
         setenv("EDGEVPNTOKEN", "evpn1-secret", 1)
         defer { unsetenv("EDGEVPNTOKEN") }
         let daemon = start(15, seconds: 600, "hold")

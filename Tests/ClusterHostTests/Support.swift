@@ -21,7 +21,7 @@ let buildDirectory: String = {
 
 let probeProgram = buildDirectory + "/ClusterHostProbe"
 
-/// An address on loopback that no other test process uses: 127.A.B.host from the process id.
+/// Returns a loopback address that no other test process uses: 127.A.B.host, derived from the PID.
 func testAddress(_ host: Int) -> IPAddress {
     let process = UInt32(getpid())
     let first = 64 + process % 128
@@ -29,7 +29,7 @@ func testAddress(_ host: Int) -> IPAddress {
     return .v4(127 << 24 | first << 16 | second << 8 | UInt32(host))
 }
 
-/// A directory that goes when the test ends.
+/// A temporary directory that is removed on deinit.
 final class ScratchDirectory {
     let path: String
 
@@ -68,7 +68,7 @@ func bootTime() -> BootInstant {
     return BootInstant(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
 }
 
-/// Waits for a condition; the limit only ends a test that has already failed.
+/// Waits for a condition. The timeout only ends a test that has already failed.
 func eventually(within seconds: Int = 90, _ condition: () -> Bool) -> Bool {
     let end = bootTime() + .seconds(seconds)
     while bootTime() < end {
@@ -88,12 +88,12 @@ func isAlive(_ process: pid_t) -> Bool {
     return !line[line.index(end, offsetBy: 2)...].hasPrefix("Z")
 }
 
-/// The text before the terminating zero.
+/// Decodes a null-terminated string.
 private func text(_ buffer: [CChar]) -> String {
     String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
 }
 
-/// The etcd process whose configuration file lies in `directory`.
+/// Returns the etcd process whose configuration file is in `directory`.
 func etcdProcess(in directory: String) -> pid_t? {
     let found = run(["/usr/bin/pgrep", "-f", "^/usr/bin/etcd --config-file \(directory)/"])
     return found.output.split(separator: "\n").first.flatMap { pid_t($0) }
@@ -106,7 +106,7 @@ func mode(of path: String) -> UInt32 {
     return facts.st_mode & 0o777
 }
 
-/// Reports of one executor, waited for by the test.
+/// Collects an executor's reports for the test to wait on.
 final class ReportBox: Sendable {
     private let reports = Mutex<[HostReport]>([])
 
@@ -119,7 +119,7 @@ final class ReportBox: Sendable {
         }
     }
 
-    /// The next report, or `nil` when none comes.
+    /// Returns the next report, or `nil` on timeout.
     func next(within seconds: Int = 90) -> HostReport? {
         var found: HostReport?
         _ = eventually(within: seconds) {

@@ -3,10 +3,11 @@ import Glibc
 import MeshBase
 import Testing
 
-/// K3s as a unit, before a systemctl that writes down what it is told. What the drop-ins mean to
-/// systemd is checked by systemd's own verifier.
-@Suite struct SystemdTests {
-    /// Directories as systemd has them, a unit like that of K3s' installer, and the double.
+/// Runs K3s as a unit against a fake systemctl that records its calls. `systemd-analyze verify`
+/// checks the drop-ins.
+@Suite("systemd service")
+struct SystemdTests {
+    /// systemd's directories, a unit like the K3s installer's, and the fake systemctl.
     private final class Machine {
         let scratch = ScratchDirectory()
         var etc: String { scratch.path + "/etc" }
@@ -58,13 +59,13 @@ import Testing
 
         func read(_ path: String) -> String { run(["/bin/cat", path]).output }
 
-        /// What systemctl was told, but for questions.
+        /// The systemctl calls, excluding `show`.
         var calls: [String] {
             read(scratch.path + "/calls").split(separator: "\n").map(String.init)
                 .filter { !$0.hasPrefix("show") }
         }
 
-        /// What systemd itself says about the unit with all its drop-ins.
+        /// Runs `systemd-analyze verify` on the unit and its drop-ins.
         func verify(_ unit: String = "k3s") -> (status: Int32, output: String) {
             run([
                 "/usr/bin/env", "SYSTEMD_UNIT_PATH=\(etc):\(transient):",
@@ -79,8 +80,8 @@ import Testing
             isBound: isBound)
     }
 
-    /// Before anything is decided, and for both units.
-    @Test func unitsAskTheGateFromTheBeginning() throws {
+    @Test("Both units get the start gate before a role is assigned")
+    func unitsAskTheGateFromTheBeginning() throws {
         let machine = Machine()
         try machine.service.guardStarts(of: ["k3s", "k3s-agent"])
         let server = machine.read("\(machine.etc)/k3s.service.d/90-edgevpn.conf")
@@ -90,7 +91,8 @@ import Testing
         #expect(machine.calls == ["daemon-reload"])
     }
 
-    @Test func untilReadyTheUnitIsBoundAndAfterwardsItIsFree() throws {
+    @Test("The unit is bound to the daemon until READY, and released afterward")
+    func untilReadyTheUnitIsBoundAndAfterwardsItIsFree() throws {
         let machine = Machine()
         try machine.service.start(order(bootTime() + .seconds(300)))
         #expect(machine.calls == ["daemon-reload", "start --no-block k3s.service"])
@@ -106,7 +108,7 @@ import Testing
         #expect(verdict.status == 0, "\(verdict.output)")
         #expect(machine.service.isRunning)
 
-        // It has been starting, and then been active, for 50 s: what is left counts from before.
+        // After 50 s of starting or running, the matching timeout must include that time.
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)
         write(
@@ -131,7 +133,9 @@ import Testing
         #expect(!machine.service.isRunning)
     }
 
-    @Test(arguments: [("k3s", "k3s-agent", "agent"), ("k3s-agent", "k3s", "server")])
+    @Test(
+        "The installed unit can run either role",
+        arguments: [("k3s", "k3s-agent", "agent"), ("k3s-agent", "k3s", "server")])
     func theInstalledUnitRunsEitherRole(installed: String, wanted: String, verb: String) throws {
         let machine = Machine()
         run(["/bin/mv", machine.etc + "/k3s.service", "\(machine.etc)/\(installed).service"])
@@ -159,7 +163,8 @@ import Testing
         #expect(!machine.read(file).contains("ExecStart"))
     }
 
-    @Test func removingTheGatesStopsNothingAndKeepsOtherDropIns() throws {
+    @Test("Removing the gates stops nothing and keeps other drop-ins")
+    func removingTheGatesStopsNothingAndKeepsOtherDropIns() throws {
         let machine = Machine()
         try machine.service.guardStarts(of: ["k3s", "k3s-agent"])
         write(machine.etc + "/k3s.service.d/10-own.conf", "")
@@ -170,7 +175,8 @@ import Testing
         #expect(machine.calls == ["daemon-reload", "daemon-reload"])
     }
 
-    @Test func aCrashLoopIsAnExitWithItsCause() throws {
+    @Test("A crash loop is reported as an exit with its cause")
+    func aCrashLoopIsAnExitWithItsCause() throws {
         let machine = Machine()
         let path = machine.scratch.path
         try machine.service.start(order(nil, isBound: false))
@@ -197,14 +203,16 @@ import Testing
         #expect(machine.service.adopt(unit: "k3s"))
     }
 
-    @Test func aMemberStartsWithoutBounds() throws {
+    @Test("A member starts without the drop-in that binds it to the daemon")
+    func aMemberStartsWithoutBounds() throws {
         let machine = Machine()
         try machine.service.start(order(nil, isBound: false))
         #expect(access(machine.bound, F_OK) != 0)
     }
 
     /// Without a unit of its own the daemon could die and leave an uncertified cluster behind.
-    @Test func aDaemonOutsideSystemdStartsNothingBound() {
+    @Test("A daemon that is not a systemd unit cannot start a bound service")
+    func aDaemonOutsideSystemdStartsNothingBound() {
         let machine = Machine(daemonUnit: nil)
         #expect(throws: HostFailure.self) {
             try machine.service.start(order(bootTime() + .seconds(300)))
@@ -212,7 +220,8 @@ import Testing
         #expect(!machine.calls.contains { $0.hasPrefix("start") })
     }
 
-    @Test func theOwnUnitIsReadFromTheControlGroups() {
+    @Test("The daemon's own unit is derived from its cgroups")
+    func theOwnUnitIsReadFromTheControlGroups() {
         #expect(ownUnit(controlGroups: "0::/system.slice/edgevpn.service\n") == "edgevpn.service")
         #expect(
             ownUnit(controlGroups: "12:pids:/x\n1:name=systemd:/system.slice/e.service/sub\n")

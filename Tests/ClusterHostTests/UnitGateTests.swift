@@ -4,8 +4,9 @@ import Glibc
 import MeshBase
 import Testing
 
-/// What a unit may do, told from the files that machines of all kinds have.
-@Suite struct UnitGateTests {
+/// Whether a unit may start, for each state of the files on disk.
+@Suite("Start gate")
+struct UnitGateTests {
     private final class Machine {
         let scratch = ScratchDirectory()
         var cluster: String { scratch.path + "/cluster" }
@@ -36,7 +37,7 @@ import Testing
                 """)
         }
 
-        /// K3s' decision table asks for this directory.
+        /// Creates the WAL directory, which decides how K3s starts.
         func addData() { run(["/bin/mkdir", "-p", server + "/db/etcd/member/wal"]) }
 
         func give(boot: String? = nil, seconds: Int) {
@@ -63,7 +64,8 @@ import Testing
         return String(run(["/usr/bin/sha256sum", scratch.path + "/a"]).output.prefix(64))
     }()
 
-    @Test func theGateOfAnEarlierReleaseLetsAForeignK3sStart() {
+    @Test("A gate from an earlier release allows a K3s that the mesh does not manage")
+    func theGateOfAnEarlierReleaseLetsAForeignK3sStart() {
         let (server, agent) = (Machine(), Machine())
         server.addData()
         #expect(server.mayStart())
@@ -72,7 +74,8 @@ import Testing
         #expect(agent.mayStart(.agent))
     }
 
-    @Test func aMachineOfWhichNothingIsKnownStartsNothing() {
+    @Test("A machine without a valid record may not start K3s")
+    func aMachineOfWhichNothingIsKnownStartsNothing() {
         let machine = Machine()
         #expect(!machine.mayStart())
         #expect(!machine.mayStart(.agent))
@@ -84,7 +87,8 @@ import Testing
         #expect(!machine.mayStart())
     }
 
-    @Test func aMemberStartsWithItsDataAndNotWithoutIt() {
+    @Test("A member may start only with its data and without a tombstone")
+    func aMemberStartsWithItsDataAndNotWithoutIt() {
         let machine = Machine(phase: "server", caHash: rightHash)
         #expect(!machine.mayStart(), "a start without data founds a new cluster")
         machine.addData()
@@ -94,20 +98,22 @@ import Testing
         #expect(!machine.mayStart(), "it was removed")
     }
 
-    @Test func dataOfAnotherAuthorityDoesNotStart() {
+    @Test("A server with a CA other than the certified one may not start")
+    func dataOfAnotherAuthorityDoesNotStart() {
         let machine = Machine(phase: "server", caHash: String(repeating: "0", count: 64))
         machine.addData()
         #expect(!machine.mayStart())
     }
 
-    /// Whoever edits the settings that all servers share would have a server that differs from the
-    /// others from its next start on, and nothing would say so.
-    @Test func aServerStartsWithTheCertifiedSettingsOnly() {
+    /// Otherwise, editing a shared setting would silently make this server differ from the others
+    /// at its next start.
+    @Test("A server may start only with the certified settings")
+    func aServerStartsWithTheCertifiedSettingsOnly() {
         let certified = "cluster-cidr: 10.52.0.0/16\n"
         let machine = Machine(phase: "server", caHash: rightHash, settings: certified)
         machine.addData()
         #expect(machine.mayStart())
-        // The drop-in overrules the main file, and what comes behind it says the same.
+        // The drop-in overrides the main file, and the later file has the same value.
         let main = machine.scratch.path + "/etc/config.yaml"
         let late = machine.scratch.path + "/etc/config.yaml.d/95-late.yaml"
         write(main, "cluster-cidr: 10.99.0.0/16\nnode-label: [a=b]\n")
@@ -122,11 +128,11 @@ import Testing
             reason.contains("`cluster-cidr`") && reason.contains("certified settings"), "\(reason)")
         write(late, "")
         #expect(machine.mayStart())
-        // What the founder left at K3s' default stays there.
+        // A setting that the founder left at K3s' default must keep that default.
         write(main, "flannel-backend: host-gw\n")
         #expect(!machine.mayStart())
         write(main, "")
-        // Behind the drop-in it is meant: the cluster moves to routes, and to nothing else.
+        // A file after the drop-in may switch the flannel backend to host-gw, but to nothing else.
         write(late, "flannel-backend: none\n")
         #expect(!machine.mayStart())
         write(late, "flannel-backend: host-gw\n")
@@ -134,14 +140,15 @@ import Testing
         write(machine.cluster + "/settings", "cluster-cidr: 10.53.0.0/16\n")
         #expect(!machine.mayStart(), "the settings on this machine are not the certified ones")
 
-        // An older release's record says nothing of them.
+        // A record from an older release has no certified settings.
         let older = Machine(phase: "server", caHash: rightHash)
         older.addData()
         write(older.scratch.path + "/etc/config.yaml", "flannel-backend: host-gw\n")
         #expect(older.mayStart())
     }
 
-    @Test func aFounderStartsWhileItsClaimHolds() {
+    @Test("A founder may start only with a valid permit")
+    func aFounderStartsWhileItsClaimHolds() {
         let machine = Machine(phase: "founding")
         machine.addData()
         #expect(!machine.mayStart())
@@ -153,7 +160,8 @@ import Testing
         #expect(!machine.mayStart(), "instants of another boot mean nothing")
     }
 
-    @Test func aJoinerStartsOnceItIsTold() {
+    @Test("A joining server needs a permit, and an agent may start only as an agent")
+    func aJoinerStartsOnceItIsTold() {
         let machine = Machine(phase: "joining", caHash: rightHash)
         #expect(!machine.mayStart())
         machine.give(seconds: 150)

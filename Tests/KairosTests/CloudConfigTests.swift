@@ -6,7 +6,7 @@ import MeshBase
 import MeshNode
 import Testing
 
-/// As `edgevpn -g -b` prints it, with keys of our own.
+/// A token in the format of `edgevpn -g -b`, with test keys.
 let networkToken = Array(
     """
     otp:
@@ -49,9 +49,9 @@ extension KairosSettings {
     fileprivate func said(_ option: NodeOption) -> [String]? { options[option]?.values }
 }
 
-@Suite("Cloud-configs of Kairos")
+@Suite("Kairos cloud-configs")
 struct CloudConfigTests {
-    @Test("The usual section founds K3s as soon as two machines are there")
+    @Test("A minimal p2p section selects K3s with two voters and one server")
     func usual() throws {
         let settings = try settings(
             """
@@ -70,11 +70,11 @@ struct CloudConfigTests {
         #expect(settings.said(.cluster) == ["k3s"] && settings.said(.dht) == ["off"])
         #expect(settings.said(.role) == nil && settings.warnings.isEmpty)
         #expect(settings.plainK3s == nil)
-        // It is the mesh of everybody with this token.
+        // Every machine with this edgevpn token derives the same mesh.
         #expect(try PredecessorToken.token(from: networkToken)?.meshID == token.meshID)
     }
 
-    @Test("Further masters become servers, and as many machines decide")
+    @Test("master_nodes sets the number of servers and the minimum number of voters")
     func highAvailability() throws {
         let text = "p2p:\n  network_token: \(networkToken)\n  auto:\n    ha:\n      master_nodes: "
         let policy = try settings(text + "2").token?.policy
@@ -86,7 +86,7 @@ struct CloudConfigTests {
         #expect(found.count == 1 && found[0].hasPrefix("0.yaml:5: p2p.auto.ha.master_nodes: "))
     }
 
-    @Test("A network's name sets meshes with one token apart")
+    @Test("Different network IDs derive different meshes from one token")
     func networks() throws {
         let text = "p2p:\n  network_token: \(networkToken)\n  network_id: "
         let usual = try #require(try settings(text + "kairos").token)
@@ -96,7 +96,7 @@ struct CloudConfigTests {
         #expect(try settings(text).token?.meshID == usual.meshID)
     }
 
-    @Test("A token of this program keeps its policy, and what the file says beside it is told")
+    @Test("A native token keeps its policy, and conflicting keys get warnings")
     func ownToken() throws {
         var request = TokenRequest()
         request.policy = GenesisPolicy(voterLimit: 5)
@@ -109,7 +109,7 @@ struct CloudConfigTests {
     }
 
     @Test(
-        "Roles have the names that they have here",
+        "Kairos roles map to server and agent",
         arguments: [
             ("master", "server"), ("worker", "agent"), ("master/ha", "server"), ("''", nil),
             ("none", nil),
@@ -119,7 +119,7 @@ struct CloudConfigTests {
         #expect(settings.said(.role) == expected.map { [$0] })
     }
 
-    @Test("Variables of edgevpn beat the rest of the section; those without a meaning are told")
+    @Test("edgevpn variables override the p2p section, and unsupported ones get warnings")
     func environment() throws {
         let settings = try settings(
             """
@@ -150,7 +150,7 @@ struct CloudConfigTests {
         #expect(config.logLevel == .warning && config.clusterKind.name == "k3s")
     }
 
-    @Test("K3s' flags become lines of its own file, for servers and agents apart")
+    @Test("K3s flags become configuration lines, separately for servers and agents")
     func flags() throws {
         let settings = try settings(
             """
@@ -184,11 +184,11 @@ struct CloudConfigTests {
         #expect(settings.k3s.settings[.agent] == ["node-label: 'a=b'"])
         #expect(
             settings.k3s.environment[.server] == [#"HTTPS_PROXY="http://proxy:3128/it's""#])
-        // The token, two flags that the mesh decides about, kube-vip.
+        // Warnings for the token, two flags that the mesh controls, and kube-vip.
         #expect(Set(settings.warnings.map(\.line)) == [5, 11, 14, 19])
     }
 
-    @Test("Without a mesh, or without its coordination, K3s runs as it is told")
+    @Test("Without a mesh or its coordination, K3s gets its settings unchanged")
     func plain() throws {
         let agent = try settings(
             """
@@ -221,7 +221,7 @@ struct CloudConfigTests {
         #expect(none.said(.cluster) == nil && none.warnings.count == 1)
     }
 
-    @Test("A machine that was started for repairs gets no vote and no cluster")
+    @Test("A recovery boot gets no vote and no cluster")
     func repairs() throws {
         var settings = try settings(
             "p2p:\n  network_token: \(networkToken)\n  role: master\nk3s: {args: [--debug]}")
@@ -291,7 +291,7 @@ struct CloudConfigTests {
             warnings.first?.hasPrefix("0.yaml:3: \(path): has no effect") == true, "\(warnings)")
     }
 
-    @Test("Stages that can run, and mistakes in Kairos' own stages, are not reported")
+    @Test("Runnable stages and errors in Kairos' own stages are not reported")
     func stages() throws {
         let stages = """
             stages:
@@ -314,7 +314,7 @@ struct CloudConfigTests {
 
     // MARK: - Several files
 
-    @Test("Later files change what earlier ones say, by the rules of Kairos")
+    @Test("Later files override earlier ones, following Kairos' merge rules")
     func merging() throws {
         let merged = try settings(
             "p2p:\n  network_token: \(networkToken)\n  dns: true\n  role: master\n"
@@ -330,7 +330,7 @@ struct CloudConfigTests {
         #expect(found.count == 1 && found[0].hasPrefix("1.yaml:2: dns is a list"))
     }
 
-    @Test("A wrong kind of value stops with its line, an unknown key only warns")
+    @Test("A value of the wrong type is an error with its line, and an unknown key is a warning")
     func kinds() throws {
         let found = problems(
             """
@@ -362,7 +362,7 @@ struct CloudConfigTests {
         #expect(warnings[1].contains("move ha under p2p.auto"))
     }
 
-    @Test("A token that is none is not repeated, and the message says what to write")
+    @Test("An invalid token is reported with a fix, and is not quoted")
     func noToken() throws {
         let found = problems("p2p:\n  network_token: YOUR_TOKEN_GOES_HERE")
         #expect(found.count == 1 && found[0].hasPrefix("0.yaml:2: p2p.network_token: "))
@@ -372,7 +372,7 @@ struct CloudConfigTests {
     }
 
     @Test(
-        "A text without its first line is no cloud-config",
+        "A cloud-config needs a header in its first ten lines",
         arguments: [
             ("#cloud-config\np2p:", true), ("## template: jinja\n#cloud-config  \n", true),
             ("\n\n#kairos-config\n", true), ("#node-config", true), ("p2p:\n", false),
@@ -384,7 +384,7 @@ struct CloudConfigTests {
     }
 
     @Test(
-        "The kernel's command line says what was started",
+        "The boot kind is derived from the kernel command line",
         arguments: [
             ("root=LABEL=COS_ACTIVE", BootKind.installed), ("root=LABEL=COS_PASSIVE x", .installed),
             ("root=LABEL=COS_SYSTEM cos-img/filename=/cOS/recovery.img", .recovery),

@@ -1,7 +1,7 @@
 import Kairos
 import Testing
 
-@Suite("Command lines of edgevpn")
+@Suite("edgevpn command lines")
 struct EdgeVPNArgumentsTests {
     private func translated(_ line: String, _ environment: [String: String] = [:]) -> String? {
         let words = line.split(separator: " ").map(String.init)
@@ -14,7 +14,7 @@ struct EdgeVPNArgumentsTests {
     }
 
     @Test(
-        "They mean here what they mean there",
+        "edgevpn flags are translated to their equivalents",
         arguments: [
             ("--token x --address 10.1.0.11/24", "up --token x --address 10.1.0.11/24"),
             ("--api --api-listen :8080 --dhcp --address 10.1.0.1/24", "up --api :8080"),
@@ -39,7 +39,7 @@ struct EdgeVPNArgumentsTests {
     }
 
     @Test(
-        "This program's own command lines stay as they are",
+        "Native command lines are not translated",
         arguments: [
             "", "--help", "-h", "--version", "up",
             "up --api unix:/x --dht private --no-mdns --mdns",
@@ -50,7 +50,7 @@ struct EdgeVPNArgumentsTests {
         #expect(translated(line) == nil)
     }
 
-    @Test("A service with variables only starts a node")
+    @Test("No arguments and an edgevpn token or config variable start a node")
     func variables() {
         #expect(translated("", ["EDGEVPNTOKEN": "x"]) == "up")
         #expect(translated("", ["EDGEVPNCONFIG": "/x"]) == "up")

@@ -1,9 +1,9 @@
 import Kairos
 import Testing
 
-@Suite("Events of Kairos' agent")
+@Suite("Kairos agent events")
 struct ProviderEventTests {
-    @Test("The payload is JSON in a text, or in a file")
+    @Test("An event's payload is a JSON string or a file path")
     func envelope() throws {
         let json =
             ##"{"name":"agent.bootstrap","data":"{\"config\":\"#cloud-config\\n\"}","file":""}"##
@@ -17,7 +17,7 @@ struct ProviderEventTests {
         }
     }
 
-    @Test("Every event but two has an answer without an error and without a look at the machine")
+    @Test("Every event except bootstrap and provider info has a static response without an error")
     func answers() {
         for name in ProviderEventName.allCases {
             let answer = ProviderAnswer(to: name, hasK3s: true) { "new" }
@@ -29,7 +29,7 @@ struct ProviderEventTests {
                 == Array(#"{"data":"","error":"","log":"b","state":"a"}"#.utf8))
     }
 
-    @Test("The installer asks for a token and for K3s where that is installed")
+    @Test("The installer prompts for a token, and for K3s if it is installed")
     func prompts() throws {
         let with = ProviderAnswer(to: .interactiveInstall, hasK3s: true) { "new" }?.data ?? ""
         let without = ProviderAnswer(to: .interactiveInstall, hasK3s: false) { "new" }?.data ?? ""

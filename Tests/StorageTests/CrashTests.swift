@@ -7,8 +7,8 @@ let location = StateLocation(path: "/s")
 let survivals: [CrashingDisk.Survival] =
     [.none, .all] + (1...12).map { .some(seed: $0) }
 
-/// One try: the power goes in the middle of one step of `work`, or that step fails, and
-/// `examine` looks at each disk that the next start may find.
+/// Injects a power loss or an I/O error at each step of `work`, and calls `examine` with every disk
+/// state that the next start may find.
 func everyCrash(
     of work: (CrashingDisk) -> Void, from start: () -> CrashingDisk = CrashingDisk.init,
     survivals: [CrashingDisk.Survival] = survivals,
@@ -40,7 +40,7 @@ private func value(_ number: Int) -> [UInt8] {
     [UInt8](repeating: UInt8(number), count: 1500 + number)
 }
 
-@Suite("A crash at every step")
+@Suite("Crashes at every step")
 struct CrashTests {
     static let registerKind = FileKind(tag: "Test", version: 1)
 
@@ -55,7 +55,7 @@ struct CrashTests {
         register.value.map { Int($0[0]) } ?? 0
     }
 
-    /// What happened to a register in one run, kept apart from the disk.
+    /// The progress of one run, tracked outside the disk.
     private final class Log {
         var attempted = 0
         var acknowledged = 0
@@ -73,7 +73,8 @@ struct CrashTests {
         }
     }
 
-    @Test func aRegisterNeverForgetsWhatItAcknowledged() throws {
+    @Test("A register never loses an acknowledged value")
+    func aRegisterNeverForgetsWhatItAcknowledged() throws {
         var log = Log()
         try everyCrash(
             of: { disk in
@@ -88,9 +89,10 @@ struct CrashTests {
             })
     }
 
-    /// The start after a crash crashes as well, after the application may have acted on what it
-    /// read: what an opened register said once it says for ever.
-    @Test func aRegisterSurvivesACrashOfItsRecovery() throws {
+    /// The recovery crashes too, after the application may have acted on what it read. A value that
+    /// was read once must never be lost.
+    @Test("A register survives a crash during recovery")
+    func aRegisterSurvivesACrashOfItsRecovery() throws {
         var disks: [(CrashingDisk, Int, String)] = []
         var known: Set<[UInt64]> = []
         var log = Log()
@@ -123,7 +125,8 @@ struct CrashTests {
         }
     }
 
-    @Test func aRegisterThatFailedRefusesUntilItIsReopened() throws {
+    @Test("A register rejects writes after a failure until it is reopened")
+    func aRegisterThatFailedRefusesUntilItIsReopened() throws {
         let disk = CrashingDisk()
         let register = try Self.openRegister(disk)
         try register.store(value(1))
@@ -144,7 +147,8 @@ struct CrashTests {
         return try LedgerFile.open(name: "ledger", kind: registerKind, in: directory)
     }
 
-    @Test func aLedgerHoldsAPrefixWithEverythingAcknowledged() throws {
+    @Test("After a crash, a ledger holds a prefix that includes every acknowledged record")
+    func aLedgerHoldsAPrefixWithEverythingAcknowledged() throws {
         let all = (1...9).map(value)
         var acknowledged = 0
         try everyCrash(
@@ -162,7 +166,7 @@ struct CrashTests {
                 let count = recovery.records.count
                 #expect(count >= acknowledged, "\(story)")
                 #expect(recovery.records == Array(all.prefix(count)), "\(story)")
-                // What was read once is acted on, so it stays.
+                // Records that were read may have been acted on, so they must be durable.
                 let reread = try Self.openLedger(disk.afterPowerCut(.none)).recovery
                 #expect(reread.records == recovery.records, "\(story)")
                 try ledger.append([value(100)])
@@ -172,7 +176,8 @@ struct CrashTests {
             })
     }
 
-    @Test func aCompactionLeavesTheOldRecordsOrTheNewOnes() throws {
+    @Test("A crash during compaction leaves either the old records or the new ones")
+    func aCompactionLeavesTheOldRecordsOrTheNewOnes() throws {
         let old = (1...4).map(value)
         let new = [value(8), value(9)]
         var isDone = false
@@ -194,7 +199,8 @@ struct CrashTests {
             })
     }
 
-    @Test func aCompactionMendsALedgerWhoseAppendFailed() throws {
+    @Test("Compaction repairs a ledger after a failed append")
+    func aCompactionMendsALedgerWhoseAppendFailed() throws {
         let disk = CrashingDisk()
         let (ledger, _) = try Self.openLedger(disk)
         try ledger.append([value(1)])
@@ -209,9 +215,10 @@ struct CrashTests {
         #expect(found == [value(1), value(4), value(5)])
     }
 
-    // MARK: Whole files
+    // MARK: Atomic files
 
-    @Test func anAtomicFileHoldsTheOldValueOrTheNewOne() throws {
+    @Test("After a crash, an atomic file holds either the old value or the new one")
+    func anAtomicFileHoldsTheOldValueOrTheNewOne() throws {
         func file(_ disk: CrashingDisk) throws(StorageError) -> AtomicFile {
             let directory = try StateDirectory(location, fileSystem: disk)
             return AtomicFile(
@@ -235,7 +242,8 @@ struct CrashTests {
             })
     }
 
-    @Test func anIdentityIsThereWholeOrNotAtAll() throws {
+    @Test("After a crash, an identity is either complete or missing")
+    func anIdentityIsThereWholeOrNotAtAll() throws {
         let seed = Bytes32(word0: 1, word1: 2, word2: 3, word3: 4)
         let tunnel = Bytes32(word0: 5, word1: 6, word2: 7, word3: 8)
         var isMade = false
@@ -256,7 +264,7 @@ struct CrashTests {
                 if let found {
                     #expect(found.signingSeed.exposedCopy() == seed.bytes, "\(story)")
                     #expect(found.tunnelSecret.exposedCopy() == tunnel.bytes, "\(story)")
-                    // A machine that has shown its identity keeps it.
+                    // An identity that was loaded once must be durable.
                     let next = try StateDirectory(
                         location, fileSystem: disk.afterPowerCut(.none))
                     #expect(try IdentityFile.load(in: next) != nil, "\(story)")

@@ -1,11 +1,11 @@
 import MeshBase
 import Storage
 
-/// A disk in memory that tells apart what was written and what a power cut leaves of it.
+/// An in-memory disk that distinguishes written data from data that survives a power loss.
 ///
-/// Every operation that changes something is a step. `stopAt` cuts the power in the middle of a
-/// step; `failAt` makes one step fail as a broken disk does. `afterPowerCut` is the disk that the
-/// next start finds, `afterKill` the one after only the process died.
+/// Every mutating operation is a step. `stopAt` cuts the power during a step, and `failAt` makes
+/// one step fail with an I/O error. `afterPowerCut` returns the disk after a power loss, and
+/// `afterKill` the disk after only the process died.
 final class CrashingDisk: FileSystem, @unchecked Sendable {
     enum Edit {
         case write(offset: Int, bytes: [UInt8])
@@ -28,27 +28,26 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
     struct Inode {
         var current: [UInt8] = []
         var durable: [UInt8] = []
-        /// Edits that no synchronize has covered, oldest first.
+        /// Unsynced edits, oldest first.
         var pending: [Edit] = []
     }
 
-    /// What a power cut makes of edits that were not synchronized.
+    /// Which unsynced edits survive a power loss.
     enum Survival {
         case none, all
-        /// Any subset; a write survives by sectors of 512 bytes.
+        /// A random subset. Writes survive in 512-byte sectors.
         case some(seed: UInt64)
-        /// Everything but the last write, of which a beginning survives, with or without the file's
-        /// new length.
+        /// All edits, but only a prefix of the last write, with or without the file's new length.
         case torn(bytes: Int, length: Bool)
-        /// Everything but the last write, of which those sectors survive whose bit is set.
+        /// All edits, but only the sectors of the last write whose bit is set in `mask`.
         case sectors(mask: UInt, length: Bool)
     }
 
-    /// What a broken disk says it did, and did not.
+    /// A write that the disk acknowledges but performs incorrectly.
     enum Lie {
         /// A write that never happens.
         case lost(step: Int)
-        /// A write that lands so many bytes from its place; what is before the beginning is lost.
+        /// A write at the wrong offset. Bytes before the start of the file are lost.
         case misplaced(step: Int, by: Int)
         /// A write that lands in another file, at the same offset.
         case elsewhere(step: Int, path: String)
@@ -67,7 +66,7 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
     var stopAt: Int?
     var failAt: Int?
     var lie: Lie?
-    /// What is read first is wrong from this byte on, once.
+    /// Corrupts one read from this byte on.
     var misreadsFrom: Int?
     var durable = true
 
@@ -83,7 +82,7 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
             kind: .directory, mode: mode, owner: owner, device: device)
     }
 
-    /// Puts a whole, durable file on the disk.
+    /// Creates a complete, durable file.
     func plant(_ path: String, _ bytes: [UInt8]) {
         inodes.append(Inode(current: bytes, durable: bytes))
         names[path] = inodes.count - 1
@@ -92,7 +91,7 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
 
     func bytes(of path: String) -> [UInt8]? { names[path].map { inodes[$0].current } }
 
-    /// The same for two disks on which the same can happen next.
+    /// A hash that is equal for disks with the same possible futures.
     var fingerprint: UInt64 {
         var fingerprint = Fingerprint()
         for (table, edits) in [(names, [:]), (durableNames, names)] {
@@ -108,7 +107,7 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
         return fingerprint.value
     }
 
-    // MARK: What is left
+    // MARK: State after a crash
 
     func afterKill() -> CrashingDisk {
         let next = CrashingDisk()
@@ -120,7 +119,7 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
         return next
     }
 
-    /// The last write that no synchronize has covered, of the file that was made last.
+    /// The last unsynced write, in the newest file that has one.
     var lastPendingWrite: (offset: Int, count: Int)? {
         for inode in inodes.reversed() {
             if case .write(let offset, let bytes)? = inode.pending.last {
@@ -177,7 +176,7 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
         return next
     }
 
-    /// The sectors of the disk that a write touches.
+    /// Splits a write at sector boundaries.
     private static func pieces(of data: [UInt8], at offset: Int) -> [Edit] {
         var pieces: [Edit] = []
         var start = 0
@@ -313,14 +312,14 @@ extension CrashingDisk {
         switch step() {
         case .done: place(bytes, in: inode(handle), at: offset, step: number)
         case .cut, .failed:
-            // An interrupted write has written a part.
+            // An interrupted write is partial.
             let part = Array(bytes.prefix(bytes.count / 2))
             change(inode(handle), .write(offset: offset, bytes: part))
             throw error(.write, code: 28)
         }
     }
 
-    /// Where the write goes that is this step.
+    /// Applies a write, with any fault that is injected at this step.
     private func place(_ bytes: [UInt8], in inode: Int, at offset: Int, step: Int) {
         switch lie {
         case .lost(step: step): break
@@ -350,8 +349,8 @@ extension CrashingDisk {
             inodes[index].pending = []
         case .cut: throw error(.synchronize)
         case .failed:
-            // Linux forgets the dirty pages that it could not write: a later synchronize
-            // succeeds without them.
+            // Linux drops dirty pages that it failed to write, so a later sync succeeds without
+            // them.
             inodes[index].pending = []
             throw error(.synchronize)
         }
@@ -382,7 +381,7 @@ extension CrashingDisk {
     func isDurable(at path: String) throws(FileSystemError) -> Bool { durable }
 }
 
-/// A cheap source of coin flips (SplitMix64): a test asks for millions.
+/// A fast source of random bits (SplitMix64), because a test needs millions.
 private struct CoinFlips {
     var state: UInt64
 

@@ -21,7 +21,8 @@ struct DamageTests {
         return try RegisterFile(name: "register", kind: kind, slotSize: 4096, in: directory)
     }
 
-    @Test func aRegisterOutlivesTheLossOfEitherSlot() throws {
+    @Test("A register survives corruption of either slot")
+    func aRegisterOutlivesTheLossOfEitherSlot() throws {
         let bytes = try #require(try registerDisk().bytes(of: "/s/register"))
         #expect(bytes.count == 8192)
         for slot in [0, 4096] {
@@ -37,7 +38,8 @@ struct DamageTests {
         }
     }
 
-    @Test func aRegisterWithoutAWholeSlotIsCorruptAndStaysAsItIs() throws {
+    @Test("A register without an intact slot is reported as corrupt and left unchanged")
+    func aRegisterWithoutAWholeSlotIsCorruptAndStaysAsItIs() throws {
         let bytes = try #require(try registerDisk().bytes(of: "/s/register"))
         var both = bytes
         both[30] ^= 1
@@ -57,7 +59,8 @@ struct DamageTests {
         }
     }
 
-    @Test func aMissingRegisterIsFreshAndAStoredEmptyValueIsNot() throws {
+    @Test("A missing register has no value, which differs from a stored empty value")
+    func aMissingRegisterIsFreshAndAStoredEmptyValueIsNot() throws {
         let disk = CrashingDisk()
         let register = try openRegister(disk)
         #expect(register.value == nil)
@@ -70,7 +73,8 @@ struct DamageTests {
         #expect(try openRegister(disk.afterPowerCut(.none)).value?.count == register.limit)
     }
 
-    @Test func aLostRegisterIsNotTakenForAFreshOne() throws {
+    @Test("A missing register is an error when creation is not allowed")
+    func aLostRegisterIsNotTakenForAFreshOne() throws {
         let disk = CrashingDisk()
         let directory = try StateDirectory(location, fileSystem: disk)
         let open = { () throws(StorageError) in
@@ -84,7 +88,8 @@ struct DamageTests {
         _ = try open()
     }
 
-    @Test func aNewerReleasesFileIsRefusedByName() throws {
+    @Test("A file from a newer release is rejected, and an older one is read")
+    func aNewerReleasesFileIsRefusedByName() throws {
         let disk = CrashingDisk()
         let newer = FileKind(tag: "Test", version: 3)
         let directory = try StateDirectory(location, fileSystem: disk)
@@ -100,7 +105,8 @@ struct DamageTests {
         #expect(loaded?.version == 1)
     }
 
-    @Test func everyDamageToAnIdentityIsRefusedAndChangesNothing() throws {
+    @Test("Any damage to an identity file is reported, and the file is left unchanged")
+    func everyDamageToAnIdentityIsRefusedAndChangesNothing() throws {
         let whole = CrashingDisk()
         let secrets = IdentitySecrets(
             signingSeed: SecretBytes(Bytes32(word0: 1, word1: 2, word2: 3, word3: 4)),
@@ -129,7 +135,8 @@ struct DamageTests {
         }
     }
 
-    @Test func aLedgerKeepsTheRecordsBeforeTheDamage() throws {
+    @Test("A damaged ledger keeps the records before the damage")
+    func aLedgerKeepsTheRecordsBeforeTheDamage() throws {
         let disk = CrashingDisk()
         let directory = try StateDirectory(location, fileSystem: disk)
         let ledger = try LedgerFile.open(name: "ledger", kind: kind, in: directory).file
@@ -164,7 +171,8 @@ struct DamageTests {
         }
     }
 
-    @Test func aLedgerHasABound() throws {
+    @Test("A ledger enforces its record and file size limits")
+    func aLedgerHasABound() throws {
         let disk = CrashingDisk()
         let directory = try StateDirectory(location, fileSystem: disk)
         let ledger = try LedgerFile.open(name: "ledger", kind: kind, in: directory).file
@@ -178,8 +186,9 @@ struct DamageTests {
         try ledger.append([[2]])
     }
 
-    /// A full ledger: what is alive takes 3.3 MiB, and every entry that comes lets another one go.
-    @Test(arguments: [10, 800]) func aLedgerIsWrittenAnewSeldom(alive: Int) throws {
+    /// In a full ledger, the live entries take 3.3 MiB, and each new entry replaces an old one.
+    @Test("A ledger is compacted rarely, even when it is full", arguments: [10, 800])
+    func aLedgerIsWrittenAnewSeldom(alive: Int) throws {
         let disk = CrashingDisk()
         let directory = try StateDirectory(location, fileSystem: disk)
         let ledger = try LedgerFile.open(name: "ledger", kind: kind, in: directory).file

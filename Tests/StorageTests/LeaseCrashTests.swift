@@ -4,9 +4,9 @@ import Simulator
 import Storage
 import Testing
 
-/// The one voter on leases, whose disk or power fails at every single write, synchronize and
-/// rename: a number that it gave to one piece of work it never gives to another.
-@Suite("A voter on leases that crashes at every step")
+/// A sole lease voter suffers an I/O error or a power loss at every write, sync and rename. It must
+/// never issue the same lease number twice.
+@Suite("A lease voter that crashes at every step")
 struct LeaseCrashTests {
     private struct Life {
         static let node = FoundingWorld.node(0)
@@ -32,14 +32,14 @@ struct LeaseCrashTests {
                 signer: KeyedHashSigner(node: Self.node))
         }
 
-        /// - Returns: the number under which `session` held the lease; `nil` when it did not.
+        /// - Returns: the lease number that `session` acquired, or `nil` if it got no lease.
         mutating func elect(_ session: UInt64, generation: UInt32 = 1) throws -> UInt64? {
             var actions: [LeaseAction] = []
             board.founded(
                 generation: generation, founder: Self.node, at: now, random: &random,
                 into: &actions)
             try carryOut(actions)
-            // Twice as long as a voter waits after its start.
+            // Twice as long as a voter's wait after startup.
             for _ in 0..<200 {
                 actions = []
                 let status = board.campaign(
@@ -62,7 +62,8 @@ struct LeaseCrashTests {
         }
     }
 
-    @Test func noNumberIsGivenTwice() throws {
+    @Test("No lease number is issued twice after a crash")
+    func noNumberIsGivenTwice() throws {
         var heard: UInt64 = 0
         try everyCrash(
             of: { disk in
@@ -80,8 +81,9 @@ struct LeaseCrashTests {
             })
     }
 
-    /// A reset founds anew: numbers of the new generation are larger than all before.
-    @Test func aNewGenerationBeginsAbove() throws {
+    /// A reset starts a new generation.
+    @Test("Lease numbers of a new generation exceed all earlier ones")
+    func aNewGenerationBeginsAbove() throws {
         let before = CrashingDisk()
         var first = try Life(before)
         let old = try #require(try first.elect(1))
@@ -99,8 +101,9 @@ struct LeaseCrashTests {
             })
     }
 
-    /// A memory that is gone is not a fresh one.
-    @Test func aVoterWithoutItsMemoryDecidesNothing() throws {
+    /// A lost register must not be treated as a fresh one.
+    @Test("A voter that lost its register grants no lease")
+    func aVoterWithoutItsMemoryDecidesNothing() throws {
         let disk = CrashingDisk()
         var life = try Life(disk)
         #expect(try life.elect(1) != nil)
@@ -109,7 +112,7 @@ struct LeaseCrashTests {
         #expect(try lost.elect(2) == nil)
     }
 
-    @Test("A voter that lost the list of voters goes on above the numbers that it gave")
+    @Test("A voter that lost the voter list still issues increasing lease numbers")
     func lostVoters() throws {
         var disk = CrashingDisk()
         var life = try Life(disk)

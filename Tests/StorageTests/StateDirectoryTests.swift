@@ -4,13 +4,14 @@ import MeshBase
 import Storage
 import Testing
 
-@Suite("Where the state is and who reaches it")
+@Suite("State directory location and permissions")
 struct StateDirectoryTests {
     private func find(_ disk: CrashingDisk, chosen: String? = nil) throws -> StateLocation {
         try StateLocation.find(chosen: chosen, userState: "/u/.local/state/", fileSystem: disk)
     }
 
-    @Test func aUserWhoIsNotRootHasOneBelowTheUsersState() throws {
+    @Test("A non-root user gets a directory under the user's state directory")
+    func aUserWhoIsNotRootHasOneBelowTheUsersState() throws {
         let disk = CrashingDisk()
         disk.effectiveUser = 1000
         let own = StateLocation(path: "/u/.local/state/edgevpn")
@@ -18,12 +19,13 @@ struct StateDirectoryTests {
         #expect(try find(disk, chosen: "/data") == StateLocation(path: "/data"))
         disk.addDirectory("/var/lib/edgevpn", owner: 0)
         #expect(try find(disk) == own)
-        // As a service manager makes it for a service of this user.
+        // As a service manager creates it for this user's service.
         disk.addDirectory("/var/lib/edgevpn", owner: 1000)
         #expect(try find(disk) == StateLocation(path: "/var/lib/edgevpn"))
     }
 
-    @Test func theDirectoryIsTheFirstOfChoiceMarkerMountAndUsualPlace() throws {
+    @Test("The precedence is the chosen path, a marker, a /usr/local mount, then the default")
+    func theDirectoryIsTheFirstOfChoiceMarkerMountAndUsualPlace() throws {
         let plain = CrashingDisk()
         plain.addDirectory("/usr")
         plain.addDirectory("/usr/local")
@@ -48,7 +50,8 @@ struct StateDirectoryTests {
         }
     }
 
-    @Test func aPromisedDirectoryIsWaitedForAndNeverMade() throws {
+    @Test("A missing directory that a marker refers to is never created")
+    func aPromisedDirectoryIsWaitedForAndNeverMade() throws {
         let disk = CrashingDisk()
         disk.plant("/etc/edgevpn/enrolled", [])
         let location = try find(disk)
@@ -62,8 +65,10 @@ struct StateDirectoryTests {
         _ = try StateDirectory(location, fileSystem: disk)
     }
 
-    /// As systemd, Docker and Kubernetes make it.
-    @Test(arguments: [0o701, 0o710, 0o750, 0o755] as [UInt32])
+    /// systemd, Docker and Kubernetes create the directory like this.
+    @Test(
+        "A directory readable by others is restricted if it is empty or holds an identity",
+        arguments: [0o701, 0o710, 0o750, 0o755] as [UInt32])
     func aDirectoryThatOthersReadIsClosedIfItIsOurs(mode: UInt32) throws {
         for name in [nil, "lost+found", "identity"] {
             let disk = CrashingDisk()
@@ -74,7 +79,8 @@ struct StateDirectoryTests {
         }
     }
 
-    @Test func aDirectoryOfOthersIsRefused() throws {
+    @Test("A directory with unrelated files, unsafe permissions or another owner is rejected")
+    func aDirectoryOfOthersIsRefused() throws {
         for (mode, name) in [(0o755, "passwd"), (0o720, "lost+found"), (0o777, "identity")] {
             let mode = UInt32(mode)
             let disk = CrashingDisk()
@@ -99,7 +105,8 @@ struct StateDirectoryTests {
         }
     }
 
-    @Test func memoryIsNotDurable() throws {
+    @Test("A directory on an in-memory file system is not durable")
+    func memoryIsNotDurable() throws {
         let disk = CrashingDisk()
         disk.durable = false
         let directory = try StateDirectory(StateLocation(path: "/s"), fileSystem: disk)
@@ -108,7 +115,8 @@ struct StateDirectoryTests {
         #expect(try !system.isDurable(at: "/dev/shm"))
     }
 
-    @Test func leftoversOfAnInterruptedWriteGo() throws {
+    @Test("Temporary files from an interrupted write are removed")
+    func leftoversOfAnInterruptedWriteGo() throws {
         let disk = CrashingDisk()
         disk.plant("/s/peers.tmp", [1, 2, 3])
         disk.plant("/s/peers", [4])
@@ -118,7 +126,7 @@ struct StateDirectoryTests {
     }
 }
 
-@Suite("The machine's own files")
+@Suite("Linux file system")
 struct LinuxFileSystemTests {
     /// A new directory under /tmp, removed with everything in it when `body` returns.
     private func inTemporaryDirectory(_ body: (String) throws -> Void) throws {
@@ -145,8 +153,9 @@ struct LinuxFileSystemTests {
         rmdir(path)
     }
 
-    /// Files of /proc have no length of their own, and this one takes more than a page.
-    @Test func aFileThatDoesNotKnowItsLengthIsReadWhole() throws {
+    /// Files in /proc report a size of zero, and this one is larger than a page.
+    @Test("A file that reports no size is read up to the requested count")
+    func aFileThatDoesNotKnowItsLengthIsReadWhole() throws {
         let system = LinuxFileSystem()
         let path = "/proc/kallsyms"
         let handle = try system.open(path, .read)
@@ -157,8 +166,9 @@ struct LinuxFileSystemTests {
         #expect(try system.read(handle, at: 0, count: 5_000) == Array(some[..<5_000]))
     }
 
-    /// As the kernel counts it (proc_pid_io(5)).
-    @Test func aSmallVoteInALargeRegisterDirtiesFewPages() throws {
+    /// Measured by the kernel (proc_pid_io(5)).
+    @Test("A small value in a large register dirties few pages")
+    func aSmallVoteInALargeRegisterDirtiesFewPages() throws {
         func written() throws -> Int {
             let system = LinuxFileSystem()
             let handle = try system.open("/proc/thread-self/io", .read)
@@ -178,7 +188,8 @@ struct LinuxFileSystemTests {
         }
     }
 
-    @Test func aSecondProcessLearnsWhoHoldsTheDirectory() throws {
+    @Test("Opening a locked directory fails with the holder's PID")
+    func aSecondProcessLearnsWhoHoldsTheDirectory() throws {
         try inTemporaryDirectory { root in
             let location = StateLocation(path: "\(root)/a/b/state")
             var first: StateDirectory? = try StateDirectory(location)
@@ -191,7 +202,8 @@ struct LinuxFileSystemTests {
         }
     }
 
-    @Test func everythingIsForTheOwnerOnly() throws {
+    @Test("The state directory and its files are accessible only to their owner")
+    func everythingIsForTheOwnerOnly() throws {
         try inTemporaryDirectory { root in
             let location = StateLocation(path: "\(root)/state")
             let directory = try StateDirectory(location)
@@ -224,7 +236,8 @@ struct LinuxFileSystemTests {
         }
     }
 
-    @Test func aSymbolicLinkIsNotFollowed() throws {
+    @Test("Opening a file does not follow a symbolic link")
+    func aSymbolicLinkIsNotFollowed() throws {
         try inTemporaryDirectory { root in
             let target = "\(root)/target"
             try #require(symlink(target, "\(root)/peers") == 0)

@@ -3,16 +3,16 @@ import Testing
 
 private let kind = FileKind(tag: "Test", version: 1)
 
-/// More than one sector; every byte says whose it is.
+/// Larger than one sector. Every byte identifies the value.
 private func value(_ number: Int) -> [UInt8] {
     [UInt8](repeating: UInt8(number), count: 1500 + number)
 }
 
-/// The power goes while one write is under way, and of that write any beginning or any choice of
-/// sectors is on the disk, each with the file's old or new length. All of them are tried.
-@Suite("Every way to tear a write")
+/// Simulates a power loss during one write. Tries every prefix and every subset of its sectors,
+/// each with the file's old and new length.
+@Suite("Torn writes")
 struct TornWriteTests {
-    /// The disks that one interrupted write can leave.
+    /// Returns every outcome of one interrupted write.
     static func tears(of disk: CrashingDisk) -> [CrashingDisk.Survival] {
         guard let (offset, count) = disk.lastPendingWrite else { return [] }
         let sectors = (offset + count - 1) / 512 - offset / 512 + 1
@@ -22,7 +22,8 @@ struct TornWriteTests {
         }
     }
 
-    /// Calls `examine` for every disk that `work` leaves when the power goes behind one of its writes.
+    /// Calls `examine` with every disk state that a power loss after one of `work`'s writes can
+    /// leave.
     static func everyTear(
         of work: (CrashingDisk) -> Void, from start: () -> CrashingDisk,
         examine: (CrashingDisk, String) throws -> Void
@@ -31,7 +32,7 @@ struct TornWriteTests {
         work(whole)
         for stop in 0...whole.steps {
             let cut = start()
-            // The step behind a write is its synchronize: nothing of it is durable yet.
+            // The step after a write is its sync, so none of the write is durable yet.
             cut.stopAt = stop
             work(cut)
             for survival in tears(of: cut) {
@@ -45,7 +46,8 @@ struct TornWriteTests {
         return try RegisterFile(name: "register", kind: kind, slotSize: 4096, in: directory)
     }
 
-    @Test func aRegisterWritesOnlyTheBlocksThatItsValueTakes() throws {
+    @Test("A register writes only the blocks that its value occupies")
+    func aRegisterWritesOnlyTheBlocksThatItsValueTakes() throws {
         let disk = CrashingDisk()
         func open() throws -> RegisterFile {
             let directory = try StateDirectory(location, fileSystem: disk)
@@ -57,7 +59,8 @@ struct TornWriteTests {
         #expect(disk.bytes(of: "/s/register")?[4_096] == 9)
     }
 
-    @Test func aRegisterHoldsTheOldValueOrTheNewOne() throws {
+    @Test("After a torn write, a register holds either the old value or the new one")
+    func aRegisterHoldsTheOldValueOrTheNewOne() throws {
         let known = CrashingDisk()
         try Self.openRegister(known).store(value(1))
         var disks = 0
@@ -74,7 +77,7 @@ struct TornWriteTests {
                 let register = try Self.openRegister(disk)
                 let seen = register.value.map { Int($0[0]) } ?? 0
                 #expect(seen >= acknowledged && register.value == value(seen), "\(story)")
-                // What was read once is what the next start reads.
+                // The next start must read the same value.
                 guard disks % 16 == 0 else { return }
                 let again = try Self.openRegister(disk.afterPowerCut(.none))
                 #expect(again.value == value(seen), "\(story)")
@@ -90,8 +93,9 @@ struct TornWriteTests {
         return try LedgerFile.open(name: "ledger", kind: kind, in: directory)
     }
 
-    /// Records that follow each other in one write, at an offset that is no sector's beginning.
-    @Test func aLedgerHoldsABeginningOfWhatWasAppended() throws {
+    /// Appends several records in one write, at an offset that is not sector-aligned.
+    @Test("After a torn write, a ledger holds a prefix of the appended records")
+    func aLedgerHoldsABeginningOfWhatWasAppended() throws {
         let known = CrashingDisk()
         let old = [value(1)]
         try Self.openLedger(known).file.append(old)
@@ -121,16 +125,16 @@ struct TornWriteTests {
     }
 }
 
-/// A disk that lies about one operation: recovered or refused, and never an older value or
-/// somebody else's bytes for an answer.
-@Suite("A disk that lies once")
+/// The disk silently mishandles one operation. The file must be recovered or rejected, and must
+/// never return an older value or another file's bytes.
+@Suite("Silent disk faults")
 struct LyingDiskTests {
     private static func openRegister(_ disk: CrashingDisk) throws(StorageError) -> RegisterFile {
         let directory = try StateDirectory(location, fileSystem: disk)
         return try RegisterFile(name: "register", kind: kind, slotSize: 4096, in: directory)
     }
 
-    /// A register that holds value 1, beside a ledger.
+    /// Returns a disk with a register that holds value 1, and a ledger.
     private static func start() throws -> CrashingDisk {
         let disk = CrashingDisk()
         let directory = try StateDirectory(location, fileSystem: disk)
@@ -141,7 +145,7 @@ struct LyingDiskTests {
         return disk.afterPowerCut(.none)
     }
 
-    /// Stores two more values; which one was acknowledged last.
+    /// Stores two more values, and returns the last one that was acknowledged.
     private static func storeTwo(_ disk: CrashingDisk) -> Int {
         guard let register = try? openRegister(disk) else { return 1 }
         for next in [2, 3] {
@@ -170,7 +174,8 @@ struct LyingDiskTests {
         return 0..<disk.steps
     }
 
-    @Test func aRegisterSurvivesOneWriteThatNeverHappened() throws {
+    @Test("A register survives one lost write")
+    func aRegisterSurvivesOneWriteThatNeverHappened() throws {
         for step in try Self.steps() {
             let disk = try Self.start()
             disk.lie = .lost(step: step)
@@ -180,7 +185,8 @@ struct LyingDiskTests {
         }
     }
 
-    @Test func aWriteInTheWrongPlaceIsRepairedOrRefused() throws {
+    @Test("A write at the wrong offset is repaired or detected")
+    func aWriteInTheWrongPlaceIsRepairedOrRefused() throws {
         var refused = 0
         let distances = [-8192, -4096, -1024, -512, -1, 1, 512, 1024, 4096, 8192]
         for step in try Self.steps() {
@@ -193,23 +199,25 @@ struct LyingDiskTests {
                 if found == .refused { refused += 1 }
             }
         }
-        // Refusals are the exception: a whole twin is left unless both are hit.
+        // Rejections are rare, because one slot stays intact unless both are hit.
         let tries = try Self.steps().count * distances.count
         print("\(refused) of \(tries) refused")
         #expect(refused < tries / 4)
     }
 
-    @Test func aWriteInTheWrongFileIsRepairedOrRefused() throws {
+    @Test("A write to the wrong file is repaired or detected")
+    func aWriteInTheWrongFileIsRepairedOrRefused() throws {
         for step in try Self.steps() {
             let disk = try Self.start()
             disk.lie = .elsewhere(step: step, path: "/s/ledger")
             #expect(Self.storeTwo(disk) == 3)
             let after = disk.afterPowerCut(.none)
             #expect(try Self.found(after) == .value(3), "step \(step)")
-            // The ledger lost what was overwritten, and takes nothing else for a record of its own.
+            // The ledger loses the overwritten records, and does not accept the stray bytes as a
+            // record.
             try Self.expectOwnRecordsOrRefusal(in: after.afterKill())
         }
-        // A record of the ledger lands in the register.
+        // A ledger record is written to the register.
         let disk = try Self.start()
         let directory = try StateDirectory(location, fileSystem: disk)
         let ledger = try LedgerFile.open(name: "ledger", kind: kind, in: directory).file
@@ -218,12 +226,13 @@ struct LyingDiskTests {
         #expect(try Self.found(disk.afterPowerCut(.none)) == .value(1))
     }
 
-    /// Whatever is read wrongly, from whichever byte on: what was acknowledged, or a refusal, also
-    /// at the next start.
-    @Test func aReadThatGivesWrongBytesIsNoticed() throws {
+    /// Wherever the corruption starts, the result is the acknowledged value or an error, and the
+    /// next start is unaffected.
+    @Test("A read that returns corrupt bytes is detected")
+    func aReadThatGivesWrongBytesIsNoticed() throws {
         for first in stride(from: 0, to: 8192, by: 7) {
             let disk = try Self.start()
-            // The first read of the register is that of its slots.
+            // The register's first read is of its slots.
             disk.misreadsFrom = first
             let found = try Self.found(disk)
             #expect([.value(1), .refused].contains(found), "byte \(first)")
@@ -237,7 +246,7 @@ struct LyingDiskTests {
         }
     }
 
-    /// The ledger's first records as they were written, or a refusal.
+    /// Expects an unchanged prefix of the ledger's records, or a corruption error.
     private static func expectOwnRecordsOrRefusal(in disk: CrashingDisk) throws {
         let directory = try StateDirectory(location, fileSystem: disk)
         do throws(StorageError) {

@@ -4,16 +4,16 @@ import Simulator
 import Storage
 import Testing
 
-/// A voter that answers two rivals while its disk or its power fails at every single write,
-/// synchronize and rename. Whatever it says in all its lives together must be what one voter with a perfect
-/// memory could have said.
+/// A voter responds to two competing proposers while it suffers an I/O error or a power loss at
+/// every write, sync and rename. Its responses across all restarts must be those of a voter that
+/// never lost state.
 @Suite("A voter that crashes at every step")
 struct VoteCrashTests {
-    /// What others heard from the voter, in order.
+    /// Checks the voter's responses in the order in which they were sent.
     struct Heard {
         var promised: Ballot?
         var accepted: AcceptedValue?
-        /// The newest ballot that a promise said was accepted before it.
+        /// The highest ballot that a promise reported as previously accepted.
         var reported: Ballot?
         var votes = 0
         var problems: [String] = []
@@ -34,7 +34,7 @@ struct VoteCrashTests {
                 if let accepted { reported = max(reported ?? accepted.ballot, accepted.ballot) }
                 votes += 1
             case .accepted(_, let ballot, let hash, _):
-                // What was accepted before a promise may be said again after it.
+                // An acceptance from before a promise may be resent after it.
                 let isOld = [accepted?.ballot, reported].contains {
                     $0.map { $0 >= ballot } ?? false
                 }
@@ -54,7 +54,7 @@ struct VoteCrashTests {
         }
     }
 
-    /// One life of the voter, from what its disk holds to the moment when that fails.
+    /// One run of the voter, from loading its disk until a failure.
     struct Life {
         static let policy = GenesisPolicy(voterLimit: 3)
         static let voter = FoundingWorld.node(0)
@@ -98,7 +98,7 @@ struct VoteCrashTests {
             try carryOut(actions, &heard, .claim(Claim(owner: rival)))
         }
 
-        /// In order, and nothing more after a write that failed: so does the runtime.
+        /// Like the runtime, executes actions in order and stops after a failed write.
         private func carryOut(
             _ actions: [FoundingAction], _ heard: inout Heard, _ value: RegisterValue
         ) throws {
@@ -122,7 +122,7 @@ struct VoteCrashTests {
         .claim(Claim(owner: rivals[rival]))
     }
 
-    /// Two rivals who ask in turn, each with ballots of its own.
+    /// Two proposers send requests in turn, each with its own ballots.
     private static func interview(
         _ disk: CrashingDisk, from round: UInt32, _ heard: inout Heard
     ) throws {
@@ -132,14 +132,15 @@ struct VoteCrashTests {
             let ballot = ballot(round, rival)
             try life.ask(.prepare(.claim, ballot), from: rivals[rival], &heard)
             try life.ask(.accept(ballot, claim(rival)), from: rivals[rival], &heard)
-            // The other one's older questions come late.
+            // The other proposer's older requests arrive late.
             let late = Self.ballot(round, 1 - rival)
             try life.ask(.prepare(.claim, late), from: rivals[1 - rival], &heard)
             try life.ask(.accept(late, claim(1 - rival)), from: rivals[1 - rival], &heard)
         }
     }
 
-    @Test func noLifeContradictsAnEarlierOne() throws {
+    @Test("A restarted voter never contradicts its earlier votes")
+    func noLifeContradictsAnEarlierOne() throws {
         var before = Heard()
         var disks = 0
         var refused = 0
@@ -153,7 +154,7 @@ struct VoteCrashTests {
                 disks += 1
                 var heard = before
                 do {
-                    // The same questions again, then newer ones.
+                    // Repeat the same requests, then send newer ones.
                     try Self.interview(disk, from: 1, &heard)
                     try Self.interview(disk.afterPowerCut(.none), from: 3, &heard)
                 } catch is StorageError {
@@ -165,7 +166,7 @@ struct VoteCrashTests {
         print("\(disks) disks, \(refused) refused, \(votes) answers")
         #expect(disks > 500)
         #expect(votes > disks * 4)
-        // A crash alone never makes a voter forget.
+        // A crash alone never makes a voter lose its state.
         #expect(refused == 0)
     }
 }

@@ -2,7 +2,7 @@ import Configuration
 import Testing
 import YAML
 
-/// A value in the shortest form that shows what was read.
+/// Formats a value compactly for comparison.
 private func shown(_ value: YAMLValue) -> String {
     switch value.content {
     case .null: "~"
@@ -18,10 +18,10 @@ private func read(_ text: String) throws -> String {
     return try shown(#require(entries.first).value)
 }
 
-@Suite("Sections of YAML files")
+@Suite("YAML reader")
 struct YAMLTests {
     @Test(
-        "Blocks, lists and texts are read as any YAML parser reads them",
+        "Mappings, lists and scalars are parsed as in standard YAML",
         arguments: [
             ("a: 1 # one", #""1""#), ("a: 'it''s # not'  # but this is", #""it\'s # not""#),
             ("a:", "~"), ("a: null", "~"), ("a: ''", #""""#), ("'a' : x", #""x""#),
@@ -48,8 +48,8 @@ struct YAMLTests {
         #expect(try read(text) == expected)
     }
 
-    /// A cloud-config has templates, scripts and whole files of other programs in it.
-    @Test("What stands in other sections is nobody's business")
+    /// A cloud-config can contain templates, scripts and whole files of other programs.
+    @Test("Sections that are not requested are ignored")
     func otherSections() throws {
         let text = """
             hostname: box-{{ trunc 4 .MachineID }}
@@ -68,7 +68,7 @@ struct YAMLTests {
     }
 
     @Test(
-        "A mistake is told with its line",
+        "An error is reported with its line",
         arguments: [
             ("a:\n  b: 1\n   c: 2", 3), ("a:\n  b: 1\n  b: 2", 3), ("a:\n  b: {{ x }}", 2),
             ("a:\n\n  b: *x", 3), ("a: 'x", 1), ("a: [1, 2", 1), ("a:\n\tb: 1", 2), ("a: x: y", 1),
@@ -83,7 +83,7 @@ struct YAMLTests {
         #expect(problem?.line == line, "\(problem as Any)")
     }
 
-    @Test("A few lines that stand for very many values are refused")
+    @Test("Excessive alias expansion, nesting or size is rejected")
     func bombs() throws {
         func text(_ count: Int, levels: Int) -> String {
             let items = { (level: Int) in Array(repeating: "*x\(level - 1)", count: count) }
@@ -101,8 +101,8 @@ struct YAMLTests {
         #expect(long?.message.contains("100000 values") == true)
     }
 
-    /// Bytes of any kind end in a value or in a mistake.
-    @Test("No text ends the program")
+    /// Any input must yield a value or an error.
+    @Test("Random input never crashes the parser")
     func anything() {
         var random = SystemRandomNumberGenerator()
         let words = [

@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-// Days from 1970-01-01 to a date of the Gregorian calendar.
+// Returns the number of days from 1970-01-01 to a Gregorian date.
 static int64_t days_before(int year, int month, int day) {
-    // Years begin with March here, so that a leap day is a year's last one.
+    // Count years from March, so that a leap day is the last day of its year.
     if (month <= 2) {
         year -= 1;
         month += 12;

@@ -13,14 +13,15 @@
 #include <time.h>
 #include <unistd.h>
 
-// Work under a lease. The keeper stands between the command that holds the lease and the job:
+// Runs a job under a lease. A watchdog process sits between the job and the command that holds the
+// lease:
 //
-//   the command dies      -> the keeper kills the job's process group
-//   the deadline nears    -> SIGTERM to the group; at the deadline SIGKILL, also when the command
-//                            is stopped or hangs
-//   the keeper dies       -> the kernel kills the job
-//   the job ends          -> the keeper kills what is left of its group, says whether the lease's
-//                            end was the reason, and ends with its code
+//     the command dies    -> the watchdog kills the job's process group
+//     the deadline nears  -> SIGTERM to the group, then SIGKILL at the deadline, even if the
+//                            command is stopped or hangs
+//     the watchdog dies   -> the kernel kills the job
+//     the job exits       -> the watchdog kills the rest of the group, reports whether lease
+//                            expiry was the cause, and exits with the job's code
 
 static const uint64_t TERM_AHEAD = 2ULL * 1000000000ULL;
 
@@ -43,8 +44,8 @@ static void run_job(char *const argv[], char *const envp[], pid_t keeper) {
     _exit(errno == ENOENT ? 127 : 126);
 }
 
-// A job may end itself by the same signals that end a lease, or by a code of its own when it is
-// told that the lease ends: only the keeper knows which came first.
+// The exit code cannot show whether the lease was lost: a job may signal itself, or handle the
+// watchdog's SIGTERM and exit normally. Only the watchdog knows which came first.
 static void tell_end(int control, int was_lost) {
     char message[9] = {was_lost ? CPROCESS_LOST : CPROCESS_ENDED};
     if (control >= 0) send(control, message, sizeof message, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -57,7 +58,7 @@ static int keep(pid_t job, int watch, int parent, int control, uint64_t deadline
         uint64_t due = deadline;
         struct pollfd end = {.fd = watch, .events = POLLIN};
         if (poll(&end, 1, 0) > 0) {
-            // What has ended already is not lost.
+            // A job that has already exited did not lose its lease.
             due = now;
         } else if (now >= deadline) {
             kill(-job, SIGKILL);
@@ -94,7 +95,7 @@ static int keep(pid_t job, int watch, int parent, int control, uint64_t deadline
                 uint64_t number = 0;
                 for (int index = 7; index >= 0; index--)
                     number = number << 8 | message.number[index];
-                // A deadline that passed, or of which the job was told, stays.
+                // The deadline is final once it has passed or the job has been signaled for it.
                 if (boot_now() < deadline && !terminated) deadline = number;
             }
         }
@@ -117,7 +118,8 @@ pid_t cprocess_start_job(
     pthread_sigmask(SIG_SETMASK, &all, &before);
     pid_t keeper = fork();
     if (keeper == 0) {
-        // The terminal's signals are for the command, which tells the keeper what to do.
+        // Leave the foreground process group. The command handles terminal signals and instructs
+        // the watchdog.
         setpgid(0, 0);
         pid_t self = getpid();
         pid_t job = fork();
@@ -128,7 +130,7 @@ pid_t cprocess_start_job(
             kill(job, SIGKILL);
             _exit(126);
         }
-        // The job may not have made its group yet.
+        // The job may not have created its process group yet.
         setpgid(job, job);
         dup2(control, 3);
         dup2(parent, 4);
@@ -159,7 +161,8 @@ int cprocess_ending(void) { return ending; }
 
 ssize_t cprocess_receive(int control, void *message, size_t size, int flags) {
     ssize_t count = recv(control, message, size, flags);
-    // An end that did not read everything is told once, ahead of what it had said.
+    // If the other process exited with unread data, ECONNRESET is reported once, ahead of its
+    // queued messages.
     if (count < 0 && errno == ECONNRESET) count = recv(control, message, size, flags);
     return count;
 }

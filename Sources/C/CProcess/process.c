@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-// Signal handlers and masks are the parent's business; a child starts without them.
+// Resets the signal handlers and mask that a child inherits.
 static void reset_signals(void) {
     for (int number = 1; number < 32; number++) {
         if (number != SIGKILL && number != SIGSTOP) signal(number, SIG_DFL);
@@ -26,8 +26,8 @@ static void reset_signals(void) {
     sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
-// Places the three standard descriptors and closes the others. The sources are moved out of the
-// range 0-2 first, so that no placement overwrites a later source.
+// Sets stdin, stdout and stderr, and closes all other descriptors. The sources are first moved out
+// of the range 0-2, so that dup2 cannot overwrite a later source.
 static void place_descriptors(int in, int out, int err) {
     int sources[3] = {in, out, err};
     for (int target = 0; target < 3; target++) {
@@ -40,7 +40,7 @@ static void place_descriptors(int in, int out, int err) {
     syscall(SYS_close_range, 3U, ~0U, 0U);
 }
 
-// Reports a failure to exec through a descriptor that a successful exec closes.
+// Reports an exec failure through a close-on-exec pipe.
 struct exec_pipe {
     int read_end;
     int write_end;
@@ -72,13 +72,13 @@ pid_t cprocess_start_bound(char *const argv[], char *const envp[], int control) 
         if (getppid() != parent) _exit(127);
         reset_signals();
         setsid();
-        // Out of the way of 0-2 first; then each source is used before its number is overwritten.
+        // Move the pipe above 0-2 first, and use each source before its number is overwritten.
         int report = fcntl(channel.write_end, F_DUPFD_CLOEXEC, 3);
         int null = open("/dev/null", O_RDWR | O_CLOEXEC);
         dup2(control, 0);
         dup2(null, 1);
         dup2(null, 2);
-        // The only descriptor above 2 that survives the closing; a successful exec closes it.
+        // Descriptor 3 is the only one above 2 that stays open. A successful exec closes it.
         dup3(report, 3, O_CLOEXEC);
         fcntl(3, F_SETFD, FD_CLOEXEC);
         syscall(SYS_close_range, 4U, ~0U, 0U);
@@ -114,7 +114,7 @@ int64_t cprocess_wall_time(void) {
     return now.tv_sec;
 }
 
-// What a command prints on one descriptor.
+// A command's captured output on one descriptor.
 struct output {
     int descriptor;
     char *buffer;
@@ -122,7 +122,7 @@ struct output {
     size_t count;
 };
 
-// Reads once; what has no room is dropped.
+// Reads once, and discards data that does not fit in the buffer.
 static ssize_t drain(struct output *self) {
     char spill[4096];
     bool has_room = self->count < self->capacity;
@@ -139,8 +139,8 @@ static ssize_t drain(struct output *self) {
     return count;
 }
 
-// Reads what is in the pipe now: everything that an ended process printed. Others may hold the pipe open
-// and go on to write; nobody waits for them.
+// Reads only what is buffered in the pipe, which is all the output of an exited process. Does not
+// wait for EOF, because its descendants may keep the pipe open.
 static void finish(struct output *self) {
     int left = 0;
     if (self->descriptor < 0 || ioctl(self->descriptor, FIONREAD, &left) != 0) return;
@@ -150,7 +150,7 @@ static void finish(struct output *self) {
     }
 }
 
-// Whether a child has ended. It stays to be waited for.
+// Whether a child has exited. Does not reap it.
 static bool has_ended(pid_t child) {
     siginfo_t info = {0};
     return waitid(P_PID, (id_t)child, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0;
@@ -211,7 +211,7 @@ void cprocess_run(
             {.fd = watch, .events = POLLIN},
         };
         int poll_timeout = (int)((end - now) / 1000000U) + 1;
-        // Without a watch (Linux before 5.3) the end is looked for.
+        // Without a pidfd (Linux before 5.3), poll for the exit.
         if (watch < 0 && poll_timeout > 50) poll_timeout = 50;
         int ready = poll(set, 4, poll_timeout);
         if (ready < 0 && errno != EINTR) break;
@@ -246,7 +246,8 @@ uint64_t cprocess_start_time(pid_t pid) {
     close(descriptor);
     if (count <= 0) return 0;
     text[count] = 0;
-    // The name in parentheses may hold anything; the fields after it start with the state (3).
+    // The name in parentheses may contain any character. The fields after it start with the state
+    // (field 3).
     char *cursor = strrchr(text, ')');
     if (cursor == NULL) return 0;
     cursor += 2;

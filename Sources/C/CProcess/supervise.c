@@ -17,8 +17,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-// Two files of one mebibyte: enough to see why a datastore stopped, within the state directory's
-// bound.
+// Two files of 1 MiB are enough to diagnose a datastore exit, and fit the state directory's size
+// limit.
 enum { LOG_LIMIT = 1024 * 1024 };
 static const uint64_t STOP_GRACE = 10ULL * 1000000000ULL;
 
@@ -31,7 +31,7 @@ struct supervisor {
     const char *log_path;
     int timer;
     int is_bound;
-    // Once reaped, the child's number may belong to somebody else.
+    // Once the child is reaped, its PID may be reused.
     int has_ended;
 };
 
@@ -65,7 +65,7 @@ static void rotate_log(struct supervisor *self) {
     open_log(self);
 }
 
-// Moves what the process printed into the log. A full disk loses log lines, nothing else.
+// Copies the child's output to the log. A full disk only loses log lines.
 static ssize_t pump_log(struct supervisor *self) {
     char buffer[16384];
     ssize_t count = read(self->log_input, buffer, sizeof buffer);
@@ -81,8 +81,8 @@ static ssize_t pump_log(struct supervisor *self) {
     return count;
 }
 
-// Everything that a process printed is in the pipe when it has ended. Others may hold the pipe open and
-// go on to write: nobody waits for them.
+// Reads only what is buffered in the pipe, which is all the output of an exited process. Does not
+// wait for EOF, because its descendants may keep the pipe open.
 static void finish_log(struct supervisor *self) {
     int left = 0;
     if (self->log_input < 0 || ioctl(self->log_input, FIONREAD, &left) != 0) return;
@@ -92,8 +92,8 @@ static void finish_log(struct supervisor *self) {
     }
 }
 
-// A message, or the end of the parent. A bound process does not outlive its parent even where the
-// death signal was lost to a change of credentials.
+// Handles a control message or EOF. Killing a bound child on EOF keeps it from outliving the daemon
+// even if a credential change cleared the parent-death signal.
 static void take_control(struct supervisor *self) {
     unsigned char message[9];
     ssize_t count = cprocess_receive(self->control, message, sizeof message, 0);
@@ -123,8 +123,8 @@ static void start_child(
     pid_t parent = getpid();
     self->child = fork();
     if (self->child != 0) return;
-    // This binding is never undone: whoever kills the supervisor also stops the process, and the
-    // daemon starts it again from its data.
+    // This parent-death signal is never cleared. Killing the supervisor also kills the datastore,
+    // and the daemon restarts it from its data.
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) _exit(127);
     sigprocmask(SIG_SETMASK, old, NULL);
@@ -142,7 +142,8 @@ int cprocess_supervise(
     pid_t parent, uint64_t deadline, const char *log_path, char *const argv[],
     char *const envp[]) {
     struct supervisor self = {.control = 0, .log_path = log_path, .is_bound = 1};
-    // An executable with file capabilities loses the death signal at exec, so it is set again.
+    // Set the parent-death signal again, because exec clears it for a binary with file
+    // capabilities.
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) return 127;
     prctl(PR_SET_NAME, "evpn-supervise");

@@ -1,20 +1,20 @@
 import ClusterPlan
 import Glibc
 
-/// Programs of the operator around the first start of a machine's part of the datastore.
+/// The operator's hooks, which run before and after the datastore's first start on this machine.
 ///
-///     /etc/edgevpn/hooks/bootstrap.before.server     before it founds or joins; a failure delays it
-///     /etc/edgevpn/hooks/bootstrap.after.server      after it runs; a failure is only told
-///     ... .agent                                     the same for agents
+///     /etc/edgevpn/hooks/bootstrap.before.server  before bootstrap or join; a failure delays it
+///     /etc/edgevpn/hooks/bootstrap.after.server   after the start; a failure is only reported
+///     ... .agent                                  the same for agents
 ///
-/// They get no argument and no secret, and a minute each. They may run again after a crash.
+/// Hooks get no arguments or secrets, time out after a minute, and may run again after a crash.
 /// `BOOTSTRAP_ACTION` is `init` on the founder and `join` on every other machine.
 package struct BootstrapHooks {
     /// Holds hooks that edgevpn-swift writes itself. They run after the operator's.
     package static let generatedDirectory = "/run/edgevpn-hooks"
 
     let directory: String
-    /// Ends a running hook when readable.
+    /// A descriptor that kills a running hook when it becomes readable.
     let interrupt: Int32
 
     /// Milliseconds.
@@ -24,7 +24,7 @@ package struct BootstrapHooks {
         try run("before", role, isFounder)
     }
 
-    /// - Returns: what went wrong, if anything did.
+    /// - Returns: an error message, or `nil` on success.
     func after(_ role: DatastoreRole, isFounder: Bool) -> String? {
         do throws(HostFailure) {
             try run("after", role, isFounder)

@@ -2,9 +2,9 @@ import ClusterPlan
 import Glibc
 
 extension ClusterExecutor {
-    /// Stops the datastore of a machine that is a copy of another one, and renames its data.
+    /// Stops the datastore of a cloned machine and moves its data to a backup location.
     ///
-    /// Does nothing without a record: a datastore that this mesh did not set up is left alone.
+    /// Does nothing without a record, because this mesh then did not set up the datastore.
     package static func setAsideCopiedDatastore(_ settings: Settings) async throws(HostFailure) {
         let paths = HostPaths(directory: settings.directory)
         guard fileExists(paths.record) else { return }

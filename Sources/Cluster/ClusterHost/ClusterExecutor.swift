@@ -5,31 +5,30 @@ import Glibc
 import MeshBase
 import Synchronization
 
-/// Executes the steps of a ``ClusterCoordinator`` on this machine.
+/// Executes the commands of a ``ClusterCoordinator`` on this machine.
 ///
-/// One permanent thread does everything in order: it also starts the datastore's supervisor, whose
-/// death signal is tied to the thread that started it. `execute` only queues; results come back
-/// through `report`, on that thread or, for the end of a process, on a watching one.
+/// Commands run in order on one permanent thread. That thread also starts the datastore's
+/// supervisor, whose parent-death signal is tied to it. `execute` only enqueues. Results are
+/// delivered through `report` on the executor's thread, or on a watcher thread for a process exit.
 package final class ClusterExecutor: Sendable {
-    /// What the executor works with.
     package struct Settings: Sendable {
-        /// The directory for everything of the datastore; made when needed, 0700.
+        /// Holds all datastore files. Created on demand with mode 0700.
         package var directory: String
-        /// Opens grants.
+        /// Decrypts join grants.
         package var privateKey: StaticPrivateKey
-        /// Distinguishes the datastores of different meshes; public.
+        /// Distinguishes the datastores of different meshes. Not secret.
         package var clusterToken: String
         /// The executable, and arguments that end with ``supervisorArgument``.
         package var supervisor: [String]
         package var etcdProgram: String
         package var etcdctlProgram: String
-        /// Where the operator's programs around the first start are; see ``BootstrapHooks``.
+        /// The directory of the operator's ``BootstrapHooks``.
         package var hookDirectory = "/etc/edgevpn/hooks"
         package var runner = DatastoreRunner.etcd
         /// Writes a line to the daemon's log; called on the executor's thread.
         package var log: @Sendable (String) -> Void = { _ in }
-        /// How long the datastore of a driver may take to join; short of the coordinator's limit for a
-        /// command.
+        /// The join timeout of a driver-based datastore. Must be shorter than the coordinator's
+        /// command timeout.
         package var joinTimeout = Duration.seconds(150)
 
         package init(
@@ -51,7 +50,7 @@ package final class ClusterExecutor: Sendable {
     package let directory: String
     let report: @Sendable (HostReport) -> Void
 
-    /// - Parameter report: called from other threads; it hands the report to the control loop.
+    /// - Parameter report: forwards a report to the control loop. Called from other threads.
     package init(settings: Settings, report: @escaping @Sendable (HostReport) -> Void) {
         let directory = settings.directory
         let mailbox = CommandMailbox { letter in
@@ -78,13 +77,13 @@ package final class ClusterExecutor: Sendable {
         mailbox.post(.command(command))
     }
 
-    /// Runs a short job on the executor's thread when everything before it is done.
+    /// Runs a short job on the executor's thread after everything already queued.
     func post(_ job: @escaping @Sendable () -> Void) {
         mailbox.post(job)
     }
 
-    /// The daemon is ending in an orderly way: a datastore that may not outlive it stops, a
-    /// released one stays. Returns when that is done.
+    /// Shuts down gracefully and waits for completion. A datastore that is bound to the daemon
+    /// stops; a released one keeps running.
     package func shutDown() {
         mailbox.post(.shutDown)
         mailbox.waitForEnd()
@@ -98,7 +97,7 @@ final class CommandMailbox: Sendable {
         case processEnded(pid_t)
         case shutDown
 
-        /// Whether it must not wait for the running command.
+        /// Whether this message interrupts the running command.
         var isUrgent: Bool {
             switch self {
             case .command(.stop), .shutDown: true
@@ -107,12 +106,12 @@ final class CommandMailbox: Sendable {
         }
     }
 
-    /// What is carried out in a letter's place, and then reported.
+    /// A message to process instead of the original, and a callback to run afterward.
     typealias Substitute = (letter: Letter, afterwards: @Sendable () -> Void)
 
     private enum Entry: Sendable {
         case letter(Letter)
-        /// Run by the queue itself, in its turn.
+        /// A job that the queue runs itself, in order.
         case job(@Sendable () -> Void)
 
         var isUrgent: Bool {
@@ -129,9 +128,9 @@ final class CommandMailbox: Sendable {
     }
 
     private let state = Mutex(State())
-    /// Counts letters, for the waiting thread.
+    /// A semaphore that counts queued entries and wakes the executor's thread.
     private let arrivals: Int32
-    /// Readable while an urgent letter waits; commands poll it.
+    /// Readable while an urgent message is queued. Running commands poll it.
     let interrupt: Int32
     private let end: Int32
     private let substitute: @Sendable (Letter) -> Substitute?
@@ -169,7 +168,7 @@ final class CommandMailbox: Sendable {
         eventfd_write(arrivals, 1)
     }
 
-    /// The next letter; waits for it.
+    /// Blocks until a message is available, and returns it.
     func next() -> Letter {
         while true {
             var count: eventfd_t = 0
@@ -190,7 +189,8 @@ final class CommandMailbox: Sendable {
         }
     }
 
-    /// Takes deadline renewals out of the queue: a running command applies them itself.
+    /// Removes and returns the queued deadline renewals, so that the running command can apply
+    /// them.
     func takeDeadlines() -> [BootInstant] {
         state.withLock { state in
             var deadlines: [BootInstant] = []
@@ -205,7 +205,7 @@ final class CommandMailbox: Sendable {
         }
     }
 
-    /// Waits up to `milliseconds`; `true` when something urgent arrived.
+    /// Waits up to `milliseconds` for an urgent message, and returns whether one is queued.
     func isInterrupted(within milliseconds: Int32) -> Bool {
         var set = pollfd(fd: interrupt, events: Int16(POLLIN), revents: 0)
         return poll(&set, 1, milliseconds) > 0

@@ -2,14 +2,14 @@ import ClusterPlan
 import Configuration
 import NetAddress
 
-/// A datastore that `--cluster` can name. The file of its driver defines it, and ``all`` lists it: nothing
-/// else in the program knows one datastore from another.
+/// A datastore that `--cluster` can select. Each is defined next to its driver and listed in
+/// ``all``; no other code distinguishes between datastores.
 package struct Datastore: Sendable {
     package let kind: DatastoreKind
-    /// Why this machine could not run it: such a node must not win the claim to found it.
+    /// Throws if this machine cannot run the datastore. Such a node must not be elected founder.
     package let check: @Sendable (DatastoreSetup) throws(DatastoreObstacle) -> Void
     package let runner: @Sendable (DatastoreSetup) -> DatastoreRunner
-    /// Whether the node has to take its snapshots.
+    /// Whether the node must take the datastore's snapshots.
     package var needsSnapshots = false
     /// Implements `cluster restore`, given `state-dir/cluster`.
     package var restore: (@Sendable (DatastoreSetup, String) -> any DatastoreRestore)?
@@ -17,15 +17,15 @@ package struct Datastore: Sendable {
     package var adminKubeconfig: (@Sendable (DatastoreSetup) -> String)?
     /// Whether the node issues etcd's certificates, which `cluster env` gives to clients.
     package var servesEtcdClients = false
-    /// For what only K3s offers.
+    /// The settings for K3s-only features.
     package var k3s: (@Sendable (DatastoreSetup) -> K3sSettings)?
 
-    /// In the order in which they are named to people.
+    /// In the order used in help and error messages.
     package static let all = [etcd, k3s, kubeadm, k0s, program]
 
     package static var kinds: [DatastoreKind] { all.map(\.kind) }
 
-    /// What `--cluster` takes: `none, etcd or exec:PATH`.
+    /// The values of `--cluster`, in the form `none, etcd or exec:PATH`.
     package static var choices: String {
         let choices = ([.none] + kinds).map {
             $0.takesPath ? "\($0.choice):PATH" : $0.choice + $0.remark
@@ -33,26 +33,25 @@ package struct Datastore: Sendable {
         return choices.dropLast().joined(separator: ", ") + " or " + (choices.last ?? "")
     }
 
-    /// `nil` for none.
+    /// Returns `nil` for the kind `none`.
     package static func of(_ kind: DatastoreKind) -> Datastore? {
         all.first { $0.kind.name == kind.name }
     }
 }
 
-/// What drivers are made from.
+/// The inputs for creating a driver.
 package struct DatastoreSetup: Sendable {
-    /// What `up` was told.
+    /// The options of `up`.
     package var config: NodeConfig
-    /// Where the node's state is or will be.
+    /// The state directory, which may not exist yet.
     package var stateDirectory: String?
-    /// Names and addresses under which the Kubernetes API is reached besides those of the server at an
-    /// address.
+    /// Returns the additional names and addresses of the Kubernetes API, given a server's address.
     package var apiNames: @Sendable (IPAddress) -> [String]
-    /// The command that units ask before they start; see ``UnitGate``.
+    /// The command that units run before they start; see ``UnitGate``.
     package var gate: [String]
     /// The DNS zone of the mesh.
     package var zone: String = ""
-    /// The shared API address of the mesh that a server's address belongs to.
+    /// Returns the mesh's shared API address, given a server's address.
     package var apiAddress: @Sendable (IPAddress) -> IPAddress? = { _ in nil }
 
     package init(
@@ -69,10 +68,10 @@ package struct DatastoreSetup: Sendable {
 /// Why a machine cannot run a datastore.
 package struct DatastoreObstacle: Error, Hashable, Sendable {
     package var message: String
-    /// What to do about it.
+    /// The suggested fix.
     package var fix: String
 
-    /// - Throws: when a program is missing, or may not be executed.
+    /// - Throws: if `program` is missing or not executable.
     static func check(_ program: String, for kind: DatastoreKind) throws(DatastoreObstacle) {
         guard locateProgram(program) == nil else { return }
         try checkMode(of: [program], for: kind)
@@ -81,7 +80,7 @@ package struct DatastoreObstacle: Error, Hashable, Sendable {
             fix: "install it, specify its path (--k3s-binary, exec:PATH), or pass --role none")
     }
 
-    /// Names a program that is there and may not be executed.
+    /// - Throws: if one of `programs` exists but is not executable.
     static func checkMode(
         of programs: [String], for kind: DatastoreKind
     ) throws(DatastoreObstacle) {
@@ -92,7 +91,7 @@ package struct DatastoreObstacle: Error, Hashable, Sendable {
     }
 }
 
-/// Makes what runs a datastore, on the executor's thread.
+/// A factory for a ``DatastoreHost``, called on the executor's thread.
 package struct DatastoreRunner: Sendable {
     typealias Make =
         @Sendable (
@@ -103,8 +102,8 @@ package struct DatastoreRunner: Sendable {
 
     /// Runs a datastore through a driver.
     ///
-    /// - Parameter driver: made from the executor's directory and a descriptor that interrupts commands
-    ///   when it is readable.
+    /// - Parameter driver: creates the driver from the executor's directory and a descriptor that
+    ///   interrupts commands when it is readable.
     static func driven(
         _ driver:
             @escaping @Sendable (_ directory: String, _ interrupt: Int32) ->

@@ -4,48 +4,48 @@ import Glibc
 import MeshBase
 import NetAddress
 
-/// One kind of datastore on this machine: what the executor's thread runs.
+/// Manages one kind of datastore on this machine. Runs on the executor's thread.
 ///
-/// The record on disk moves before the process does: `founding` is written before the first start,
-/// `server` before the release, so that a daemon that is killed at any point finds out where it
-/// stood.
+/// The record on disk is written ahead of each process change: `founding` before the first start,
+/// and `server` before the release. A daemon that is killed at any point can therefore recover its
+/// state.
 protocol DatastoreHost: AnyObject {
     var settings: ClusterExecutor.Settings { get }
     var mailbox: CommandMailbox { get }
     var report: @Sendable (HostReport) -> Void { get }
     var paths: HostPaths { get }
     var service: any InitSystem { get }
-    /// The service's name where an init system knows it.
+    /// The service name in the init system.
     var unitName: String { get }
-    /// Set while the datastore is meant to run, so that its end is news.
+    /// Set while the datastore should be running, so that an exit is reported.
     var isExpectedToRun: Bool { get set }
-    /// Of the datastore, for people.
+    /// The datastore's name in messages.
     var serviceName: String { get }
 
     func inspect() throws(HostFailure) -> LocalDatastore
     func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant)
     func release(_ cluster: ClusterIdentity)
-    /// Renames what belongs to `generation`; the service has stopped.
+    /// Moves the data of `generation` to a backup location. The service is stopped.
     func setDataAside(generation: UInt32) throws(HostFailure)
     func makeRequest(_ identity: HostIdentity) throws(HostFailure) -> [UInt8]
     func admit(_ admission: Admission) -> HostReport
     func startJoined(_ delivery: GrantDelivery)
     func startAgent(_ delivery: GrantDelivery)
-    /// - Parameter servers: machines that say they are ready servers.
+    /// - Parameter servers: the machines that advertise themselves as ready servers.
     func restartExisting(servers: [IPAddress])
     func probe()
-    /// Removes a member that never became a voter; does nothing if it is one by now.
+    /// Removes a member that never became a voter. Does nothing if it has become one since.
     func evict(_ memberID: UInt64)
-    /// Removes a member or an agent under its name or its address; it may be gone already.
+    /// Removes a server or an agent by name or address. Succeeds if it is already gone.
     func expel(_ identity: HostIdentity, reason: String) throws(HostFailure)
     /// The last lines that the datastore's etcd wrote, with their timestamps.
     func recentOutput() -> String
-    /// Whether a service in this record's phase must end with the daemon.
+    /// Whether a service in this record's phase must stop when the daemon exits.
     func isBound(_ record: HostRecord) -> Bool
 }
 
 extension DatastoreHost {
-    /// Until the daemon ends.
+    /// Processes commands until the daemon exits.
     func run(_ rollback: RollbackDetector) {
         while true {
             switch mailbox.next() {
@@ -55,7 +55,8 @@ extension DatastoreHost {
                 let record = try? loadRecord()
                 if record.map({ isBound($0) }) ?? true { service.stop() }
                 mailbox.finish()
-                // The thread stays: its end would kill a supervisor that is not released yet.
+                // Keep the thread alive, because its exit would kill a supervisor that is not
+                // released yet.
                 while true { pause() }
             }
         }
@@ -95,7 +96,7 @@ extension DatastoreHost {
                 report(.expelled(leaver.node, nonce: nonce))
             case .retire(let generation):
                 isExpectedToRun = false
-                // The marker first: a machine that dies here must not join again.
+                // Write the marker first, so that a machine that crashes here does not rejoin.
                 try writeFile(leftMarker, Array("generation \(generation)\n".utf8))
                 try moveDataAside(generation: generation, reason: "an operator ran `cluster leave`")
                 report(.retired)
@@ -105,7 +106,7 @@ extension DatastoreHost {
         }
     }
 
-    /// A supervisor ended; whether that is news depends on whether it was meant to.
+    /// Handles a supervisor's exit, and reports it if it was unexpected.
     private func takeEnd(of id: pid_t) {
         guard service.processID == id, !service.isRunning else { return }
         service.forget()
@@ -130,12 +131,12 @@ extension DatastoreHost {
                 + "and anything else named *fenced-g\(generation)): \(reason)")
     }
 
-    // MARK: - Parts
+    // MARK: - Helpers
 
     /// Writes a line to the daemon's log. Every removal and every rename of data must call this.
     func log(_ line: String) { settings.log(line) }
 
-    /// Present on a machine that has left for good.
+    /// A file that exists once this machine has left the cluster permanently.
     private var leftMarker: String { settings.directory + ".left" }
 
     func loadRecord() throws(HostFailure) -> HostRecord {
@@ -157,7 +158,7 @@ extension DatastoreHost {
         BootstrapHooks(directory: settings.hookDirectory, interrupt: mailbox.interrupt)
     }
 
-    /// The operator's program after the first start; what went wrong stands in `hook-problem`.
+    /// Runs the operator's `after` hook, and records a failure in the file `hook-problem`.
     func runAfterHook(_ role: DatastoreRole, isFounder: Bool = false) {
         let file = paths.directory + "/hook-problem"
         if let problem = hooks.after(role, isFounder: isFounder) {
@@ -167,21 +168,22 @@ extension DatastoreHost {
         }
     }
 
-    /// Also one that an earlier life of the daemon left and that this one has not taken over yet.
+    /// Stops the datastore, even one from an earlier run of the daemon that has not been adopted
+    /// yet.
     private func stopDatastore() {
         isExpectedToRun = false
         if fileExists(paths.record) { _ = service.adopt(unit: unitName) }
         service.stop()
     }
 
-    /// A start came to nothing. A part of the certified cluster runs on: it may become ready without
-    /// this daemon. What nobody has seen join does not, and when something urgent waits, that
-    /// decides.
+    /// Handles a failed start. A member of the certified cluster keeps running, because it may
+    /// become ready without this daemon. Any other datastore is stopped, unless an urgent command
+    /// is queued and will decide.
     func giveUpStart(ofMember isMember: Bool) {
         if !isMember, !mailbox.isInterrupted(within: 0) { service.stop() }
     }
 
-    /// Renews the deadline of a service that is starting; the later one.
+    /// Applies queued deadline renewals to a starting service, and returns the current deadline.
     func takeRenewals(_ deadline: BootInstant) -> BootInstant {
         var deadline = deadline
         for renewed in mailbox.takeDeadlines() {

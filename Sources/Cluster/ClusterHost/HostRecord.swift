@@ -2,7 +2,7 @@ import ClusterPlan
 import MeshBase
 import NetAddress
 
-/// Where the datastore's files are, all under one directory that only root enters.
+/// The paths of the datastore's files, all under one root-only directory.
 struct HostPaths: Sendable {
     /// `state-dir/cluster`
     let directory: String
@@ -15,13 +15,13 @@ struct HostPaths: Sendable {
     var key: String { directory + "/node.key" }
     var configuration: String { directory + "/etcd.yaml" }
     var data: String { directory + "/etcd" }
-    /// Present from the moment that this machine holds datastore data.
+    /// Exists once this machine holds datastore data.
     var writeAheadLog: String { data + "/member/wal" }
     var log: String { directory + "/" + logName }
     var process: String { directory + "/supervisor.pid" }
 }
 
-/// How far this machine has come, kept on disk.
+/// This machine's persistent cluster state.
 struct HostRecord: Equatable {
     enum Phase: String {
         case founding, joining, server, agent
@@ -34,14 +34,15 @@ struct HostRecord: Equatable {
     var address: IPAddress
     var ipv6: IPAddress
     var dnsName: String
-    /// Of a joined server; 0 for a founder, who is never asked to promote itself.
+    /// The etcd member ID of a joined server. It is 0 for a founder, which is never promoted.
     var memberID: UInt64
     /// The members' addresses as last seen.
     var endpoints: [IPAddress]
-    /// The certified hash of the settings that all servers share; `nil` in clusters of releases that
-    /// certified none, and on agents.
+    /// The certified hash of the settings that all servers share. It is `nil` on agents, and in
+    /// clusters from releases that did not certify settings.
     var settings: Bytes32?
-    /// What K3s' tokens began with when it last served here, where its authority was renewed since READY.
+    /// The CA hash in K3s' tokens when K3s last served here, if the CA has been rotated since
+    /// READY.
     var renewed: Bytes32?
 
     var identity: HostIdentity {
@@ -53,7 +54,7 @@ struct HostRecord: Equatable {
             .map { name, hash in hash.map { "\n\(name)=\($0)" } ?? "" }.joined()
     }
 
-    /// Lines of `key=value`, readable for a person.
+    /// The record as human-readable `key=value` lines.
     var text: String {
         """
         version=1

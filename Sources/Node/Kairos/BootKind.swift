@@ -1,20 +1,20 @@
-/// What a machine with Kairos has started from.
+/// The kind of system that a Kairos machine booted.
 package enum BootKind: Hashable, Sendable {
-    /// The system that is meant to run here; also any system that is not Kairos.
+    /// The installed system, or any system that is not Kairos.
     case installed
-    /// The system for repairs.
+    /// The recovery system.
     case recovery
-    /// An installation medium, or the network.
+    /// An installation medium or a network boot.
     case live
 
     /// - Parameters:
-    ///   - commandLine: the kernel's, /proc/cmdline.
-    ///   - loaderEntry: what the boot loader started, where the system is one signed file; `nil` when it came
-    ///     from no disk.
+    ///   - commandLine: the kernel command line, /proc/cmdline.
+    ///   - loaderEntry: the boot loader entry of a signed unified kernel image; `nil` if the system
+    ///     did not boot from a disk.
     package init(commandLine: String, loaderEntry: String? = nil) {
         let words = commandLine.split(whereSeparator: \.isWhitespace)
         func says(_ marks: String...) -> Bool { marks.contains { commandLine.contains($0) } }
-        // The rules of kairos-sdk, `state.detectBoot`, in its order.
+        // Follows the rules of kairos-sdk's `state.detectBoot`, in the same order.
         if words.contains(where: {
             $0 == "kairos.ram" || $0.hasPrefix("kairos.ram.") || $0.hasPrefix("kairos.ram=")
         }) {

@@ -1,10 +1,10 @@
 import Configuration
 import YAML
 
-/// A setting and where it stands.
+/// A setting and its location in a file.
 package struct Located<Value: Hashable & Sendable>: Hashable, Sendable {
     package var value: Value
-    /// The keys that lead to it: `p2p.auto.enable`.
+    /// The key path, such as `p2p.auto.enable`.
     package var path: String
     package var place: YAMLPlace
 
@@ -13,8 +13,7 @@ package struct Located<Value: Hashable & Sendable>: Hashable, Sendable {
     }
 }
 
-/// What cloud-configs say to Kairos' p2p provider, by the provider's own names
-/// (provider-kairos, `internal/provider/config`).
+/// The cloud-config settings of Kairos' p2p provider (provider-kairos, `internal/provider/config`).
 package struct CloudConfig: Hashable, Sendable {
     package struct Mesh: Hashable, Sendable {
         /// Secret.
@@ -55,16 +54,16 @@ package struct CloudConfig: Hashable, Sendable {
     package var k3sAgent: Distribution
     package var k0s: Distribution
     package var k0sWorker: Distribution
-    /// Of kube-vip.
+    /// The kube-vip address.
     package var virtualAddress: Located<String>?
     /// The keys of `kubevip` that are in use.
     var virtualAddressKeys: [Located<String>]
     /// The names below `stages`.
     var stages: [Located<String>]
-    /// What has no effect, each with its place.
+    /// Warnings about settings that have no effect, with their locations.
     package var warnings: [ConfigProblem] = []
 
-    /// Every key that is known, by its section.
+    /// All known keys, by section.
     static let keys: [String: Set<String>] = [
         "p2p": [
             "network_token", "network_id", "role", "dns", "loglevel", "logLevel", "vpn",
@@ -80,12 +79,12 @@ package struct CloudConfig: Hashable, Sendable {
     private static let distributionKeys: Set = [
         "enabled", "args", "env", "replace_args", "replace_env",
     ]
-    /// kube-vip has some sixty settings of its own.
+    /// `kubevip` has about sixty keys, which are not listed.
     static let sections = Set(keys.keys.filter { !$0.contains(".") }).union(["kubevip"])
 
-    /// Reads files in the order in which each may change what the ones before it said.
+    /// Parses and merges the files. Later files override earlier ones.
     ///
-    /// - Throws: every value of a wrong kind at once.
+    /// - Throws: all type errors together.
     package init(_ files: [CloudConfigFile]) throws(ConfigProblems) {
         var whole: YAMLValue?
         var problems: [ConfigProblem] = []
@@ -119,7 +118,8 @@ package struct CloudConfig: Hashable, Sendable {
 package struct CloudConfigFile: Sendable {
     package var name: String
     package var text: String
-    /// Whether a person finds the lines that messages name: not in what an agent put together.
+    /// Whether messages should include line numbers. False for a config that the Kairos agent
+    /// merged.
     package var hasLines: Bool
 
     package init(name: String, text: String, hasLines: Bool = true) {
@@ -128,7 +128,7 @@ package struct CloudConfigFile: Sendable {
         self.hasLines = hasLines
     }
 
-    /// Whether Kairos takes a text for a cloud-config: one of its first ten lines says so (kairos-sdk,
+    /// Whether one of the first ten lines is a cloud-config header, as Kairos requires (kairos-sdk,
     /// `HasValidHeader`).
     package var isMarked: Bool {
         text.split(separator: "\n", maxSplits: 10, omittingEmptySubsequences: false).prefix(10)
@@ -137,7 +137,7 @@ package struct CloudConfigFile: Sendable {
             }
     }
 
-    /// Kairos runs the stages itself, so a mistake in them is not an error here.
+    /// Kairos runs the stages itself, so errors in them are ignored here.
     fileprivate var stages: [Located<String>] {
         let section = (try? readYAML(text, file: name, sections: ["stages"]))?.first?.value
         guard case .mapping(let entries) = (hasLines ? section : section?.withoutLines)?.content

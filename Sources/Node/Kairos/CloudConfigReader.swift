@@ -1,7 +1,7 @@
 import Configuration
 import YAML
 
-/// Looks up values by the keys that lead to them, and collects what is wrong with them.
+/// Looks up values by key path, and collects errors.
 struct CloudConfigReader {
     let root: YAMLValue?
     var problems: [ConfigProblem] = []
@@ -49,7 +49,7 @@ struct CloudConfigReader {
         }.map { Located(value: $0.key, path: "\(path).\($0.key)", place: $0.place) }
     }
 
-    /// Keys that no section has.
+    /// Returns a warning for each unknown key.
     func strangers() -> [ConfigProblem] {
         CloudConfig.keys.keys.sorted().flatMap { path -> [ConfigProblem] in
             guard let known = CloudConfig.keys[path],
@@ -74,7 +74,8 @@ struct CloudConfigReader {
         return value?.content == .null ? nil : value
     }
 
-    /// The value at `path`; a section on the way that is none is told once, by its own name.
+    /// Returns the value at `path`. A parent that is not a mapping is reported once, under its own
+    /// path.
     private mutating func value(_ path: String) -> YAMLValue? {
         if let value = found(path) {
             if CloudConfig.sections.contains(path) || CloudConfig.keys[path] != nil {
@@ -129,7 +130,7 @@ struct CloudConfigReader {
         }
     }
 
-    /// A list of texts; one text alone is such a list.
+    /// Reads a list of strings. A single string counts as a list of one.
     private mutating func list(_ path: String) -> [Located<String>] {
         guard let found = value(path) else { return [] }
         let items: [YAMLValue]
@@ -153,7 +154,7 @@ struct CloudConfigReader {
         }
     }
 
-    /// A mapping of names to texts, sorted by name.
+    /// Reads a mapping of names to strings, sorted by name.
     private mutating func texts(_ path: String) -> [Located<String>] {
         guard let found = value(path) else { return [] }
         guard case .mapping(let entries) = found.content else {

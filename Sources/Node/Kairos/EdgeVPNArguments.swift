@@ -1,25 +1,25 @@
 import Configuration
 
-/// A command line of edgevpn in this program's words.
+/// Translates an edgevpn command line to edgevpn-swift arguments.
 package struct EdgeVPNArguments: Hashable, Sendable {
     package enum Request: Hashable, Sendable {
-        /// `-g`: a new network's file, or with `-b` the token made of it.
+        /// `-g`: generate a network configuration, or with `-b` its token.
         case newNetwork(isToken: Bool, interval: Int)
-        /// What this program is to be started with.
+        /// The translated arguments.
         case run([String])
     }
 
     package private(set) var request: Request
-    /// Flags that have no counterpart, as they were written.
+    /// The flags that have no equivalent and are ignored.
     package private(set) var idle: [String] = []
 
-    /// - Returns: `nil` for a command line that is none of edgevpn's, or means the same here.
+    /// - Returns: `nil` if this is not an edgevpn command line, or if it needs no translation.
     package init?(_ arguments: [String], environment: [String: String]) {
         let given = ["EDGEVPNTOKEN", "EDGEVPNCONFIG"].contains { environment[$0]?.isEmpty == false }
         var words = arguments[...]
         var command: [String]
         switch arguments.first {
-        // edgevpn's services run the bare program and say everything in variables.
+        // edgevpn's services pass no arguments and configure everything through the environment.
         case nil where given: command = ["up"]
         case "start", "api": command = ["up", "--interface", "none"]
         case "up": command = ["up"]
@@ -40,7 +40,7 @@ package struct EdgeVPNArguments: Hashable, Sendable {
         if case .run(arguments) = request, idle.isEmpty { return nil }
     }
 
-    /// What the bare program is asked for itself.
+    /// Flags of the root command itself, which do not imply `up`.
     private static let others: Set = [
         "h", "help", "help-hidden", "version", "generate-completion-script",
         "experimental-dump-help",
@@ -55,25 +55,25 @@ package struct EdgeVPNArguments: Hashable, Sendable {
 
 /// edgevpn's flags (its `cmd/main.go` and `cmd/util.go`).
 private enum EdgeVPNFlags {
-    /// On or off there; what it is here when on, and when off.
+    /// edgevpn's Boolean flags, with the equivalent arguments for on and off.
     static let switches: [String: (on: [String], off: [String])] = [
         "mdns": (["--mdns"], ["--no-mdns"]), "dht": (["--dht", "public"], ["--dht", "off"]),
         "natmap": (["--port-mapping", "auto"], ["--port-mapping", "off"]),
         "relay-service": ([], ["--relay", "off"]),
-        // These are so without a word.
+        // These are always on in edgevpn-swift.
         "dhcp": ([], []), "privkey-cache": ([], []), "holepunch": ([], []), "autorelay": ([], []),
         "natservice": ([], []), "low-profile": ([], []), "bootstrap-iface": ([], []),
         "dns-forwarder": ([], []), "enable-healthchecks": ([], []),
     ]
-    /// Takes a value there; its name here.
+    /// edgevpn's flags that take a value, with their equivalents.
     static let values = ["api-listen": "--api", "dns-forward-server": "--dns-upstream"]
-    /// On or off there, and nothing here.
+    /// edgevpn's Boolean flags that have no equivalent.
     static let idleSwitches: Set = [
         "debug", "transient-conn", "egress", "autorelay-static-only", "nat-ratelimit",
         "relay-service-network-only", "limit-enable", "peerguard", "peergate",
         "peergate-autoclean", "peergate-relaxed",
     ]
-    /// Takes a value there, and means nothing here.
+    /// edgevpn's flags that take a value and have no equivalent.
     static let idleValues: Set = [
         "lease-dir", "egress-announce-time", "dns-cache-size", "router", "listen-maddrs",
         "dht-announce-maddrs", "timeout", "mtu", "packet-mtu", "channel-buffer-size",
@@ -95,7 +95,7 @@ private enum EdgeVPNFlags {
 
 private struct Reader {
     var words: ArraySlice<String>
-    /// Whether this is edgevpn's `api`, whose `--listen` is the API's.
+    /// Whether this is edgevpn's `api` command, where `--listen` sets the API address.
     let isAPI: Bool
     var result: [String] = []
     var idle: [String] = []
@@ -118,7 +118,8 @@ private struct Reader {
             case "b": isToken = value.flatMap(switchValue) ?? true
             case "key-otp-interval": interval = Int(value ?? words.popFirst() ?? "") ?? interval
             case "address" where negotiates:
-                // There the negotiation begins at it, and here there is none.
+                // With --dhcp, edgevpn starts negotiating at this address. edgevpn-swift does not
+                // negotiate.
                 _ = value ?? words.popFirst()
             case "api" where value.flatMap(switchValue) != nil || value == nil && !hasValue:
                 if value.flatMap(switchValue) ?? true { address = address ?? "127.0.0.1:8080" }
@@ -131,12 +132,12 @@ private struct Reader {
         if let address { result += ["--api", address] }
     }
 
-    /// Whether the next word is no flag.
+    /// Whether the next argument is a value rather than a flag.
     private var hasValue: Bool { words.first.map { !EdgeVPNArguments.isFlag($0) } ?? false }
 
     private mutating func read(_ word: String, _ name: String, _ value: String?) {
         if let meaning = EdgeVPNFlags.switches[name] {
-            // `--dht private` and `--no-mdns` are this program's own.
+            // `--dht private` and `--no-mdns` are native edgevpn-swift flags.
             if value == nil, name == "dht", hasValue { return result.append(word) }
             let isOn = value.map(switchValue) ?? true
             if let isOn { result += isOn ? meaning.on : meaning.off } else { result.append(word) }

@@ -1,8 +1,8 @@
 import Configuration
 import YAML
 
-/// What a cloud-config tells K3s, as K3s' own files have it: a machine learns late whether it is a server
-/// or an agent.
+/// The `k3s` and `k3s-agent` sections, as the contents of K3s' files. Both roles are kept, because
+/// a machine's role is assigned at run time.
 package struct K3sRoleFiles: Hashable, Sendable {
     package enum Role: String, Hashable, Sendable, CaseIterable {
         case server
@@ -16,7 +16,7 @@ package struct K3sRoleFiles: Hashable, Sendable {
 
     package init() {}
 
-    /// - Parameter isCoordinated: whether the node starts K3s and decides about the keys that it needs.
+    /// - Parameter isCoordinated: whether the node starts K3s and sets the keys that it needs.
     init(_ config: CloudConfig, isCoordinated: Bool, _ notes: inout KairosNotes) {
         var server = K3sFlags(config.k3s.arguments, isCoordinated: isCoordinated, &notes)
         if config.k3s.hasEmbeddedRegistry { server.add("embedded-registry", "true") }
@@ -39,7 +39,7 @@ package struct K3sRoleFiles: Hashable, Sendable {
         ]
     }
 
-    /// What the node says in its own files; in the environment it would win.
+    /// Variables that would override the settings in the node's drop-in.
     private static let ownVariables: Set = [
         "K3S_TOKEN", "K3S_TOKEN_FILE", "K3S_AGENT_TOKEN", "K3S_AGENT_TOKEN_FILE", "K3S_URL",
         "K3S_CLUSTER_INIT", "K3S_NODE_NAME", "K3S_DATA_DIR", "K3S_DATASTORE_ENDPOINT",
@@ -47,12 +47,13 @@ package struct K3sRoleFiles: Hashable, Sendable {
     ]
 }
 
-/// K3s' flags, as its configuration file spells them: `--disable=traefik` is `disable: 'traefik'`.
+/// Converts K3s flags to configuration file syntax: `--disable=traefik` becomes `disable:
+/// 'traefik'`.
 struct K3sFlags {
     private var keys: [String] = []
     private var values: [String: [String]] = [:]
 
-    /// What the node writes into its own file, or what would bring up another cluster.
+    /// Keys that the node sets itself, or that would start another cluster.
     private static let ownKeys: Set = [
         "server", "token", "token-file", "agent-token", "agent-token-file", "cluster-init",
         "cluster-reset", "node-ip", "node-name", "with-node-id", "flannel-iface",

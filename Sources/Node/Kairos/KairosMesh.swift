@@ -3,11 +3,11 @@ import Consensus
 import MeshNode
 import YAML
 
-/// The section `p2p:` in this program's own terms.
+/// Translates the `p2p:` section to edgevpn-swift settings.
 struct KairosMesh {
     private let mesh: CloudConfig.Mesh
     private let machine: KairosMachine
-    /// `p2p.vpn.env`, which beats the rest of the section.
+    /// `p2p.vpn.env`, which overrides the rest of the section.
     private let environment: [String: Located<String>]
 
     init(_ mesh: CloudConfig.Mesh, _ machine: KairosMachine) {
@@ -16,16 +16,16 @@ struct KairosMesh {
         environment = Dictionary(mesh.environment.map { ($0.name, $0) }) { $1 }
     }
 
-    /// Whether the machines found their cluster by themselves.
+    /// Whether the machines bootstrap their cluster automatically.
     private var isAutomatic: Bool { mesh.isAutomatic?.value ?? true }
 
     // MARK: - Token
 
-    /// What Kairos calls a cluster without a `network_id`.
+    /// Kairos' default `network_id`.
     private static let usualNetwork = "kairos"
 
-    /// The token; of a mesh derived from edgevpn's, with the policy that follows from the rest of the section:
-    /// it is the same on all machines.
+    /// Returns the token. A token derived from an edgevpn token gets its bootstrap policy from the
+    /// rest of the section, which is the same on all machines.
     func token(_ notes: inout KairosNotes) -> NetworkToken? {
         let variable = NodeOption.token.environmentNames.compactMap { environment[$0] }.first
         let given = variable.map {
@@ -61,7 +61,7 @@ struct KairosMesh {
         }
     }
 
-    /// A token of this program has a policy of its own, and one cluster.
+    /// Warns about keys that a native token overrides: it has its own policy and a single cluster.
     private func tellWhatTheTokenSays(_ notes: inout KairosNotes) {
         let counts = [mesh.minimumNodes, mesh.furtherMasters].compactMap(\.self)
         notes.warnings += counts.map {
@@ -77,7 +77,8 @@ struct KairosMesh {
         }
     }
 
-    /// Kairos waits for `minimum_nodes` machines before any becomes a master; here as many vote.
+    /// Kairos waits for `minimum_nodes` machines before it picks a master. Here, that many machines
+    /// vote.
     private func policy(_ notes: inout KairosNotes) -> GenesisPolicy? {
         let servers = mesh.hasSeveralMasters ? 1 + (mesh.furtherMasters?.value ?? 2) : 1
         if let further = mesh.furtherMasters, servers.isMultiple(of: 2) {
@@ -158,7 +159,7 @@ struct KairosMesh {
         }
     }
 
-    /// What is enabled, else what is installed, as the provider of Kairos chooses.
+    /// Selects the enabled distribution, or else the installed one, as provider-kairos does.
     private func cluster(_ config: CloudConfig, _ notes: inout KairosNotes) -> String? {
         if config.k3s.isEnabled || config.k3sAgent.isEnabled { return "k3s" }
         if config.k0s.isEnabled || config.k0sWorker.isEnabled { return "k0s" }
@@ -174,7 +175,7 @@ struct KairosMesh {
         return nil
     }
 
-    /// Variables of edgevpn.
+    /// Applies the edgevpn variables in `p2p.vpn.env`.
     private func addEnvironment(to options: inout [NodeOption: Setting], _ notes: inout KairosNotes)
     {
         let variables = EnvironmentSettings(environment.mapValues(\.value), isWhole: false)

@@ -1,7 +1,7 @@
 import Configuration
 import MeshNode
 
-/// What the translation of a cloud-config depends on besides its text.
+/// The facts about this machine that affect the translation of a cloud-config.
 package struct KairosMachine: Hashable, Sendable {
     package var hasK3s: Bool
     package var hasK0s: Bool
@@ -15,15 +15,15 @@ package struct KairosMachine: Hashable, Sendable {
     }
 }
 
-/// A cloud-config in this program's own terms.
+/// A cloud-config, translated to edgevpn-swift settings.
 package struct KairosSettings: Sendable {
-    /// Weaker than everything that the program itself is told; the token is none of them.
+    /// Options with lower precedence than any other source. They do not include the token.
     package private(set) var options: [NodeOption: Setting] = [:]
-    /// `nil` where the cloud-config asks for no mesh.
+    /// `nil` if the cloud-config configures no mesh.
     package private(set) var token: NetworkToken?
-    /// What servers and agents of K3s are told.
+    /// The settings and variables of K3s' servers and agents.
     package private(set) var k3s = K3sRoleFiles()
-    /// As what K3s runs beside the mesh, which does not coordinate it then; `nil` for not so.
+    /// The role of a K3s that the mesh does not coordinate; `nil` if there is none.
     package private(set) var plainK3s: K3sRoleFiles.Role?
     /// The arguments and variables of k0s' controllers and workers.
     package private(set) var k0s = K0sRoleFiles()
@@ -31,10 +31,10 @@ package struct KairosSettings: Sendable {
     package private(set) var plainK0s: K3sRoleFiles.Role?
     /// `nil` unless the mesh coordinates a cluster and Kairos can run stages.
     package private(set) var stages: BootstrapStages?
-    /// What has no effect, each with its place.
+    /// Warnings about settings that have no effect, with their locations.
     package private(set) var warnings: [ConfigProblem] = []
 
-    /// - Throws: everything that cannot be meant, at once.
+    /// - Throws: all configuration errors together.
     package init(_ config: CloudConfig, on machine: KairosMachine) throws(ConfigProblems) {
         var notes = KairosNotes(warnings: config.warnings)
         let mesh = config.mesh.map { KairosMesh($0, machine) }
@@ -59,8 +59,8 @@ package struct KairosSettings: Sendable {
         guard notes.problems.isEmpty else { throw ConfigProblems(notes.problems) }
     }
 
-    /// For a machine that was started for repairs or from a medium: in an hour it may be gone, and its memory
-    /// of votes with it. So it joins the mesh and does nothing else.
+    /// Limits the machine to joining the mesh. Used for a recovery or live boot, which is
+    /// short-lived and would lose its record of votes.
     package mutating func withholdVotes() {
         token = token?.grown()
         options[.cluster] = nil
@@ -73,10 +73,10 @@ package struct KairosSettings: Sendable {
     }
 }
 
-/// What is told about a cloud-config.
+/// The diagnostics for a cloud-config.
 struct KairosNotes {
-    /// What has no effect.
+    /// Settings that have no effect.
     var warnings: [ConfigProblem]
-    /// What cannot be meant.
+    /// Invalid settings.
     var problems: [ConfigProblem] = []
 }

@@ -2,12 +2,13 @@ import Configuration
 import FoundationEssentials
 import YAML
 
-/// What Kairos' agent asks of a provider: the event's name as the only argument, this as JSON on standard
-/// input, and a ``ProviderAnswer`` on standard output (go-pluggable, `Event` and `EventResponse`).
+/// An event from the Kairos agent. A provider gets the event name as its only argument and this
+/// JSON on stdin, and writes a ``ProviderAnswer`` to stdout (go-pluggable, `Event` and
+/// `EventResponse`).
 package struct ProviderEvent: Hashable, Sendable {
-    /// The event's own payload, JSON again.
+    /// The payload, which is itself JSON.
     package var data: String
-    /// Where the payload is when it has more than 8 KiB.
+    /// The file that holds a payload larger than 8 KiB.
     package var file: String?
 
     private struct Envelope: Decodable {
@@ -15,7 +16,7 @@ package struct ProviderEvent: Hashable, Sendable {
         var file: String?
     }
 
-    /// `nil` for anything but such an event.
+    /// Returns `nil` if the JSON is not an event.
     package init?(json: [UInt8]) {
         guard let event = try? JSONDecoder().decode(Envelope.self, from: Data(json)) else {
             return nil
@@ -33,13 +34,13 @@ package struct ProviderEvent: Hashable, Sendable {
         try? JSONDecoder().decode(Payload.self, from: Data(data.utf8))
     }
 
-    /// The cloud-config that the agent has put together; `nil` where the payload has none.
+    /// The cloud-config that the agent merged, or `nil` if the payload has none.
     package var cloudConfig: CloudConfigFile? {
         payload?.config.map { CloudConfigFile(name: "cloud-config", text: $0, hasLines: false) }
     }
 }
 
-/// What the agent is told. With an error it ends and says so.
+/// The response to the Kairos agent. If `error` is set, the agent reports it and exits.
 package struct ProviderAnswer: Hashable, Sendable, Encodable {
     package var state: String
     package var data = ""
@@ -81,9 +82,10 @@ package enum ProviderEventName: String, CaseIterable, Sendable {
 }
 
 extension ProviderAnswer {
-    /// What is answered without a look at the machine; `nil` for a bootstrap and for the versions.
+    /// Creates the response to an event that needs no inspection of the machine. Returns `nil` for
+    /// the bootstrap and version events.
     ///
-    /// - Parameter newToken: makes a token for a new mesh.
+    /// - Parameter newToken: generates a token for a new mesh.
     package init?(
         to name: ProviderEventName, hasK3s: Bool, newToken: () -> String
     ) {
@@ -120,7 +122,7 @@ extension ProviderAnswer {
         }
     }
 
-    /// A question of Kairos' installer (kairos-sdk, `YAMLPrompt`), which names its fields so.
+    /// A prompt of the Kairos installer. The field names match kairos-sdk's `YAMLPrompt`.
     private struct Prompt: Encodable {
         var YAMLSection: String
         var Bool: Bool

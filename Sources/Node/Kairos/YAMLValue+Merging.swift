@@ -2,9 +2,9 @@ import Configuration
 import YAML
 
 extension YAMLValue {
-    /// This value with that of a later file over it, by the rules of Kairos (kairos-sdk, `DeepMerge`): mappings
-    /// are joined key by key, lists of mappings are put together, other lists get what they lack, and of
-    /// texts the later one stands. An empty value takes back what was said.
+    /// Merges a later file's value over this one, following kairos-sdk's `DeepMerge`. Mappings
+    /// merge key by key, lists of mappings are concatenated, other lists gain their missing items,
+    /// and the later string wins. A null value clears the earlier one.
     func merged(with later: YAMLValue, key: String) throws(ConfigProblem) -> YAMLValue {
         switch (content, later.content) {
         case (.null, _), (_, .null), (.text, .text): return later

@@ -1,29 +1,29 @@
 internal import CYaml
 import Configuration
 
-/// What libyaml finds in a text, piece by piece.
+/// A stream of libyaml parser events.
 ///
-/// libyaml comes with the package Yams, whose Swift half is not used: it needs all of Foundation
-/// (docs/development/decisions/0002-what-the-daemon-links.md).
+/// libyaml comes from the Yams package. Yams' Swift API is not used, because it needs all of
+/// Foundation (docs/development/decisions/0002-what-the-daemon-links.md).
 struct YAMLEvents: ~Copyable {
     struct Event {
         enum Kind {
             case text(String, isPlain: Bool)
             case list
             case mapping
-            /// `*NAME`: the value with that anchor once more.
+            /// `*NAME`: a reference to an anchored value.
             case alias(String)
         }
 
         var kind: Kind
         var place: YAMLPlace
-        /// `&NAME`, for aliases further down.
+        /// `&NAME`, for later aliases.
         var anchor: String?
     }
 
     private let file: String
     private let text: UnsafeMutableBufferPointer<UInt8>
-    /// It points to itself, and so has to stay where it is.
+    /// Heap-allocated, because the parser points to itself and must not move.
     private let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
 
     init(_ text: String, file: String) {
@@ -78,10 +78,10 @@ struct YAMLEvents: ~Copyable {
     }
 }
 
-// MARK: - Mistakes
+// MARK: - Errors
 
 extension YAMLEvents {
-    /// libyaml's words for what people get wrong most, and the way out.
+    /// Suggested fixes for libyaml's most common error messages.
     private static let remedies = [
         "did not find expected key":
             "indent the line like the surrounding lines, and use KEY: VALUE",
@@ -101,16 +101,16 @@ extension YAMLEvents {
         "did not find expected ',' or '}'": "write {KEY: VALUE}, and put other braces in quotes",
     ]
 
-    /// Why the parser has stopped.
+    /// The parser's current error.
     private var problem: ConfigProblem {
         let words = parser.pointee.problem.map { String(cString: $0) } ?? "out of memory"
         var place = place(parser.pointee.problem_mark)
         if parser.pointee.error == YAML_READER_ERROR {
-            // A byte is named then, and no line.
+            // A reader error has a byte offset instead of a line.
             let read = text.prefix(parser.pointee.problem_offset)
             place.line = 1 + read.count { $0 == UInt8(ascii: "\n") }
         } else if words.contains("end of stream") || words.contains("expected ','") {
-            // What is not closed is missed far below it.
+            // Report where the unclosed construct starts, because the parser fails much later.
             place = self.place(parser.pointee.context_mark)
         }
         return place.problem(words, fix: Self.remedies[words] ?? "put the value in quotes")

@@ -1,11 +1,11 @@
 import Configuration
 
-/// The top-level entries of `text` that are called one of `names`. Of several documents the first counts.
+/// Returns the top-level entries of the first document in `text` whose keys are in `names`.
 ///
-/// Cloud-configs hold anything that cloud-init and its relatives know. The rest of the text has to be YAML, and
-/// nothing more is asked of it.
+/// A cloud-config may hold any section of cloud-init or similar tools. Other sections only have to
+/// be valid YAML.
 ///
-/// - Parameter file: what messages call the text.
+/// - Parameter file: the name that error messages use for the text.
 package func readYAML(_ text: String, file: String, sections names: Set<String>)
     throws(ConfigProblem) -> [YAMLEntry]
 {
@@ -21,7 +21,7 @@ package func readYAMLDocuments(_ text: String, file: String) throws(ConfigProble
     return try reader.documents()
 }
 
-/// Puts values together, each with its line.
+/// Builds values, with their line numbers, from parser events.
 private struct YAMLReader: ~Copyable {
     private var names: Set<String> = []
     private var events: YAMLEvents
@@ -30,19 +30,19 @@ private struct YAMLReader: ~Copyable {
 
     private struct Anchored {
         var value: YAMLValue
-        /// Values in it, itself included.
+        /// The number of values, including this one.
         var count: Int
-        /// Levels below it.
+        /// The number of nesting levels below this value.
         var height: Int
     }
 
     private var anchors: [String: Anchored] = [:]
-    /// Values so far. What an alias repeats counts again: a few lines could stand for billions.
+    /// The number of values so far. Aliases count as expanded, to stop a billion laughs attack.
     private var count = 0
 
     /// Far more than any cloud-config has.
     private static let countLimit = 100_000
-    /// A cloud-config is nested five times at most where it is read.
+    /// The cloud-config sections that are read nest at most five levels deep.
     private static let depthLimit = 32
 
     init(_ text: String, file: String) {
@@ -74,7 +74,7 @@ private struct YAMLReader: ~Copyable {
         try check(depth, event.place)
         switch event.kind {
         case .text(let text, let isPlain):
-            // A plain null is nothing (YAML 1.2 section 10.3.2).
+            // An unquoted null (YAML 1.2 section 10.3.2).
             let isNothing = isPlain && ["", "~", "null", "Null", "NULL"].contains(text)
             if !isNothing { value.content = .text(text) }
             value.isPlain = isPlain
@@ -103,7 +103,7 @@ private struct YAMLReader: ~Copyable {
         return value
     }
 
-    /// The keys of a mapping, and those that `<<` brings along.
+    /// Reads the entries of a mapping, including those merged with `<<`.
     private mutating func entries(depth: Int) throws(ConfigProblem) -> [YAMLEntry] {
         var entries: [YAMLEntry] = []
         var seen: Set<String> = []
@@ -154,7 +154,7 @@ extension YAMLValue {
         }
     }
 
-    /// What `<<: *NAME` and `<<: [*NAME, *OTHER]` stand for (YAML's merge keys).
+    /// The entries that `<<: *NAME` or `<<: [*NAME, *OTHER]` merges (YAML merge keys).
     fileprivate var defaults: [YAMLEntry] {
         switch content {
         case .null, .text: []

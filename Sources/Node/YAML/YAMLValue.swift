@@ -3,7 +3,7 @@ import Configuration
 /// A location in a file.
 package struct YAMLPlace: Hashable, Sendable {
     package var file: String
-    /// Counted from 1; `nil` where the text is none that a person wrote.
+    /// The 1-based line number, or `nil` for generated text.
     package var line: Int?
 
     package init(file: String, line: Int?) {
@@ -16,8 +16,7 @@ package struct YAMLPlace: Hashable, Sendable {
     }
 }
 
-/// A value of a YAML file. Texts stay as they are written: what they mean is for whoever expects a
-/// number or a switch there.
+/// A YAML value. Scalars are kept as strings, and the caller parses numbers and Booleans.
 package struct YAMLValue: Hashable, Sendable {
     package indirect enum Content: Hashable, Sendable {
         case null
@@ -28,7 +27,7 @@ package struct YAMLValue: Hashable, Sendable {
 
     package var content: Content
     package var place: YAMLPlace
-    /// Whether a text was written without quotes, so that it may be a number or a Boolean.
+    /// Whether a scalar is unquoted, so that it may be a number or a Boolean.
     package var isPlain = false
 
     package init(content: Content, place: YAMLPlace) {
@@ -45,7 +44,7 @@ package struct YAMLValue: Hashable, Sendable {
 /// One `key: value`.
 package struct YAMLEntry: Hashable, Sendable {
     package var key: String
-    /// Of the key.
+    /// The location of the key.
     package var place: YAMLPlace
     package var value: YAMLValue
 
@@ -57,7 +56,7 @@ package struct YAMLEntry: Hashable, Sendable {
 }
 
 extension YAMLValue {
-    /// For people.
+    /// The value's type, for error messages.
     package var kind: String {
         switch content {
         case .null: "empty"

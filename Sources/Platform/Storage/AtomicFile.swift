@@ -1,4 +1,5 @@
-/// A small file that is replaced as a whole: after a crash it holds the old value or the new one.
+/// A small file that is replaced atomically. After a crash, it holds either the old value or the
+/// new one.
 package struct AtomicFile: Sendable {
     package let name: String
     package let kind: FileKind
@@ -23,7 +24,7 @@ package struct AtomicFile: Sendable {
             guard try fileSystem.status(of: path) != nil else { return nil }
             let handle = try fileSystem.open(path, .read)
             defer { fileSystem.close(handle) }
-            // A byte more than the largest file shows that it is too long.
+            // Read one extra byte to detect an oversized file.
             return try fileSystem.read(handle, at: 0, count: limit + Frame.overhead + 1)
         }
         guard let bytes else { return nil }
@@ -35,7 +36,7 @@ package struct AtomicFile: Sendable {
         }
     }
 
-    /// Replaces the file. When this returns, the payload is on the disk.
+    /// Replaces the file. The payload is durable when this returns.
     package func store(_ payload: [UInt8]) throws(StorageError) {
         guard payload.count <= limit else {
             throw .tooLarge(path: path, size: payload.count, limit: limit)
@@ -45,7 +46,7 @@ package struct AtomicFile: Sendable {
 }
 
 extension StateDirectory {
-    /// Writes `bytes` beside the file, makes them durable, and only then puts them in its place.
+    /// Writes `bytes` to a temporary file, syncs it, and renames it over the target.
     func replace(_ name: String, with bytes: [UInt8]) throws(StorageError) {
         let target = path(of: name)
         let temporary = target + StateDirectory.temporarySuffix

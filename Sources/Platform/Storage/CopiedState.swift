@@ -8,11 +8,12 @@
 package enum CopiedState {
     private static let pendingName = "copied.pending"
     private static let hostnamesName = "taken-hostnames"
-    /// One for each time that a copy was copied again.
+    /// The maximum number of hostnames kept. Each copy of a copy adds one.
     private static let hostnameLimit = 8
 
-    /// What belongs to an identity. Settings and the addresses of members stay, so that the new
-    /// identity finds the mesh. The keys go last, so that no new ones meet the old records.
+    /// The files that belong to an identity. Settings and member addresses are kept, so that the
+    /// new identity can find the mesh. The keys are moved last, so that new keys are never used
+    /// with old records.
     private static let identityFiles = [
         "cluster", "founding", "founding.amnesiac", "leases", "leases.amnesiac", "voters", "ledger",
         "timestamp", "membership", IdentityFile.name,

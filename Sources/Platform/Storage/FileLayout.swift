@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// What a file or a slot holds: four letters that open it.
+/// The type of a file or slot, identified by a four-letter magic tag.
 package struct FileKind: Hashable, Sendable {
     let tag: [UInt8]
     /// The newest format version that this release writes and reads.
@@ -15,7 +15,7 @@ package struct FileKind: Hashable, Sendable {
     }
 }
 
-/// The frame around every stored value, all numbers big-endian:
+/// The frame around every stored value. All numbers are big-endian.
 ///
 ///     offset  size  field
 ///     0       4     kind, four letters
@@ -26,7 +26,7 @@ package struct FileKind: Hashable, Sendable {
 ///     20      32    SHA-256 over the other header fields and the payload
 ///     52      -     payload
 ///
-/// The checksum finds accidents. It is no defence against somebody who can write the file.
+/// The checksum detects accidental corruption, not tampering.
 struct Frame {
     static let overhead = 52
 
@@ -60,7 +60,7 @@ struct Frame {
         }
     }
 
-    /// Reads a frame at the start of `bytes`; bytes behind it are allowed where a slot is padded.
+    /// Decodes the frame at the start of `bytes`. Trailing bytes are allowed only if `isPadded`.
     static func decode(_ bytes: [UInt8], kind: FileKind, isPadded: Bool) throws(Failure) -> Frame {
         do throws(DecodingFailure) {
             return try parse(bytes, kind: kind, isPadded: isPadded)
@@ -88,7 +88,7 @@ struct Frame {
         let payload = try reader.readBytes(count)
         if !isPadded { try reader.finish() }
         guard sha256(Array(bytes[0..<20]) + payload) == checksum else { throw .field("checksum") }
-        // Only an intact frame may claim to be from a newer release.
+        // Check the version last, so that corruption is not mistaken for a newer format.
         guard version <= kind.version else { throw .field("version") }
         return Frame(version: version, sequence: sequence, payload: payload)
     }

@@ -7,26 +7,26 @@ package struct FileHandle: Hashable, Sendable {
     }
 }
 
-/// How a file is opened. Files are made for their owner only (mode 0600).
+/// How a file is opened. New files get mode 0600.
 package enum FileAccess: Sendable {
     case read
     case readWrite
-    /// Makes the file if it is missing.
+    /// Creates the file if it is missing.
     case readWriteCreating
-    /// Makes the file, or empties the one that is there.
+    /// Creates or truncates the file.
     case replacing
 }
 
-/// What a path leads to.
+/// The result of stat(2).
 package struct FileStatus: Hashable, Sendable {
     package enum Kind: Hashable, Sendable { case file, directory, other }
 
     package var kind: Kind
     /// The permission bits, 0...0o7777.
     package var mode: UInt32
-    /// The numeric user who owns it.
+    /// The owner's UID.
     package var owner: UInt32
-    /// The device it is on: a directory whose device is not its parent's is a mount point.
+    /// The device ID. A directory on a different device than its parent is a mount point.
     package var device: UInt64
 
     package init(kind: Kind, mode: UInt32, owner: UInt32, device: UInt64) {
@@ -37,15 +37,15 @@ package struct FileStatus: Hashable, Sendable {
     }
 }
 
-/// The file operations that durable state needs, one system call each, so that a test can stop
-/// the machine between any two of them.
+/// The file operations that durable state needs. Each is one system call, so that a test can
+/// simulate a crash between any two.
 ///
-/// Nothing written counts as durable before `synchronize`, no name before
+/// Data is not durable before `synchronize`, and a directory entry is not durable before
 /// `synchronizeDirectory`.
 package protocol FileSystem: Sendable {
-    /// `nil` when nothing is there.
+    /// Returns `nil` if the path does not exist.
     func status(of path: String) throws(FileSystemError) -> FileStatus?
-    /// Makes one directory with exactly these permission bits.
+    /// Creates one directory with exactly these permission bits.
     func makeDirectory(_ path: String, mode: UInt32) throws(FileSystemError)
     /// Changes the permission bits of a directory.
     func restrict(_ path: String, to mode: UInt32) throws(FileSystemError)
@@ -60,23 +60,24 @@ package protocol FileSystem: Sendable {
     /// Writes all of `bytes`; after an error any part of them may have been written.
     func write(_ bytes: [UInt8], to handle: FileHandle, at offset: Int) throws(FileSystemError)
     func truncate(_ handle: FileHandle, to count: Int) throws(FileSystemError)
-    /// Returns when the file's bytes and length are on the disk (fdatasync(2)).
+    /// Flushes the file's data and length to disk (fdatasync(2)).
     func synchronize(_ handle: FileHandle) throws(FileSystemError)
-    /// Puts `source` in the place of `destination` in one step.
+    /// Atomically renames `source` to `destination`.
     func rename(_ source: String, to destination: String) throws(FileSystemError)
     func remove(_ path: String) throws(FileSystemError)
-    /// Returns when the directory's names are on the disk.
+    /// Flushes the directory's entries to disk.
     func synchronizeDirectory(_ path: String) throws(FileSystemError)
-    /// Takes the exclusive advisory lock (flock(2)) without waiting; `false` if another has it.
+    /// Tries to take an exclusive flock(2) lock without blocking. Returns `false` if it is already
+    /// held.
     func tryLock(_ handle: FileHandle) throws(FileSystemError) -> Bool
-    /// Whether what is stored at `path` outlives a restart of the machine.
+    /// Whether data stored at `path` survives a reboot.
     func isDurable(at path: String) throws(FileSystemError) -> Bool
-    /// The user that this process acts as.
+    /// The effective UID of this process.
     var effectiveUser: UInt32 { get }
     var processID: Int { get }
 }
 
-/// A file operation that the system refused.
+/// A failed file operation.
 package struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Operation: String, Sendable {
         case status, makeDirectory = "make directory", restrict, list, open, read, write, truncate
@@ -87,7 +88,7 @@ package struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertib
     package let path: String
     /// The errno value.
     package let code: Int32
-    /// What the system calls that errno.
+    /// The strerror(3) text for `code`.
     package let reason: String
 
     package init(_ operation: Operation, path: String, code: Int32, reason: String) {
@@ -99,6 +100,6 @@ package struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertib
 
     package var description: String { "cannot \(operation.rawValue) \(path): \(reason)" }
 
-    /// Whether the disk or the user's share of it is full (ENOSPC, EDQUOT).
+    /// Whether the disk is full or the user's quota is exceeded (ENOSPC, EDQUOT).
     package var isLackOfRoom: Bool { code == 28 || code == 122 }
 }

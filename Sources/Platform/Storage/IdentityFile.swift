@@ -1,11 +1,11 @@
 import Cryptography
 import MeshBase
 
-/// The two secrets that make a machine itself.
+/// The two private keys of a node's identity.
 package struct IdentitySecrets: Sendable {
-    /// Seed of the Ed25519 key that signs.
+    /// The seed of the Ed25519 signing key.
     package let signingSeed: SecretBytes
-    /// The X25519 key of the handshakes.
+    /// The X25519 handshake key.
     package let tunnelSecret: SecretBytes
 
     package init(signingSeed: SecretBytes, tunnelSecret: SecretBytes) {
@@ -14,16 +14,17 @@ package struct IdentitySecrets: Sendable {
     }
 }
 
-/// `identity`: made once, mode 0600, never overwritten.
+/// The `identity` file. It is created once with mode 0600, and never overwritten.
 package enum IdentityFile {
     package static let name = "identity"
     static let kind = FileKind(tag: "EVid", version: 1)
     private static let payloadSize = 2 * SecretBytes.count
 
-    /// The stored secrets, `nil` if the file is missing.
+    /// Returns the stored secrets, or `nil` if the file is missing.
     ///
-    /// - Throws: for a file that is cut short, garbled, of a newer release, or within reach of
-    ///   others. The file is left as it is: a new identity would be a new machine.
+    /// - Throws: if the file is truncated, corrupt, from a newer release, or accessible to other
+    ///   users. The file is left unchanged, because a new identity would make this a different
+    ///   node.
     package static func load(in directory: StateDirectory) throws(StorageError) -> IdentitySecrets?
     {
         let path = directory.path(of: name)
@@ -44,7 +45,7 @@ package enum IdentityFile {
             tunnelSecret: SecretBytes(copying: payload[SecretBytes.count...]))
     }
 
-    /// Stores the secrets of a new machine. When this returns, they are on the disk.
+    /// Stores the secrets of a new identity. They are durable when this returns.
     package static func create(_ secrets: IdentitySecrets, in directory: StateDirectory)
         throws(StorageError)
     {

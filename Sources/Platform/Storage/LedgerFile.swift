@@ -1,25 +1,26 @@
 import Cryptography
 import MeshBase
 
-/// An append-only file of records with a checksum each: the ledger's memory.
+/// The ledger's storage: an append-only file of checksummed records.
 ///
-/// Layout, numbers big-endian: a header (kind 4, version 2, zero 2, generation 8, checksum 8),
-/// then records (length 4, checksum 8, payload). A checksum is the first eight bytes of SHA-256
-/// over generation, offset, length and payload, so bytes left over from elsewhere never pass.
+/// Layout, big-endian: a header (kind 4, version 2, zero 2, generation 8, checksum 8), then records
+/// (length 4, checksum 8, payload). A record's checksum is the first eight bytes of the SHA-256 of
+/// generation, offset, length and payload, so stale or misplaced bytes never validate.
 package final class LedgerFile {
-    /// What opening found.
+    /// The data recovered when the file was opened.
     package struct Recovery: Hashable, Sendable {
-        /// The whole records, oldest first.
+        /// The intact records, oldest first.
         package var records: [[UInt8]]
-        /// Bytes behind the last whole record, now cut off: an append that a crash interrupted.
+        /// The number of bytes truncated after the last intact record, left by an interrupted
+        /// append.
         package var truncatedBytes: Int
     }
 
     package let name: String
     /// The file's length in bytes.
     package private(set) var size: Int
-    /// The length when the file was last written as a whole; an opened file counts as empty, since
-    /// nobody knows what of it is alive.
+    /// The size after the last compaction. A newly opened file counts as empty, because it is not
+    /// known which of its records are live.
     private var keptSize = headerSize
     private let kind: FileKind
     private let directory: StateDirectory
@@ -27,29 +28,30 @@ package final class LedgerFile {
     private var generation: UInt64
     private var hasFailed = false
 
-    /// The largest record, in bytes: above every ledger entry with its signature.
+    /// The maximum record size in bytes, which exceeds any signed ledger entry.
     package static let recordLimit = 65_536
-    /// The largest file, in bytes: appends beyond it ask for a compaction. The whole state
-    /// directory has a budget of 10 MB, and a compaction holds two of these for a moment.
+    /// The maximum file size in bytes. An append beyond it needs a compaction first. The state
+    /// directory has a budget of 10 MB, and a compaction briefly holds two such files.
     package static let sizeLimit = 4 << 20
     private static let headerSize = 24
     private static let recordOverhead = 12
-    /// Smaller additions are not worth writing everything anew.
+    /// The minimum growth that justifies a compaction.
     private static let smallestAddition = 1 << 18
-    /// Room for what one input brings, so that an append never fails before the next compaction. A
-    /// full ledger takes 3.3 MiB with its records' heads, so some 500 KiB fit between two.
+    /// Headroom for the records of one input, so that an append never fails before the next
+    /// compaction. A full ledger is 3.3 MiB with record headers, which leaves about 500 KiB between
+    /// compactions.
     private static let reserve = 1 << 18
 
-    /// Whether to replace the records by those that are alive. What is written doubles at most, as
-    /// long as the ledger leaves half of the file free.
+    /// Whether the file should be compacted to its live records. Write amplification is at most two
+    /// while the ledger leaves half of the file free.
     package var wantsCompaction: Bool {
         size - keptSize > max(keptSize, LedgerFile.smallestAddition)
             || size > LedgerFile.sizeLimit - LedgerFile.reserve
     }
 
-    /// Opens the file, or makes an empty one. A torn tail is cut off, durably, before this returns.
+    /// Opens the file, or creates an empty one. Durably truncates a torn tail before returning.
     ///
-    /// - Throws: ``StorageError/corrupt(path:detail:)`` when the header is not this file's.
+    /// - Throws: ``StorageError/corrupt(path:detail:)`` if the header is invalid.
     package static func open(name: String, kind: FileKind, in directory: StateDirectory)
         throws(StorageError) -> (file: LedgerFile, recovery: Recovery)
     {
@@ -97,11 +99,11 @@ package final class LedgerFile {
         directory.fileSystem.close(handle)
     }
 
-    /// Adds records at the end. When this returns, they are on the disk.
+    /// Appends records. They are durable when this returns.
     ///
-    /// - Throws: ``StorageError/tooLarge(path:size:limit:)`` when the file would pass its bound;
-    ///   nothing was written, and ``compact(_:)`` makes room. After a system error the file
-    ///   refuses everything but ``compact(_:)``.
+    /// - Throws: ``StorageError/tooLarge(path:size:limit:)`` if the file would exceed its limit.
+    ///   Nothing is written then, and ``compact(_:)`` frees space. After a system error, only
+    ///   ``compact(_:)`` is allowed.
     package func append(_ records: [[UInt8]]) throws(StorageError) {
         let path = directory.path(of: name)
         guard !hasFailed else { throw .failedEarlier(path: path) }
@@ -122,12 +124,12 @@ package final class LedgerFile {
         size += bytes.count
     }
 
-    /// Replaces the whole file by `records`: afterwards, or after a crash, it holds the old records
-    /// or the new ones. It also repairs a file whose last append failed.
+    /// Atomically replaces the file's content with `records`. This also repairs a file whose last
+    /// append failed.
     package func compact(_ records: some Sequence<[UInt8]>) throws(StorageError) {
         let path = directory.path(of: name)
         let next = generation + 1
-        // A buffer that grew would be there twice; pages that stay empty cost nothing.
+        // Preallocate, because growing the buffer would copy it, and untouched pages cost nothing.
         var writer = ByteWriter(capacity: LedgerFile.sizeLimit)
         writer.write(raw: LedgerFile.header(kind: kind, generation: next))
         try LedgerFile.encode(records, generation: next, at: 0, path: path, into: &writer)
@@ -135,7 +137,7 @@ package final class LedgerFile {
         guard bytes.count <= LedgerFile.sizeLimit else {
             throw .tooLarge(path: path, size: bytes.count, limit: LedgerFile.sizeLimit)
         }
-        // Until the new file is open, an append would go to one that may have lost its name.
+        // Block appends until the new file is open, because the old one may already be unlinked.
         hasFailed = true
         try directory.replace(name, with: bytes)
         let opened = try wrapping { () throws(FileSystemError) in
@@ -150,7 +152,7 @@ package final class LedgerFile {
     }
 }
 
-// MARK: - Bytes
+// MARK: - Encoding
 
 extension LedgerFile {
     private static func header(kind: FileKind, generation: UInt64) -> [UInt8] {
@@ -192,7 +194,7 @@ extension LedgerFile {
         try wrapping { () throws(FileSystemError) in
             let handle = try fileSystem.open(path, .readWrite)
             do throws(FileSystemError) {
-                // An append never passes the bound, so what lies beyond it is not a record.
+                // Appends never exceed the limit, so no record lies beyond it.
                 return (handle, try fileSystem.read(handle, at: 0, count: sizeLimit + 1))
             } catch {
                 fileSystem.close(handle)
@@ -216,7 +218,7 @@ extension LedgerFile {
         }
     }
 
-    /// The whole records from the front, and the offset behind the last of them.
+    /// Returns the leading intact records and the offset after the last one.
     private static func scan(_ bytes: [UInt8], generation: UInt64)
         -> (records: [[UInt8]], end: Int)
     {

@@ -1,14 +1,15 @@
 import CFileSystem
 import Glibc
 
-/// The machine's files.
+/// The real file system.
 package struct LinuxFileSystem: FileSystem {
     package init() {}
 
     package var effectiveUser: UInt32 { geteuid() }
     package var processID: Int { Int(getpid()) }
 
-    /// Where programs of this user keep their state (XDG Base Directory Specification); `nil` without a home.
+    /// The user's state directory (XDG Base Directory Specification), or `nil` without a home
+    /// directory.
     package static var userState: String? {
         for (name, below) in [("XDG_STATE_HOME", ""), ("HOME", "/.local/state")] {
             let directory = getenv(name).map { String(cString: $0) } ?? ""
@@ -70,7 +71,7 @@ package struct LinuxFileSystem: FileSystem {
             case .readWriteCreating: O_RDWR | O_CREAT
             case .replacing: O_RDWR | O_CREAT | O_TRUNC
             }
-        // No symbolic link is followed: another user's link must not redirect a secret.
+        // Do not follow symbolic links, so that another user's link cannot redirect a secret.
         let descriptor = Glibc.open(path, flags | O_CLOEXEC | O_NOFOLLOW, 0o600)
         guard descriptor >= 0 else { throw failure(.open, path, errno) }
         return FileHandle(rawValue: descriptor)
@@ -89,7 +90,8 @@ package struct LinuxFileSystem: FileSystem {
     package func read(_ handle: FileHandle, at offset: Int, count: Int) throws(FileSystemError)
         -> [UInt8]
     {
-        // Callers would take megabytes; most files are small, and those of /proc do not say.
+        // Callers allow megabytes, but most files are small, so start with the file's size. Files
+        // in /proc report no size.
         let rest = try size(of: handle) - offset
         var bytes = [UInt8](repeating: 0, count: min(count, max(rest + 1, 4096)))
         var done = 0
@@ -141,8 +143,8 @@ package struct LinuxFileSystem: FileSystem {
 
     package func synchronize(_ handle: FileHandle) throws(FileSystemError) {
         guard fdatasync(handle.rawValue) == 0 else { throw failure(.synchronize, handle, errno) }
-        // A long write leaves large folios in the page cache, each of which a later small write
-        // would dirty as a whole. Nothing here is read again.
+        // Drop the cached pages, which are not read again. A long write leaves large folios in the
+        // page cache, and a later small write would dirty a whole folio.
         posix_fadvise(handle.rawValue, 0, 0, POSIX_FADV_DONTNEED)
     }
 
@@ -177,8 +179,8 @@ package struct LinuxFileSystem: FileSystem {
         return !LinuxFileSystem.fleetingTypes.contains(UInt32(truncatingIfNeeded: raw.f_type))
     }
 
-    /// statfs(2)'s magic numbers of tmpfs, ramfs and overlayfs: memory, or a layer that a live
-    /// system throws away.
+    /// The statfs(2) magic numbers of tmpfs, ramfs and overlayfs, whose upper layer a live system
+    /// discards.
     private static let fleetingTypes: [UInt32] = [0x0102_1994, 0x8584_58F6, 0x794C_7630]
 
     private func failure(

@@ -1,12 +1,12 @@
 import MeshBase
 
-/// The file under a write-once register or a vote: what `store` acknowledged is never forgotten
-/// and never read back as an older value.
+/// The storage for a write-once register or a vote. A value that `store` acknowledged is never lost
+/// or replaced by an older one.
 ///
-/// Two slots hold the same value when nothing is under way. A store writes and synchronizes the
-/// first, then the second, and returns after both. A crash leaves one whole slot at any moment,
-/// and a slot that rots later has a twin. A missing file means a fresh register; two bad slots
-/// mean that memory was lost, and such a node must never vote.
+/// The file has two slots that hold the same value at rest. `store` writes and syncs the first
+/// slot, then the second. At least one slot is intact after any crash, and a slot that is corrupted
+/// later has a copy. A missing file is a fresh register. Two corrupt slots mean that state was
+/// lost, and such a node must never vote.
 package final class RegisterFile {
     package let name: String
     private let kind: FileKind
@@ -15,26 +15,27 @@ package final class RegisterFile {
     private let slotSize: Int
     private var sequence: UInt64
     private var hasFailed = false
-    /// Whether a value can be stored; not on a full disk of a file system that never writes in place.
+    /// Whether a value can be stored. This is false, for example, on a full copy-on-write file
+    /// system.
     package var isWritable: Bool { !hasFailed }
     /// The value that is on the disk; `nil` until the first store.
     package private(set) var value: [UInt8]?
 
-    /// Bytes of a slot: room for the acceptor state of a few generations.
+    /// The default slot size in bytes, enough for the acceptor state of a few generations.
     package static let usualSlotSize = 16_384
     private static let blockSize = 4096
 
-    /// Opens the register, or makes a fresh one if the file is missing.
+    /// Opens the register, or creates a fresh one if the file is missing.
     ///
-    /// A machine that had a register and lost it must not take a fresh one for its memory: the
-    /// caller that knows better, because something made later is there, says `mayCreate: false`,
-    /// and a missing file is ``StorageError/corrupt(path:detail:)``.
+    /// A lost register must not be mistaken for a fresh one. A caller that knows the register
+    /// existed, because state created after it is present, passes `mayCreate: false`. A missing
+    /// file then throws ``StorageError/corrupt(path:detail:)``.
     ///
-    /// Opening writes the newest slot again, byte for byte, and then copies it over its twin: bytes
-    /// that a killed process left unsynchronized are durable before anybody acts on them and
-    /// before the twin is touched, and a damaged twin is replaced. Writing the same bytes cannot
-    /// tear what is durable already. Where the disk has no room even for that, the value can be read
-    /// and the register is not ``isWritable``.
+    /// Opening rewrites the newest slot with the same bytes, and then copies it to the other slot.
+    /// This repairs a damaged copy, and makes data that a killed process left unsynced durable
+    /// before it is used and before the other slot is touched. Rewriting identical bytes cannot
+    /// tear durable data. If the disk is too full even for that, the value is readable but the
+    /// register is not ``isWritable``.
     package init(
         name: String, kind: FileKind, slotSize: Int = usualSlotSize, mayCreate: Bool = true,
         in directory: StateDirectory
@@ -54,7 +55,7 @@ package final class RegisterFile {
             let handle = try fileSystem.open(path, .readWrite)
             do throws(FileSystemError) {
                 try fileSystem.synchronizeDirectory(directory.path)
-                // 2 MiB is the largest register anybody can have made.
+                // No register is larger than 2 MiB.
                 return (handle, try fileSystem.read(handle, at: 0, count: 2 * (1 << 20) + 1))
             } catch {
                 fileSystem.close(handle)
@@ -70,7 +71,7 @@ package final class RegisterFile {
                 try RegisterFile.write(
                     slot, at: [newest.offset, size - newest.offset], of: handle, fileSystem)
             } catch .system(let problem) where problem.isLackOfRoom {
-                // What was read has its room already.
+                // The data that was read already has its disk space.
                 try wrapping { () throws(FileSystemError) in try fileSystem.synchronize(handle) }
                 hasFailed = true
             }
@@ -94,16 +95,16 @@ package final class RegisterFile {
     /// The largest value, in bytes.
     package var limit: Int { slotSize - Frame.overhead - 1 }
 
-    /// Replaces the value. When this returns, the new value survives a crash and the loss of
-    /// either slot. When it throws, nobody knows which value is stored, and the register refuses
-    /// everything until it is opened again.
+    /// Replaces the value. Once this returns, the new value survives a crash and the loss of either
+    /// slot. If it throws, the stored value is unknown, and the register rejects writes until it is
+    /// reopened.
     package func store(_ newValue: [UInt8]) throws(StorageError) {
         let path = directory.path(of: name)
         guard !hasFailed else { throw .failedEarlier(path: path) }
         guard newValue.count <= limit else {
             throw .tooLarge(path: path, size: newValue.count, limit: limit)
         }
-        // Nobody reads what lies behind a frame, so only its blocks are written.
+        // Bytes after the frame are ignored, so write only the blocks that it occupies.
         let blocks = RegisterFile.frame(
             newValue, kind: kind, sequence: sequence + 1, paddedTo: RegisterFile.blockSize)
         do throws(StorageError) {
@@ -127,7 +128,7 @@ package final class RegisterFile {
         }
     }
 
-    /// One byte in front of the value tells "no value" from "an empty value".
+    /// A leading byte distinguishes no value from an empty value.
     private static func frame(
         _ value: [UInt8]?, kind: FileKind, sequence: UInt64, paddedTo multiple: Int
     ) -> [UInt8] {

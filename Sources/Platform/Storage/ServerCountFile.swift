@@ -1,7 +1,7 @@
 import MeshBase
 
 extension StateDirectory {
-    /// Whether a file of this name is there.
+    /// Whether a file with this name exists.
     package func holds(_ name: String) throws(StorageError) -> Bool {
         let path = path(of: name)
         return try wrapping { () throws(FileSystemError) in
@@ -10,7 +10,8 @@ extension StateDirectory {
     }
 }
 
-/// `servers`: how many servers the cluster shall get that this machine founds, as `token new` was told.
+/// The `servers` file: the server count given to `token new`, for the cluster that this machine
+/// bootstraps.
 ///
 ///     16   mesh id
 ///     1    count
@@ -26,7 +27,7 @@ package enum ServerCountFile {
         try file(directory).store(meshID + [UInt8(clamping: count)])
     }
 
-    /// `nil` where nothing was said for this mesh.
+    /// Returns `nil` if no count is stored for this mesh.
     package static func load(meshID: [UInt8], in directory: StateDirectory) throws(StorageError)
         -> Int?
     {

@@ -1,20 +1,20 @@
 import MeshBase
 
-/// The directory that holds everything a node remembers, locked for one process.
+/// The directory with a node's persistent state, locked for one process.
 ///
-/// The lock goes when the last reference goes or when the process dies, however it dies.
+/// The lock is released on deinit, or when the process exits for any reason.
 package final class StateDirectory: Sendable {
     package let path: String
     package let fileSystem: any FileSystem
-    /// Whether the directory outlives a restart of the machine. On tmpfs, ramfs or overlay it
-    /// does not, and a node that forgets must not vote.
+    /// Whether the directory survives a reboot. On tmpfs, ramfs or overlayfs it does not, and a
+    /// node that can lose its state must not vote.
     package let isDurable: Bool
     private let lock: FileHandle
 
-    /// Makes the directory where that is allowed, checks who can reach it, and locks it.
+    /// Creates the directory if allowed, checks its owner and permissions, and locks it.
     ///
-    /// - Throws: ``StorageError/notMountedYet(path:marker:)`` when a marker promises a directory
-    ///   that is not there: the caller waits and asks again, nothing has been made.
+    /// - Throws: ``StorageError/notMountedYet(path:marker:)`` if a marker refers to a directory
+    ///   that is missing. Nothing is created, and the caller should retry later.
     package init(_ location: StateLocation, fileSystem: any FileSystem = LinuxFileSystem())
         throws(StorageError)
     {
@@ -41,12 +41,11 @@ package final class StateDirectory: Sendable {
     /// The path of a file in the directory.
     package func path(of name: String) -> String { "\(path)/\(name)" }
 
-    /// Suffix of a file that is being written and has not taken its place yet.
+    /// The suffix of a file that is being written and has not been renamed yet.
     static let temporarySuffix = ".tmp"
 
-    /// Removes half-written files of an earlier life, which nothing ever reads, and makes the names
-    /// durable that a killed process left in the kernel's memory: what is read from here on must
-    /// still be there after a power cut.
+    /// Removes the temporary files of an earlier run and syncs the directory. Entries that a killed
+    /// process left unsynced must be durable before they are read.
     private func settle() throws(StorageError) {
         try wrapping { () throws(FileSystemError) in
             for name in try fileSystem.names(in: path)
@@ -81,8 +80,8 @@ package final class StateDirectory: Sendable {
         }
     }
 
-    /// Takes the directory away from others. systemd (StateDirectory=), Docker and Kubernetes make one that
-    /// everybody can read, and it is ours only if there is nothing else in it.
+    /// Restricts the directory to its owner. systemd (StateDirectory=), Docker and Kubernetes
+    /// create it world-readable. A directory that holds only unrelated files is not changed.
     private static func close(_ path: String, _ mode: UInt32, _ fileSystem: any FileSystem)
         throws(StorageError)
     {
@@ -112,8 +111,8 @@ package final class StateDirectory: Sendable {
         }
         do throws(FileSystemError) {
             if try fileSystem.tryLock(handle) {
-                // The process id is for the error message of whoever comes second. It may be missing:
-                // a full disk has no room for it.
+                // The PID is for the error message of a second process. Writing it may fail on a
+                // full disk.
                 try fileSystem.truncate(handle, to: 0)
                 try? fileSystem.write(Array("\(fileSystem.processID)\n".utf8), to: handle, at: 0)
                 return handle

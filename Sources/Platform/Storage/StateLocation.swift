@@ -1,9 +1,9 @@
-/// Where the state directory is, and whether it may be made there.
+/// The path of the state directory, and whether it may be created.
 package struct StateLocation: Hashable, Sendable {
     /// An absolute path without a trailing slash.
     package let path: String
-    /// The file that promises this directory. While it exists the directory is never made anew: a
-    /// disk that comes late must not cost the machine its identity.
+    /// The marker file that refers to this directory. While the marker exists, the directory is
+    /// never created, so that a disk that is mounted late does not cost the machine its identity.
     package let marker: String?
 
     package init(path: String, marker: String? = nil) {
@@ -11,27 +11,27 @@ package struct StateLocation: Hashable, Sendable {
         self.marker = marker
     }
 
-    /// Whether something is at the path already.
+    /// Whether the path exists.
     package func exists(fileSystem: any FileSystem = LinuxFileSystem()) throws(StorageError)
         -> Bool
     {
         try wrapping { () throws(FileSystemError) in try fileSystem.status(of: path) != nil }
     }
 
-    /// Files whose existence says that this machine has been enrolled. The first line may name
-    /// the directory; without one it is ``persistentPath``.
+    /// Marker files that exist once this machine is enrolled. The first line may specify the state
+    /// directory; the default is ``persistentPath``.
     package static let markers = ["/oem/.edgevpn-enrolled", "/etc/edgevpn/enrolled"]
-    /// The directory on systems whose root is read-only and whose /usr/local is a disk.
+    /// The state directory on systems with a read-only root and a persistent /usr/local.
     package static let persistentPath = "/usr/local/.edgevpn"
     package static let usualPath = "/var/lib/edgevpn"
-    /// Below the directory of a user's state, for nodes of users who are not root.
+    /// The subdirectory of the user's state directory, for a node that does not run as root.
     static let userFolder = "edgevpn"
 
-    /// Finds the directory: the user's choice, else what a marker names, else
-    /// ``persistentPath`` when /usr/local is a mount of its own, else ``usualPath``. Users who are not root
-    /// have one below their own state, unless the usual one was made for them.
+    /// Finds the state directory. In order of precedence, it is `chosen`, the path in a marker,
+    /// ``persistentPath`` if /usr/local is a mount point, or ``usualPath``. A non-root user gets a
+    /// directory under `userState` instead, unless that user owns the default one.
     ///
-    /// Nothing is made. A marker also guards the user's choice when it names the same directory.
+    /// Creates nothing. A marker also protects `chosen` if it refers to the same directory.
     package static func find(
         chosen: String?, userState: String? = LinuxFileSystem.userState,
         fileSystem: any FileSystem = LinuxFileSystem()
@@ -69,7 +69,7 @@ package struct StateLocation: Hashable, Sendable {
                 try fileSystem.status(of: marker)
             }
             guard let status else { continue }
-            // A marker of any kind counts: in doubt nothing is made.
+            // Fail safe: a marker of any file type prevents creation.
             guard status.kind == .file else {
                 return StateLocation(path: persistentPath, marker: marker)
             }
@@ -92,7 +92,7 @@ private func trimmed(_ path: String) -> String {
     return path
 }
 
-/// The directory above; `/` is its own.
+/// Returns the parent directory. The parent of `/` is `/`.
 func parent(of path: String) -> String {
     guard let slash = path.lastIndex(of: "/"), slash != path.startIndex else { return "/" }
     return String(path[..<slash])

@@ -1,23 +1,23 @@
-/// Why durable state cannot be used. Nothing on the disk was changed by the refusal.
+/// Why durable state cannot be used. Rejecting the state changes nothing on disk.
 package enum StorageError: Error, Hashable, Sendable {
     case system(FileSystemError)
-    /// The file exists and is not what was written; the path and what is wrong with it.
+    /// The file's content is damaged.
     case corrupt(path: String, detail: String)
     /// The file was written by a newer release.
     case newerVersion(path: String, found: UInt16, known: UInt16)
-    /// The path's permission bits let others in.
+    /// The path is accessible to other users.
     case tooOpen(path: String, mode: UInt32, wanted: UInt32)
     case foreignOwner(path: String, owner: UInt32, expected: UInt32)
     case notADirectory(path: String)
-    /// Another process uses the directory; its process id where it is known.
+    /// Another process has locked the directory. `holder` is its PID, if known.
     case locked(path: String, holder: Int?)
-    /// The disk that holds the directory has not come up: the marker promises it.
+    /// A marker refers to the directory, but its disk is not mounted yet.
     case notMountedYet(path: String, marker: String)
-    /// What was to be stored exceeds the file's bound, in bytes.
+    /// The data exceeds the file's size limit. Both sizes are in bytes.
     case tooLarge(path: String, size: Int, limit: Int)
     /// An earlier write failed, so what is on the disk is unknown until the file is reopened.
     case failedEarlier(path: String)
-    /// The file is already there and is never overwritten.
+    /// The file already exists and is never overwritten.
     case alreadyExists(path: String)
 }
 
@@ -44,7 +44,7 @@ extension StorageError: CustomStringConvertible {
         }
     }
 
-    /// What the user can do about it.
+    /// The suggested fix.
     package var fix: String {
         switch self {
         case .system(let error) where error.code == 30:
@@ -71,11 +71,11 @@ extension StorageError: CustomStringConvertible {
     }
 }
 
-/// The top directory of the disk that holds `path`.
+/// Returns the mount point of the file system that holds `path`.
 private func diskRoot(of path: String) -> String {
     let device = { (path: String) in (try? LinuxFileSystem().status(of: path))??.device }
     var root = path
-    // The file itself may not be there.
+    // The file itself may not exist.
     while root != "/", parent(of: root) != root,
         device(root) == nil || device(parent(of: root)) == device(root)
     {
@@ -88,7 +88,7 @@ private func octal(_ mode: UInt32) -> String {
     "0" + String(mode, radix: 8)
 }
 
-/// Runs file operations and wraps their refusal.
+/// Runs `body`, and converts a `FileSystemError` to a `StorageError`.
 func wrapping<Result>(_ body: () throws(FileSystemError) -> Result) throws(StorageError) -> Result {
     do {
         return try body()

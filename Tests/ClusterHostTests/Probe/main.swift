@@ -5,8 +5,8 @@ import Glibc
 import MeshBase
 import NetAddress
 
-// A daemon in miniature for the tests of process life: it founds a datastore, tells on standard
-// output how far it is, and waits to be killed. As `internal-supervise` it is the supervisor.
+// A minimal daemon for process lifetime tests. It bootstraps a datastore, prints its progress on
+// stdout, and waits to be killed. With `internal-supervise`, it runs as the supervisor.
 //
 //     ClusterHostProbe daemon DIRECTORY ADDRESS SECONDS release|hold
 //     ClusterHostProbe kubectl DIRECTORY ADDRESS NODE
@@ -51,7 +51,7 @@ let started = ClusterExecutor(settings: settings) { report in
     case .founded(let cluster, _):
         guard releases else { return say("founded") }
         executor?.execute(.release(cluster))
-        // Commands run in order: the answer to this one means that the release is done.
+        // Commands run in order, so the probe's report means that the release is complete.
         executor?.execute(.probe)
     case .observed: say("released")
     default: say("unexpected \(report)")

@@ -6,77 +6,80 @@
 #include <sys/eventfd.h>
 #include <sys/types.h>
 
-// fork, exec, prctl and their error paths. Between fork and exec only async-signal-safe functions
-// may run, so this part of the project is C.
+// Wrappers for fork, exec and prctl. This code is in C because only async-signal-safe functions may
+// run between fork and exec.
 
-// Starts argv[0] as a session leader that the kernel kills when the calling THREAD dies: call it
-// from a thread that lives as long as the process. Descriptor 0 of the child is `control`; all
-// others are closed but for 1 and 2, which are /dev/null. Returns the process id or -errno.
+// Starts argv[0] as a session leader that the kernel kills when the calling THREAD exits, so call
+// this from a thread that lives as long as the process. In the child, descriptor 0 is `control`, 1
+// and 2 are /dev/null, and all others are closed. Returns the PID or -errno.
 pid_t cprocess_start_bound(char *const argv[], char *const envp[], int control);
 
-// What came of a command that ran to its end.
+// The result of cprocess_run.
 struct cprocess_result {
     int status;        // exit code, 128 + signal, or -errno when it could not be run
-    int timed_out;     // it was killed at the limit
-    int interrupted;   // it was killed because `interrupt` became readable
-    size_t out_count;  // bytes in `out`; the rest of a longer output is dropped
+    int timed_out;     // killed on timeout
+    int interrupted;   // killed because `interrupt` became readable
+    size_t out_count;  // bytes in `out`; excess output is dropped
     size_t err_count;
 };
 
-// Runs argv[0] to its end with /dev/null as input, at most `limit_ms` milliseconds, and collects
-// what it prints. `interrupt` is a descriptor that ends the wait when readable, or -1.
+// Runs argv[0] with stdin from /dev/null for at most `limit_ms` milliseconds, and captures its
+// output. The command is killed if the descriptor `interrupt` (-1 for none) becomes readable.
 void cprocess_run(
     char *const argv[], char *const envp[], int limit_ms, int interrupt, char *out,
     size_t out_capacity, char *err, size_t err_capacity, struct cprocess_result *result);
 
-// Messages on the control socket: one byte of kind and, except for the environment, eight of
-// little-endian number.
+// Control socket messages: a type byte, followed (except for the environment) by a little-endian
+// 64-bit value.
 enum {
-    CPROCESS_RELEASE = 'R',   // to the supervisor: survive the parent from now on
+    CPROCESS_RELEASE = 'R',   // to the supervisor: outlive the parent from now on
     CPROCESS_DEADLINE = 'D',  // to the supervisor: boot-clock nanoseconds, 0 for none
     CPROCESS_ENVIRONMENT = 'V',  // to the supervisor, first: variables, each ending in NUL
-    CPROCESS_STARTED = 's',   // from it: the process id
-    CPROCESS_RELEASED = 'r',  // from it
-    CPROCESS_EXITED = 'x',    // from it: exit code, or 128 + signal
+    CPROCESS_STARTED = 's',   // from the supervisor: the PID
+    CPROCESS_RELEASED = 'r',  // from the supervisor
+    CPROCESS_EXITED = 'x',    // from the supervisor: exit code, or 128 + signal
 };
 
-// The supervisor's life, in the process that cprocess_start_bound started. `deadline` is in
-// nanoseconds of CLOCK_BOOTTIME, 0 for none. Returns the exit code of the process.
+// The supervisor's main loop. Runs in the process that cprocess_start_bound started. `deadline` is
+// in nanoseconds of CLOCK_BOOTTIME, or 0 for none. Returns the child's exit code.
 //
-//   bound     parent dies        -> the kernel kills us, and with us the process
-//             deadline passes    -> the process is killed
-//   released  parent dies        -> nothing
-//   always    SIGTERM            -> the process gets SIGTERM, SIGKILL after ten seconds
-//             we die             -> the kernel kills the process
+//     bound     parent dies      -> the kernel kills the supervisor and the child
+//               deadline passes  -> the child is killed
+//     released  parent dies      -> nothing
+//     always    SIGTERM          -> the child gets SIGTERM, and SIGKILL after ten seconds
+//               supervisor dies  -> the kernel kills the child
 int cprocess_supervise(
     pid_t parent, uint64_t deadline, const char *log_path, char *const argv[],
     char *const envp[]);
 
-// The start time of a process in clock ticks since boot, 0 when there is no such process.
+// Returns a process's start time in clock ticks since boot, or 0 if there is no such process.
 uint64_t cprocess_start_time(pid_t pid);
 
-// A descriptor that becomes readable when the process ends, or -errno.
+// Returns a pidfd, which becomes readable when the process exits, or -errno.
 int cprocess_watch(pid_t pid);
 
 enum { CPROCESS_ENDED = 'E', CPROCESS_LOST = 'L' };
 
-// Starts argv[0] (searched in PATH) as work under a lease: it is killed with its process group when
-// `deadline` (nanoseconds of CLOCK_BOOTTIME) passes, or when this process dies. `control` is the
-// keeper's end of a stream: 'D' and eight little-endian bytes move the deadline, 'T' terminates
-// and 'K' kills. The last thing that the keeper writes there is CPROCESS_ENDED, or CPROCESS_LOST
-// when it signalled the job because the deadline was near or over. Returns the keeper's process id,
-// which ends with the job's exit code, or -errno.
+// Starts argv[0] (searched in PATH) under a watchdog process. The watchdog kills the job's process
+// group when `deadline` (nanoseconds of CLOCK_BOOTTIME) passes or this process dies.
+//
+// `control` is the watchdog's end of a socket pair. 'D' and a little-endian 64-bit value move the
+// deadline, 'T' sends SIGTERM and 'K' sends SIGKILL. The watchdog's last message is CPROCESS_ENDED,
+// or CPROCESS_LOST if it signaled the job because of the deadline.
+//
+// Returns the watchdog's PID or -errno. The watchdog exits with the job's exit code.
 pid_t cprocess_start_job(
     char *const argv[], char *const envp[], int control, uint64_t deadline);
 
-// recv(2) on a socket pair between this program's processes. What the other one said before it ended is
-// heard, also when it did not read everything itself.
+// recv(2) for a control socket pair. Delivers the messages that the other process sent before it
+// exited, even if that process left data unread.
 ssize_t cprocess_receive(int control, void *message, size_t size, int flags);
 
-// The exit code of a child that ended, or -1 while it runs.
+// Reaps a child and returns its exit code, or returns -1 while it is running.
 int cprocess_collect(pid_t pid);
 
-// From now on SIGTERM, SIGINT and SIGHUP are only noted: cprocess_ending gives the last one, or 0.
+// Installs handlers that only record SIGTERM, SIGINT and SIGHUP. `cprocess_ending` returns the last
+// signal received, or 0.
 void cprocess_catch_ending(void);
 int cprocess_ending(void);
 
@@ -92,11 +95,10 @@ void cprocess_name_thread(const char *name);
 // Nanoseconds of CLOCK_BOOTTIME.
 uint64_t cprocess_boot_time(void);
 
-// Seconds since 1970 by the kernel's clock, which the programs that this one starts go by.
+// Unix time from the kernel's clock, which is the time that child processes see.
 int64_t cprocess_wall_time(void);
 
-// Seconds since 1970 up to which no clock of a machine with this program can be right: the day before
-// it was built.
+// A lower bound for a correct system clock: the day before the build, in Unix time.
 int64_t cprocess_build_time(void);
 
 #endif

@@ -6,15 +6,15 @@ import NetAddress
 import SwiftASN1
 import X509
 
-/// The datastore's certificate authority: whoever holds its key can admit machines.
+/// The datastore's CA. Any holder of its key can admit machines.
 ///
-/// Certificates are valid from 1970 to 9999, because nothing here may depend on a machine's clock;
-/// what ends a machine's access is the mesh (its membership), not a date.
+/// Certificates are valid from 1970 to 9999, so that nothing depends on a machine's clock. A
+/// machine loses access through revocation from the mesh, not through expiry.
 struct CertificateAuthority {
     let certificate: Certificate
     private let key: P256.Signing.PrivateKey
 
-    /// A new authority.
+    /// Generates a new CA.
     init(name: String) throws(HostFailure) {
         key = P256.Signing.PrivateKey()
         let issuer = Certificate.PrivateKey(key)
@@ -34,7 +34,7 @@ struct CertificateAuthority {
         }
     }
 
-    /// The authority of a certificate and a 32-byte key that belong together.
+    /// Loads a CA from a certificate and its matching 32-byte key.
     init(certificate der: [UInt8], key raw: [UInt8]) throws(HostFailure) {
         let parsed = try wrapped("reading the CA") {
             (try Certificate(derEncoded: der), try P256.Signing.PrivateKey(rawRepresentation: raw))
@@ -45,11 +45,11 @@ struct CertificateAuthority {
         (certificate, key) = parsed
     }
 
-    /// Secret: 32 bytes for a sealed grant or a 0600 file.
+    /// Secret: the 32-byte key, for a sealed grant or a file with mode 0600.
     var rawKey: [UInt8] { Array(key.rawRepresentation) }
 
-    /// Signs a certificate for `identity` and the key in a certificate signing request. The names
-    /// come from what the mesh knows about the machine, never from the request.
+    /// Issues a certificate for `identity` with the key in a CSR. The names come from the machine's
+    /// mesh identity, never from the CSR.
     func issue(
         for identity: HostIdentity, request: SigningRequest, role: DatastoreRole
     ) throws(HostFailure) -> [UInt8] {
@@ -77,11 +77,11 @@ struct CertificateAuthority {
     }
 }
 
-/// A certificate signing request that its own P-256 key signed: proof that the asker has the key.
+/// A CSR with a valid P-256 self-signature, which proves possession of the key.
 struct SigningRequest {
     fileprivate let publicKey: Certificate.PublicKey
 
-    /// `nil` when the bytes are no such request. They come from another machine.
+    /// Parses untrusted bytes from a peer. Returns `nil` if they are not a valid CSR.
     init?(der: [UInt8]) {
         guard let request = try? CertificateSigningRequest(derEncoded: der),
             P256.Signing.PublicKey(request.publicKey) != nil,
@@ -91,7 +91,7 @@ struct SigningRequest {
     }
 }
 
-/// The key of this machine in the datastore. It is made once and never leaves.
+/// This machine's datastore key. It is generated once and never leaves the machine.
 struct HostKey {
     private let key: P256.Signing.PrivateKey
 
@@ -105,10 +105,10 @@ struct HostKey {
         }
     }
 
-    /// Secret: for a 0600 file.
+    /// Secret: store it only in a file with mode 0600.
     var pem: String { key.pemRepresentation }
 
-    /// A DER certificate signing request that names the machine's mesh addresses.
+    /// Returns a DER-encoded CSR for the machine's mesh addresses.
     func request(for identity: HostIdentity) throws(HostFailure) -> [UInt8] {
         try wrapped("creating a certificate request") {
             let names = try Certificate.Extensions {
@@ -151,11 +151,12 @@ struct HostKey {
 }
 
 extension HostIdentity {
-    /// X.520 allows a common name 64 characters; the member's name may have 70.
+    /// X.520 limits a common name to 64 characters, but a member name may have 70.
     fileprivate var commonName: String { String(name.suffix(64)) }
 
-    /// The mesh addresses and the name. Loopback is among them since a datastore checks the source
-    /// address of a peer against its certificate, and members that share a machine meet there.
+    /// The mesh addresses and the DNS name. Loopback is included because a datastore checks a
+    /// peer's source address against its certificate, and members on one machine connect over
+    /// loopback.
     fileprivate var alternativeNames: [GeneralName] {
         [
             .ipAddress(ASN1OctetString(contentBytes: ipv4.bytes[...])),
@@ -190,17 +191,17 @@ func isCertificate(_ der: [UInt8], validFor dnsName: String) throws(HostFailure)
     }
 }
 
-/// The PEM text of a DER certificate.
+/// Encodes a DER certificate as PEM.
 func certificatePEM(_ der: [UInt8]) -> String {
     PEMDocument(type: "CERTIFICATE", derBytes: der).pemString + "\n"
 }
 
-/// The DER bytes in a PEM certificate.
+/// Decodes a PEM certificate to DER.
 func certificateDER(_ pem: String) throws(HostFailure) -> [UInt8] {
     try wrapped("reading a certificate") { try PEMDocument(pemString: pem).derBytes }
 }
 
-/// Turns the libraries' errors, which may quote input at length, into one sentence.
+/// Replaces library errors, which may quote their input at length, with a short message.
 private func wrapped<Value>(
     _ doing: String, _ body: () throws -> Value
 ) throws(HostFailure) -> Value {

@@ -3,15 +3,15 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What an admitted machine receives, sealed to its own key.
+/// The join grant for a plain etcd, sealed to the joiner's key.
 ///
-/// Layout: version (1), role (1), nonce (16), node (32), generation (4), authority's certificate
-/// and own certificate (DER, each behind two bytes of length), count and IPv4 addresses of the
-/// members; for a server then its member id (8), the initial cluster (two bytes of length) and
-/// the authority's key (32).
+/// Layout: version (1), role (1), nonce (16), node (32), generation (4), the CA certificate and the
+/// joiner's certificate (DER, each with a two-byte length prefix), count and IPv4 addresses of the
+/// members. A server's grant continues with its member ID (8), the initial cluster (two-byte length
+/// prefix) and the CA key (32).
 struct JoinGrant {
     var role: DatastoreRole
-    /// Of the request that this grant answers.
+    /// The nonce of the join request.
     var nonce: [UInt8]
     var node: NodeID
     var generation: UInt32
@@ -26,13 +26,13 @@ struct JoinGrant {
         /// Secret.
         var authorityKey: [UInt8]
 
-        /// Bytes; a member of our making takes about 100.
+        /// In bytes. A member that a node added needs about 100.
         static let initialClusterLimit = 4_096
     }
 
     private static let version: UInt8 = 1
 
-    /// - Returns: `nil` when the recipient's key is not one that can be sealed to.
+    /// - Returns: `nil` if the recipient's key is invalid.
     func sealed(to recipient: StaticPublicKey) -> [UInt8]? {
         var writer = ByteWriter(capacity: 2048)
         writer.write(JoinGrant.version)
@@ -55,8 +55,8 @@ struct JoinGrant {
     }
 
     /// Opens a grant and checks that it is for this machine, this request and the certified
-    /// cluster. The sender needs no further proof: only the certified authority's certificate has
-    /// the hash.
+    /// cluster. The sender needs no other authentication, because only the certified CA matches the
+    /// hash.
     static func open(
         _ delivery: GrantDelivery, role: DatastoreRole, with key: StaticPrivateKey
     ) throws(HostFailure) -> JoinGrant {

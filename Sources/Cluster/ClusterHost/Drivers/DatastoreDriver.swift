@@ -3,23 +3,21 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// A kind of datastore as ``DrivenHost`` uses it: what differs between K3s, k0s, an operator's
-/// program and whatever comes next. Nothing here decides anything; everything may be asked again
-/// after a crash.
+/// The datastore-specific operations that ``DrivenHost`` needs for K3s, k0s, kubeadm or an
+/// operator's program. A driver makes no decisions, and any call may be repeated after a crash.
 protocol DatastoreDriver: AnyObject {
-    /// For people.
+    /// The name used in messages.
     var name: String { get }
-    /// What a joiner says and an admitting server compares, so that machines with different kinds
-    /// do not mix.
+    /// Sent by a joiner and checked by the admitting server, so that different datastores never
+    /// mix.
     var kind: String { get }
     var logName: String { get }
-    /// What an init system calls it.
+    /// Returns the service name in the init system.
     func unit(_ role: DatastoreRole) -> String
     var place: any JoinersPlace { get }
-    /// Who keeps the process: `child` does it on any machine.
+    /// Returns the init system that manages the process. `child` works on any machine.
     func service(child: SupervisedService) -> any InitSystem
-    /// Whether the authority of a new cluster is valid from the clock's present time on, and not for
-    /// ever.
+    /// Whether a new cluster's CA has a validity period that depends on the system clock.
     var datesAuthority: Bool { get }
     /// How long a machine that the cluster has accepted may take to become ready before its first
     /// start is aborted. The executor's `joinTimeout` applies if that is longer.
@@ -30,38 +28,40 @@ protocol DatastoreDriver: AnyObject {
 
     /// Whether a datastore's data is on this machine.
     func holdsData() throws(HostFailure) -> Bool
-    /// Why the member that this machine was cannot go on, if so: it joins anew.
+    /// Returns why this server can no longer run as a member and must rejoin, or `nil`.
     func lossOfMember(_ record: HostRecord) throws(HostFailure) -> String?
-    /// Why the agent that this machine is cannot go on, if so: it joins anew. `nil` also while nobody
-    /// can tell.
+    /// Returns why this agent must rejoin, or `nil` if it need not or that is not known yet.
     func lossOfAgent(_ record: HostRecord) -> String?
-    /// Whether this machine was seen in the cluster already, as the server or agent that it is.
+    /// Whether the cluster has already listed this machine in its current role.
     func hasJoined(_ record: HostRecord) -> Bool
-    /// Whether nothing rests on this machine's grant yet, and a later one may have replaced it.
+    /// Whether this machine's grant is still unused, so that a later grant may have invalidated it.
     func mayHoldVoidGrant(_ record: HostRecord) -> Bool
-    /// What identifies the cluster on this server, its authority's certificate: the hash of it is
-    /// certified. Without a record: of data that is here nevertheless.
+    /// Returns the CA certificate, whose certified hash identifies the cluster. If `record` is
+    /// `nil`, returns the CA of any data found on this machine.
     func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8]
-    /// The certified hash where `authority` is the certified one or follows from it.
+    /// Hashes `authority`. Returns the certified hash if it is the certified CA or was rotated from
+    /// it.
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32
-    /// What the record remembers of an authority that was renewed since READY.
+    /// Returns the hash to record if the CA has been rotated since READY.
     func renewedAuthority(_ record: HostRecord) -> Bytes32?
-    /// Makes what a new cluster of one needs; it is not started yet.
+    /// Prepares a new single-server cluster without starting it.
     ///
-    /// - Parameter identity: of this machine, as the founder.
+    /// - Parameter identity: the identity of this machine, the founder.
     func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure)
-    /// Configures this machine to join `record.endpoints` with what ``grant(_:to:role:)`` gave.
+    /// Configures this machine to join `record.endpoints` with the secret from
+    /// ``grant(_:to:role:)``.
     func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure)
-    /// Writes what the next start reads; `servers` are likely to answer, best first.
+    /// Writes the configuration for the next start. `servers` are probably reachable, best first.
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure)
-    /// READY is certified, or this machine has joined: from here on a start with an empty directory
-    /// must found nothing.
+    /// Called once READY is certified or this machine has joined. From then on, a start with an
+    /// empty data directory must not bootstrap a new cluster.
     func settle(_ record: HostRecord) throws(HostFailure)
-    /// What a founder has certified of the settings that all servers share; `nil` when there are none.
+    /// Returns the hash of the settings that all servers share, which the founder has certified, or
+    /// `nil` if there are none.
     func settingsHash() throws(HostFailure) -> Bytes32?
-    /// - Throws: when a start would read other settings than the record's certified ones.
+    /// - Throws: if a start would use settings other than the record's certified settings.
     func checkSettings(_ record: HostRecord) throws(HostFailure)
-    /// The program that is the datastore, in the foreground, and its arguments; no secrets.
+    /// Returns the command that runs the datastore in the foreground. It must contain no secrets.
     func command(_ record: HostRecord) throws(HostFailure) -> [String]
     /// Additional variables (`NAME=value`) for a supervised process. They may contain secrets.
     func environment(_ record: HostRecord) -> [String]
@@ -70,41 +70,43 @@ protocol DatastoreDriver: AnyObject {
     /// Runs the setup steps that need the started process, such as `kubeadm join`. Called after
     /// every start.
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure)
-    /// Clears away what a failed join left, so that a new grant can be used. The process has stopped.
+    /// Removes the remains of a failed join, so that a new grant can be used. The process is
+    /// stopped.
     func discardJoin() throws(HostFailure)
     /// Brings this machine's pod network up to date, if the datastore does not do that itself.
     func connectPods(of nodes: [K3sNode], _ record: HostRecord) throws(HostFailure)
-    /// The end of etcd's log, if etcd is not part of the started process.
+    /// Returns the tail of etcd's log, if etcd is not part of the started process.
     func etcdOutput(_ record: HostRecord) -> String?
-    /// - Throws: with the reason while this machine's part does not serve yet.
+    /// - Throws: if the datastore on this machine is not ready yet.
     func checkReadiness(_ record: HostRecord) throws(HostFailure)
-    /// Why the member that runs here is none any more, if so: it joins anew.
+    /// Returns a message if this member was removed from the cluster and must rejoin.
     func removal(_ record: HostRecord) -> String?
-    /// The servers' authority may have been renewed since this machine joined: brings up to date what
-    /// the next start shows them. `servers` are likely to answer.
+    /// Updates the credentials for the next start, in case the CA was rotated after this machine
+    /// joined. `servers` are probably reachable.
     func followAuthority(_ record: HostRecord, servers: [IPAddress])
-    /// - Throws: with the reason while it does not serve any more.
+    /// - Throws: if the running datastore is unhealthy.
     func checkHealth(_ record: HostRecord) throws(HostFailure)
-    /// All servers and agents; the read needs a quorum of the datastore.
+    /// Lists all servers and agents. The read needs a quorum.
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode]
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool
-    /// Whether somebody is there, whatever the datastore thinks.
+    /// Whether the node accepts connections, regardless of its status in the datastore.
     func takesConnections(_ node: K3sNode) -> Bool
-    /// Whether its kubelet has stopped, though Kubernetes still calls it ready.
+    /// Whether the node's kubelet has stopped, although Kubernetes still reports it as ready.
     func isSilent(_ node: K3sNode, at now: BootInstant) -> Bool
-    /// Why this cluster can never take a machine, if so.
+    /// Returns why this cluster can never admit `joiner`, or `nil`.
     func refusal(of joiner: HostIdentity) -> RefusalReason?
-    /// Secret: what `joiner` needs; at most ``DatastoreGrant/secretLimit`` bytes. `nil` for not now.
+    /// Returns the secret that `joiner` needs, at most ``DatastoreGrant/secretLimit`` bytes, or
+    /// `nil` to postpone the join.
     func grant(
         _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole
     ) throws(HostFailure) -> [UInt8]?
-    /// Removes a member or an agent; it may be gone already.
+    /// Removes a server or an agent. Succeeds if it is already gone.
     func remove(_ node: K3sNode, _ record: HostRecord) throws(HostFailure)
     /// Stops the pods that outlive the datastore's process, and removes their mounts and network.
     ///
     /// - Returns: a message for each step that failed.
     func stopWorkloads(_ record: HostRecord?) -> [String]
-    /// Renames the data; the datastore has stopped.
+    /// Moves the data to a backup location. The datastore is stopped.
     func setDataAside(_ record: HostRecord?, generation: UInt32) throws(HostFailure)
 }
 
@@ -145,6 +147,6 @@ extension DatastoreDriver {
 }
 
 extension HostRecord {
-    /// What this machine is or becomes.
+    /// This machine's current or future role.
     var role: DatastoreRole { phase == .agent ? .agent : .server }
 }

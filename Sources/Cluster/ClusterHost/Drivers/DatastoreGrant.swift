@@ -3,24 +3,23 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What a machine that joins K3s, or a datastore with a ``DatastoreDriver``, receives, sealed to its
-/// own key.
+/// The join grant for a datastore with a ``DatastoreDriver``, sealed to the joiner's key.
 ///
-/// Layout: version (1) = 3, role (1), nonce (16), node (32), generation (4), authority's hash (32),
-/// count and IPv4 addresses of ready servers, a secret behind two bytes of length: ``K3sSecrets``,
-/// or what the driver made.
+/// Layout: version (1) = 3, role (1), nonce (16), node (32), generation (4), CA hash (32), count
+/// and IPv4 addresses of ready servers, and a secret with a two-byte length prefix. The driver
+/// defines the secret; for K3s it is ``K3sSecrets``.
 struct DatastoreGrant {
     var role: DatastoreRole
-    /// Of the request that this grant answers.
+    /// The nonce of the join request.
     var nonce: [UInt8]
     var node: NodeID
     var cluster: ClusterIdentity
     var endpoints: [IPAddress]
-    /// Opaque here.
+    /// Opaque outside the driver.
     var secret: [UInt8]
 
     private static let version: UInt8 = 3
-    /// A join token of k0s has some 2,000; a grant travels in at most eight parts.
+    /// In bytes. A k0s join token has about 2,000, and a grant is sent in at most eight fragments.
     static let secretLimit = 4096
 
     init(role: DatastoreRole, admission: Admission, endpoints: [IPAddress], secret: [UInt8]) {
@@ -32,7 +31,7 @@ struct DatastoreGrant {
         self.secret = secret
     }
 
-    /// - Returns: `nil` when the recipient's key is not one that can be sealed to.
+    /// - Returns: `nil` if the recipient's key is invalid.
     func sealed(to recipient: StaticPublicKey) -> [UInt8]? {
         var writer = ByteWriter(capacity: 256 + secret.count)
         writer.write(DatastoreGrant.version)
@@ -88,7 +87,7 @@ struct DatastoreGrant {
 }
 
 extension GrantDelivery {
-    /// Opens what was sealed to this machine and reads it; the clear bytes do not outlive this.
+    /// Decrypts and decodes the grant, and zeroes the plaintext.
     func unseal<Grant>(
         with key: StaticPrivateKey, _ decode: ([UInt8]) throws(DecodingFailure) -> Grant
     ) throws(HostFailure) -> Grant {

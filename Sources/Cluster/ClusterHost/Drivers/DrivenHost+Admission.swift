@@ -4,8 +4,8 @@ import MeshBase
 import NetAddress
 
 extension DrivenHost {
-    /// Removals of left-overs, the place and a grant; more rounds mean that somebody else is
-    /// changing the cluster too.
+    /// Enough rounds to remove stale entries, acquire the join lock and issue a grant. Needing more
+    /// means that the cluster is being changed concurrently.
     private static let roundLimit = 6
 
     func admit(_ admission: Admission) -> HostReport {
@@ -60,7 +60,7 @@ extension DrivenHost {
         }
     }
 
-    /// Whether the settings that this server would hand on are the certified ones.
+    /// Whether the settings that this server would put in a grant are the certified ones.
     private func isGenesis(_ record: HostRecord) throws(HostFailure) -> Bool {
         guard let certified = record.settings else { return true }
         return try driver.settingsHash() == certified
@@ -111,7 +111,7 @@ extension DrivenHost {
         }
     }
 
-    /// The second time finishes a deletion that does not come to an end by itself.
+    /// Removes a node, and repeats the removal to finish a deletion that is stuck.
     private func remove(_ node: K3sNode, _ record: HostRecord, reason: String) throws(HostFailure) {
         // Logged first, because a removal that fails halfway has already deleted something.
         if !node.isLeaving {

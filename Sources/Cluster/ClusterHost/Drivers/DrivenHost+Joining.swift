@@ -4,7 +4,7 @@ import MeshBase
 import NetAddress
 
 extension DrivenHost {
-    /// A cold start of a whole site needs others for a quorum.
+    /// Does not cover a site-wide cold start, where a quorum depends on other servers.
     private static let healthLimit = Duration.seconds(20)
 
     func startJoined(_ delivery: GrantDelivery) {
@@ -41,7 +41,7 @@ extension DrivenHost {
         restartExisting(servers: [])
     }
 
-    /// Goes on from what the record says.
+    /// Resumes from the phase in the record.
     func restartExisting(servers: [IPAddress]) {
         do throws(HostFailure) {
             let record = try loadRecord()
@@ -73,12 +73,12 @@ extension DrivenHost {
         var record = known
         if record.role == .agent, !servers.isEmpty { record.endpoints = servers }
         if record != known { try store(record) }
-        // Also for a unit that the machine's boot has started, and starts again and again.
+        // Also needed for a unit that was started at boot and is in a restart loop.
         driver.followAuthority(record, servers: servers + record.endpoints)
         if !service.adopt(unit: unitName) {
             try driver.configure(record, servers: servers + record.endpoints)
             try start(record, isBound: isNew, until: bootTime + settings.joinTimeout)
-            // A part of the certified cluster may outlive the daemon from its first moment on.
+            // A member of the certified cluster may outlive the daemon from the start.
             if !isNew { try service.release() }
         }
         let isMember = !isNew && driver.hasJoined(record)
@@ -94,7 +94,7 @@ extension DrivenHost {
                     let reason = "\(driver.name) is still starting (\(error.description))"
                     return report(.startFailed(.inProgress, reason: reason))
                 }
-                // The others may not be up yet; who joins must be seen to have joined.
+                // A member may be waiting for other servers, but a joiner must become ready.
                 guard isMember, service.isRunning, !mailbox.isInterrupted(within: 0)
                 else { throw error }
             }
@@ -117,7 +117,7 @@ extension DrivenHost {
             giveUpStart(ofMember: isMember)
             guard hasTimedOut, driver.mayHoldVoidGrant(record) else { throw error }
             try driver.discardJoin()
-            // Without a record the machine asks for admission again.
+            // Without a record, the machine requests admission again.
             removeFile(paths.record)
             report(.startFailed(.badGrant, reason: error.description))
         }
@@ -132,8 +132,8 @@ extension DrivenHost {
         return record.role == .server ? (try? driver.holdsData()) == true : driver.hasJoined(record)
     }
 
-    /// Health, members and agents; remembers the servers' addresses for the next start, and points
-    /// this machine's configuration at a living one.
+    /// Reports health, members and agents. Also saves the servers' addresses for the next start,
+    /// and points this machine's configuration at a live server.
     func probe() {
         do throws(HostFailure) {
             var record = try loadRecord()
@@ -159,7 +159,7 @@ extension DrivenHost {
             if !addresses.isEmpty { record.endpoints = addresses }
             if record.role == .server { record.renewed = driver.renewedAuthority(record) }
             if record != known { try store(record) }
-            // An agent that sees itself alone keeps to the servers that the mesh named.
+            // An agent that can list only itself keeps the servers that it learned from the mesh.
             let living =
                 voters.isEmpty
                 ? record.endpoints : voters.filter(\.isReady).compactMap(\.ipv4).sorted()
@@ -191,7 +191,8 @@ extension DrivenHost {
             Array(PodNetworkFile.text(node.podNetworks).utf8))
     }
 
-    /// Stops what is no part of the cluster any more; the next start finds out the same and joins anew.
+    /// Stops a datastore that was removed from the cluster. The next start detects the removal and
+    /// rejoins.
     private func end(because loss: String) {
         isExpectedToRun = false
         service.stop()

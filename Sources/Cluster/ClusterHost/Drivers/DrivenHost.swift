@@ -5,8 +5,8 @@ import Glibc
 import MeshBase
 import NetAddress
 
-/// Runs a datastore through a ``DatastoreDriver``: as a unit of the machine's init system where that is
-/// K3s', else as a supervised child.
+/// Runs a datastore through a ``DatastoreDriver``, as a service of the machine's init system or as
+/// a supervised child.
 final class DrivenHost: DatastoreHost {
     let settings: ClusterExecutor.Settings
     let mailbox: CommandMailbox
@@ -17,7 +17,7 @@ final class DrivenHost: DatastoreHost {
     var isExpectedToRun = false
     /// When this node last started the service.
     private(set) var startedAt: BootInstant?
-    /// Set from a grant until the first start has succeeded.
+    /// Set from the receipt of a grant until the first start succeeds.
     var isAfterHookDue = false
     var serviceName: String { driver.name }
     var unitName: String { driver.unit((try? loadRecord())?.role ?? .server) }
@@ -94,9 +94,9 @@ final class DrivenHost: DatastoreHost {
 
     func makeRequest(_ identity: HostIdentity) -> [UInt8] { Array(driver.kind.utf8) }
 
-    // MARK: - Founding
+    // MARK: - Bootstrap
 
-    /// Starts a cluster of one. Nothing of it leaves the machine before the release.
+    /// Starts a single-server cluster. Nothing about it leaves the machine before the release.
     func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant) {
         do throws(HostFailure) {
             if driver.datesAuthority,
@@ -109,7 +109,7 @@ final class DrivenHost: DatastoreHost {
             if !service.isRunning {
                 try hooks.before(.server, isFounder: true)
                 try driver.prepareFounding(record, identity)
-                // What an earlier try may have proposed stays.
+                // Keep the hash from an earlier attempt, which may already have been proposed.
                 if record.settings == nil {
                     record.settings = try driver.settingsHash()
                     try store(record)
@@ -134,7 +134,8 @@ final class DrivenHost: DatastoreHost {
         }
     }
 
-    /// That of an earlier try, or a new one; the authority's hash is unknown until there is one.
+    /// Returns the record of an earlier attempt, or creates one. The CA hash is zero until the CA
+    /// exists.
     private func foundingRecord(_ identity: HostIdentity, generation: UInt32)
         throws(HostFailure) -> HostRecord
     {
@@ -178,7 +179,7 @@ final class DrivenHost: DatastoreHost {
     // MARK: - Process
 
     /// - Parameters:
-    ///   - deadline: the service must not run past it unless it is released.
+    ///   - deadline: when the service is stopped, unless it has been released.
     ///   - limit: until when the gate lets a machine without data start.
     func start(
         _ record: HostRecord, deadline: BootInstant? = nil, isBound: Bool, until limit: BootInstant
@@ -198,13 +199,13 @@ final class DrivenHost: DatastoreHost {
                 environment: driver.environment(record)))
     }
 
-    /// The machine is seen in the certified cluster: the service outlives the daemon from now on.
+    /// Lets the service outlive the daemon, once the certified cluster lists this machine.
     func letGo() throws(HostFailure) {
         permit.withdraw()
         try service.release()
     }
 
-    /// - Throws: when the datastore ends, `deadline` passes or something urgent arrives.
+    /// - Throws: if the datastore exits, `deadline` passes or an urgent command arrives.
     func waitUntilReady(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {
         var deadline = deadline
         var problem = "no response"

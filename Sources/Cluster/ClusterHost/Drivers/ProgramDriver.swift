@@ -25,22 +25,22 @@ extension DatastoreRunner {
     }
 }
 
-/// An operator's program as a datastore (`--cluster exec:PATH`).
+/// Runs an operator's program as the datastore (`--cluster exec:PATH`).
 ///
-/// It is called as `PATH VERB NAME=VALUE ...` with nothing to read, no secret in its arguments, an
-/// environment of PATH alone, and a minute each (`run` aside). It answers with its exit code, with
-/// what it prints and, when it fails, with the last line of its error output.
+/// The program is called as `PATH VERB NAME=VALUE ...` with empty stdin, no secrets in its
+/// arguments and only PATH in its environment. Every verb except `run` times out after a minute.
+/// The result is the exit code, stdout and, on failure, the last line of stderr.
 /// docs/reference/datastore-drivers.md lists the verbs.
 package final class ProgramDriver: DatastoreDriver {
     private let path: String
     private let interface: String
-    /// The program's own, 0700.
+    /// The program's data directory, with mode 0700.
     private let directory: String
     private let interrupt: Int32
 
     /// Milliseconds.
     private static let limit = 60_000
-    /// sysexits.h, EX_TEMPFAIL: not now, try again.
+    /// EX_TEMPFAIL from sysexits.h: try again later.
     private static let notNow = 75
 
     init(path: String, interface: String, directory: String, interrupt: Int32) {
@@ -131,8 +131,8 @@ package final class ProgramDriver: DatastoreDriver {
         _ = try output(of: result, "aside")
     }
 
-    /// One line a machine: `ID NAME IPV4 server|agent voter|learner|- ready|down`, the id in
-    /// hexadecimal digits. `nil` for anything else.
+    /// Parses one line per machine, `ID NAME IPV4 server|agent voter|learner|- ready|down`, with
+    /// the ID in hex. Returns `nil` if any line is malformed.
     package static func nodes(inList text: String) -> [K3sNode]? {
         var nodes: [K3sNode] = []
         for line in text.split(separator: "\n") {
@@ -158,7 +158,7 @@ package final class ProgramDriver: DatastoreDriver {
         try output(of: call(verb, record, []), verb)
     }
 
-    /// What it printed, without the end of the last line.
+    /// Returns the command's stdout without the trailing newline.
     private func output(of result: CommandOutput, _ verb: String) throws(HostFailure) -> String {
         guard result.succeeded else { throw HostFailure("\(name) \(verb): \(result.problem)") }
         return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output

@@ -3,15 +3,14 @@ import Glibc
 import MeshBase
 import NetAddress
 
-/// etcd's own client program, run with certificate files. It is the only thing here that speaks
-/// etcd's protocol, so the daemon needs no gRPC.
+/// Runs etcdctl with this machine's certificate. Using etcdctl keeps gRPC out of the daemon.
 struct EtcdControl {
     let program: String
     let paths: HostPaths
-    /// Ends a running command when readable.
+    /// A descriptor that kills a running command when it becomes readable.
     let interrupt: Int32
 
-    /// Milliseconds. Two elections fit; a datastore that needs longer is not healthy.
+    /// In milliseconds. Long enough for two elections; a slower datastore is unhealthy.
     private static let limit = 15_000
 
     func members(at endpoints: [IPAddress], limit: Int = EtcdControl.limit)
@@ -24,8 +23,7 @@ struct EtcdControl {
         return members
     }
 
-    /// The registered agents. The read goes through the leader, so an answer means that the
-    /// datastore has a quorum.
+    /// Lists the registered agents. The read goes through the leader, so success implies a quorum.
     func agents(at endpoints: [IPAddress]) throws(HostFailure) -> [ClusterAgent] {
         let result = run(["get", "--prefix", EtcdPlan.agentPrefix], endpoints, limit: 5_000)
         guard result.succeeded else { throw HostFailure(result.problem) }
@@ -62,7 +60,7 @@ struct EtcdControl {
         run(["member", "remove", String(id, radix: 16)], endpoints, limit: EtcdControl.limit)
     }
 
-    /// Writes a snapshot of the member at `endpoint`; a part of one never bears the file's name.
+    /// Saves a snapshot of the member at `endpoint`. A partial snapshot never appears under `path`.
     func saveSnapshot(to path: String, at endpoint: IPAddress) throws(HostFailure) {
         let result = run(["snapshot", "save", path], [endpoint], limit: 120_000)
         guard result.succeeded else { throw HostFailure("snapshot save: \(result.problem)") }

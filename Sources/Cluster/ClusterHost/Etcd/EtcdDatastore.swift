@@ -29,7 +29,7 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastoreObstacle) {
             fix: "install them (Debian: `apt-get install etcd-server etcd-client`), or pass --role "
                 + "none")
     }
-    // Asked before the first start only: it takes a restart's time.
+    // Check versions only before the first start, because the check would slow down restarts.
     guard let state = setup.stateDirectory, !fileExists(state + "/cluster/record") else { return }
     for program in programs {
         let result = runCommand(

@@ -4,8 +4,8 @@ import MeshBase
 import NetAddress
 
 extension EtcdHost {
-    /// Removals of left-overs and one addition; more rounds mean that somebody else is changing
-    /// the membership too.
+    /// Enough rounds to remove stale members and add one. Needing more means that the membership is
+    /// being changed concurrently.
     private static let roundLimit = 5
 
     func admit(_ admission: Admission) -> HostReport {
@@ -46,7 +46,7 @@ extension EtcdHost {
         }
     }
 
-    /// How long members with the joiner's host name have been silent, as far as this server saw.
+    /// Returns how long this server has seen members with the joiner's hostname be unreachable.
     private func silence(_ members: [DatastoreMember], _ admission: Admission)
         -> [UInt64: Duration]
     {
@@ -75,15 +75,15 @@ extension EtcdHost {
             return postponed(
                 result.errors.contains("too many learner") ? .anotherJoining : .unhealthy)
         }
-        // The answer lists the membership as of this change, so of two servers that admit at the
-        // same time exactly the later sees one member too many, and takes its own back.
+        // The response lists the membership as of this change. If two servers admit concurrently,
+        // only the later one sees too many members, and it undoes its addition.
         guard addition.count <= admission.serverLimit else {
             try remove(
                 addition.id, named: joiner.name, at: endpoint,
                 reason: "it was just added, but another machine got the last server slot")
             return postponed(.anotherJoining)
         }
-        // Whoever has a certificate of etcd can give a member a URL of any length.
+        // Any client with an etcd certificate can give a member an arbitrarily long URL.
         guard addition.initialCluster.utf8.count <= JoinGrant.Server.initialClusterLimit else {
             try remove(
                 addition.id, named: joiner.name, at: endpoint,

@@ -4,7 +4,7 @@ import MeshBase
 import NetAddress
 
 extension EtcdHost {
-    /// Starts a cluster of one. Nothing of it leaves the machine before the release.
+    /// Starts a single-server cluster. Nothing about it leaves the machine before the release.
     func found(_ identity: HostIdentity, generation: UInt32, deadline: BootInstant) {
         do throws(HostFailure) {
             let cluster = try prepareFounding(identity, generation: generation)
@@ -22,7 +22,8 @@ extension EtcdHost {
         }
     }
 
-    /// Authority, certificate, configuration and record; those of an earlier try are kept.
+    /// Creates the CA, certificate, configuration and record, or reuses those of an earlier
+    /// attempt.
     private func prepareFounding(_ identity: HostIdentity, generation: UInt32)
         throws(HostFailure) -> ClusterIdentity
     {
@@ -70,8 +71,8 @@ extension EtcdHost {
         return bytes
     }
 
-    /// READY is certified. The record comes first: a daemon that dies between the two steps finds
-    /// a certified member whose process the kernel stopped, and starts it again.
+    /// Called once READY is certified. The record is written before the release: if the daemon dies
+    /// in between, the kernel kills etcd, and the next run restarts it as a certified member.
     func release(_ cluster: ClusterIdentity) {
         do throws(HostFailure) {
             var record = try loadRecord()
@@ -79,7 +80,7 @@ extension EtcdHost {
                 throw HostFailure("the cluster on this machine is not the certified cluster")
             }
             record.phase = .server
-            // From here on an empty data directory must never found anything again.
+            // From here on, an empty data directory must never bootstrap a new cluster.
             try writeConfiguration(
                 name: record.name, address: record.address,
                 initialCluster: "\(record.name)=\(EtcdPlan.peerURL(record.address))",

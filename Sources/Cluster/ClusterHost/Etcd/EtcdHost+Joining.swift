@@ -4,15 +4,15 @@ import MeshBase
 import NetAddress
 
 extension EtcdHost {
-    /// Longer than the datastore's own refusals after a change of membership (about five seconds)
-    /// and the transfer of a small snapshot; short of the coordinator's limit for a command.
+    /// Long enough for etcd's rejections after a membership change (about five seconds) and a small
+    /// snapshot transfer, but shorter than the coordinator's command timeout.
     private static let joinLimit = Duration.seconds(120)
-    /// A cold start of a whole site needs others for a quorum; the process counts as running
-    /// without.
+    /// After a site-wide cold start, a quorum depends on other servers. A process that has none
+    /// after this time still counts as running.
     private static let healthLimit = Duration.seconds(15)
 
-    /// Starts as a new member: learner first, since a learner that fails to start costs the
-    /// others nothing, while a voter that fails to start takes a quorum of two down.
+    /// Joins as a learner first. A learner that fails to start is harmless, but a voter that fails
+    /// to start breaks a quorum of two.
     func startJoined(_ delivery: GrantDelivery) {
         do throws(HostFailure) {
             try hooks.before(.server)
@@ -79,7 +79,7 @@ extension EtcdHost {
         return grant
     }
 
-    /// Goes on from what the record says.
+    /// Resumes from the phase in the record.
     func restartExisting(servers: [IPAddress]) {
         do throws(HostFailure) {
             let record = try loadRecord()
@@ -112,7 +112,7 @@ extension EtcdHost {
         }
         if !service.adopt(unit: unitName) {
             try startService()
-            // A part of the certified cluster may outlive the daemon from its first moment on.
+            // A member of the certified cluster may outlive the daemon from the start.
             if !isNew { try service.release() }
         }
         do throws(HostFailure) {
@@ -141,7 +141,8 @@ extension EtcdHost {
         }
     }
 
-    /// Healthy, or at least running without an end: the others may not be up yet.
+    /// Waits for etcd to become healthy, but accepts a running process: other servers may not be up
+    /// yet.
     private func waitForProcess(_ record: HostRecord) throws(HostFailure) {
         do throws(HostFailure) {
             try waitForHealth(at: record.address, until: bootTime + EtcdHost.healthLimit)
@@ -150,8 +151,8 @@ extension EtcdHost {
         }
     }
 
-    /// Asks the voters to make this learner one of them until it has caught up. A learner answers
-    /// no such request itself.
+    /// Asks the voters to promote this learner, retrying until it has caught up. A learner does not
+    /// serve that request itself.
     private func promote(_ record: HostRecord) throws(HostFailure) {
         let end = bootTime + EtcdHost.joinLimit
         let others = record.endpoints.filter { $0 != record.address }
@@ -174,7 +175,7 @@ extension EtcdHost {
         }
     }
 
-    /// Whether the other members say that this one is none of them. No answer means no.
+    /// Whether the other members no longer list this one. Returns `false` if they do not respond.
     private func isRemoved(_ record: HostRecord) -> Bool {
         let others = record.endpoints.filter { $0 != record.address }
         guard !others.isEmpty, let members = try? control.members(at: others) else { return false }
@@ -184,9 +185,11 @@ extension EtcdHost {
         }
     }
 
-    /// A restore from a snapshot clears the list of agents.
+    /// Registers this agent again if it is missing, because restoring a snapshot clears the agent
+    /// list.
     ///
-    /// It takes two probes in a row, because an agent that is leaving may finish one after its removal.
+    /// Requires two consecutive probes, because a leaving agent may finish one probe after its
+    /// removal.
     private func registerIfMissing(
         _ record: HostRecord, among agents: [ClusterAgent]
     ) throws(HostFailure) {
@@ -198,7 +201,7 @@ extension EtcdHost {
         try control.registerAgent(record.node, name: record.name, at: record.endpoints)
     }
 
-    /// Health, members and agents; remembers the members' addresses for the next start.
+    /// Reports health, members and agents, and saves the members' addresses for the next start.
     func probe() {
         do throws(HostFailure) {
             var record = try loadRecord()

@@ -15,9 +15,9 @@ final class EtcdHost: DatastoreHost {
     var isExpectedToRun = false
     let serviceName = "etcd"
     let unitName = "etcd"
-    /// By member id: since when a member with a joiner's host name has taken no connection.
+    /// By member ID, since when a member with a joiner's hostname has not accepted connections.
     var silentSince: [UInt64: BootInstant] = [:]
-    /// Whether the last probe did not list this machine, which is an agent.
+    /// Whether this machine is an agent that the last probe did not list.
     var isAgentMissing = false
 
     init(
@@ -59,7 +59,7 @@ final class EtcdHost: DatastoreHost {
         }
     }
 
-    /// This machine's key in the datastore, made at the first use.
+    /// Returns this machine's datastore key, which is generated on first use.
     func hostKey() throws(HostFailure) -> HostKey {
         try makeDirectory(paths.directory)
         if fileExists(paths.key) { return try HostKey(pem: try readText(paths.key)) }
@@ -101,9 +101,9 @@ final class EtcdHost: DatastoreHost {
         try writeFile(paths.configuration, Array(configuration.text.utf8))
     }
 
-    /// Waits until etcd answers a read with a quorum.
+    /// Waits until etcd serves a quorum read.
     ///
-    /// - Throws: when etcd ends, `deadline` passes or something urgent arrives.
+    /// - Throws: if etcd exits, `deadline` passes or an urgent command arrives.
     func waitForHealth(at address: IPAddress, until deadline: BootInstant) throws(HostFailure) {
         var deadline = deadline
         var problem = "no response"

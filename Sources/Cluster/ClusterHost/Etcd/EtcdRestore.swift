@@ -36,7 +36,7 @@ package struct EtcdRestore: DatastoreRestore {
         return (try? control.agents(at: [record.address])) != nil
     }
 
-    // MARK: - Before anything is stopped
+    // MARK: - Preflight checks
 
     package func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure) {
         let record = try serverRecord()
@@ -73,7 +73,7 @@ package struct EtcdRestore: DatastoreRestore {
             "\(directory) needs 128 MiB and twice the size of \(database) free; free some space")
     }
 
-    // MARK: - The reset
+    // MARK: - Reset
 
     package func reset(to snapshot: String?, number: UInt32) throws(HostFailure) {
         try undo()

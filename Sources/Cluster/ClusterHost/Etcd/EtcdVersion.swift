@@ -1,4 +1,4 @@
-/// What etcd and etcdctl say of themselves.
+/// The version that etcd or etcdctl reports.
 package struct EtcdVersion: Hashable, Sendable {
     package var major: Int
     package var minor: Int
@@ -19,6 +19,6 @@ package struct EtcdVersion: Hashable, Sendable {
         self.text = String(text)
     }
 
-    /// Members join as learners, which came with 3.4.
+    /// Whether learners, which joining requires, are supported. They were added in 3.4.
     package var hasLearners: Bool { (major, minor) >= (3, 4) }
 }

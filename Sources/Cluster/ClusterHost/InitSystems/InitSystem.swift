@@ -2,7 +2,7 @@ import ClusterPlan
 import Glibc
 import MeshBase
 
-/// Why a step on this machine failed, in words for a person. Never holds a secret.
+/// A human-readable error from a step on this machine. It never contains a secret.
 package struct HostFailure: Error, CustomStringConvertible {
     package let description: String
 
@@ -11,17 +11,17 @@ package struct HostFailure: Error, CustomStringConvertible {
     }
 }
 
-/// What runs as the datastore.
+/// Describes the service that runs the datastore.
 package struct ServiceOrder: Sendable {
-    /// The service's name where an init system knows it, such as `k3s-agent`.
+    /// The service name in the init system, such as `k3s-agent`.
     package var unit: String
     /// The program's absolute path and its arguments; no secrets.
     package var command: [String]
     package var logFile: String
-    /// The service dies at this instant of the boot clock unless it was released or the deadline
-    /// moved; `nil` for no such limit.
+    /// When the service is killed, on the boot clock, unless it is released or the deadline is
+    /// extended. `nil` means no deadline.
     package var deadline: BootInstant?
-    /// Whether the service must end with the daemon until its release.
+    /// Whether the service stops with the daemon until it is released.
     package var isBound = true
     /// Additional variables (`NAME=value`) for a supervised process. They may contain secrets.
     package var environment: [String]
@@ -39,21 +39,22 @@ package struct ServiceOrder: Sendable {
     }
 }
 
-/// Whoever keeps the datastore's process: a supervised child here, a unit of systemd or OpenRC on
-/// machines that have one. All calls come from one thread that lives as long as the daemon.
+/// Manages the datastore's process, as a supervised child or as a systemd or OpenRC service. All
+/// calls come from one thread that lives as long as the daemon.
 package protocol InitSystem: AnyObject {
-    /// Makes these services ask the gate from now on, whoever starts them.
+    /// Makes these services run the start gate before every start, whatever starts them.
     func guardStarts(of units: [String]) throws(HostFailure)
-    /// Undoes ``guardStarts(of:)``, also that of an earlier release, without stopping anything.
+    /// Undoes ``guardStarts(of:)``, including gates from an earlier release, without stopping
+    /// anything.
     func removeGuards(of units: [String]) throws(HostFailure)
     /// Starts the service so that it cannot outlive the daemon until `release()`.
     func start(_ order: ServiceOrder) throws(HostFailure)
     /// Lets the service outlive the daemon from now on.
     func release() throws(HostFailure)
     func extend(to deadline: BootInstant)
-    /// Stops the service and waits for its end.
+    /// Stops the service and waits for it to exit.
     func stop()
-    /// Takes over a released service that an earlier life of the daemon left; whether there was
+    /// Takes over a released service from an earlier run of the daemon. Returns whether there was
     /// one.
     func adopt(unit: String) -> Bool
     /// `false` after any exit, even if the init system has restarted the service, until the next
@@ -61,9 +62,9 @@ package protocol InitSystem: AnyObject {
     var isRunning: Bool { get }
     /// Returns the line of the service's output that explains its last exit.
     func exitCause(logFile: String) -> String
-    /// What ``SupervisedService`` watches; `nil` where the init system owns the process.
+    /// The PID that ``SupervisedService`` watches, or `nil` if the init system owns the process.
     var processID: pid_t? { get }
-    /// Lets go of a process that has ended.
+    /// Drops the state of a process that has exited.
     func forget()
 }
 

@@ -3,37 +3,35 @@ import ClusterPlan
 import Glibc
 import MeshBase
 
-/// The init system of machines without one: a supervisor process between the daemon and the
-/// datastore.
+/// Runs the datastore under a supervisor process, for machines without an init system.
 ///
-/// The kernel's parent-death signal cannot be taken off a running program from outside, and the
-/// datastore must die with the daemon before READY but survive it afterwards. So the daemon starts
-/// a supervisor (its own executable in another role, with an empty environment) that carries the
-/// death signal and takes it off itself when told to; the datastore is the supervisor's child and
-/// carries one of its own for good:
+/// The datastore must die with the daemon before READY and outlive it afterward, but a process's
+/// parent-death signal cannot be cleared from outside. The daemon therefore starts a supervisor
+/// (its own executable, with an empty environment) that clears its own parent-death signal on
+/// request. The datastore is the supervisor's child, and keeps its parent-death signal permanently:
 ///
 ///     daemon --(death signal until READY)--> supervisor --(death signal always)--> datastore
 ///
-/// Either end may be killed by any means and the kernel keeps the promise. The alternative, to
-/// start the datastore anew without the signal after READY, would cost an outage just when joiners
-/// knock. A supervisor that is killed after READY takes the datastore down; the daemon, or its next
-/// start, brings it up again from its data.
+/// The kernel enforces this however either process is killed. Restarting the datastore without the
+/// signal after READY would instead cause an outage just as other nodes join. If the supervisor is
+/// killed after READY, the datastore dies too, and the daemon (or its next run) restarts it from
+/// its data.
 package final class SupervisedService: InitSystem {
     private let supervisor: [String]
     private let processFile: String
     private var process: (id: pid_t, isChild: Bool)?
-    /// Our end of the control socket; -1 for an adopted supervisor.
+    /// The daemon's end of the control socket, or -1 for an adopted supervisor.
     private var control: Int32 = -1
-    /// Becomes readable at the supervisor's end.
+    /// A pidfd that becomes readable when the supervisor exits.
     private var watch: Int32 = -1
     private let onExit: @Sendable (pid_t) -> Void
     /// The log file as it was before the last start; `nil` if there was none.
     private var earlierLog: stat?
 
     /// - Parameters:
-    ///   - supervisor: the executable and leading arguments that end up in `superviseDatastore`.
-    ///   - processFile: where the supervisor's process id and start time are kept.
-    ///   - onExit: called on a thread of its own when a supervisor ended.
+    ///   - supervisor: the executable and leading arguments that invoke `superviseDatastore`.
+    ///   - processFile: stores the supervisor's PID and start time.
+    ///   - onExit: called on a separate thread when a supervisor exits.
     package init(
         supervisor: [String], processFile: String, onExit: @escaping @Sendable (pid_t) -> Void
     ) {
@@ -47,7 +45,7 @@ package final class SupervisedService: InitSystem {
         return cprocess_start_time(process.id) != 0
     }
 
-    /// The supervisor that runs now.
+    /// The PID of the current supervisor.
     package var processID: pid_t? { process?.id }
 
     package func start(_ order: ServiceOrder) throws(HostFailure) {
@@ -157,7 +155,7 @@ package final class SupervisedService: InitSystem {
         process = nil
     }
 
-    /// Remembers the process and tells `onExit` when it ends.
+    /// Tracks the process and calls `onExit` when it exits.
     private func attach(_ id: pid_t, isChild: Bool) {
         process = (id, isChild)
         watch = cprocess_watch(id)
@@ -186,7 +184,7 @@ package final class SupervisedService: InitSystem {
         _ = Glibc.send(control, message, message.count, Int32(MSG_NOSIGNAL))
     }
 
-    /// Waits up to five seconds for a message of the supervisor; others are passed over.
+    /// Waits up to five seconds for a message of this type from the supervisor, and skips others.
     private func expect(_ kind: Int) -> Bool {
         let end = cprocess_boot_time() + 5_000_000_000
         while cprocess_boot_time() < end {
@@ -206,7 +204,7 @@ package final class SupervisedService: InitSystem {
     }
 }
 
-/// The kernel's name for this boot: process ids and start times mean nothing in another one.
+/// The kernel's boot ID. PIDs and start times are meaningful only within one boot.
 var bootID: String {
     let text = (try? readText("/proc/sys/kernel/random/boot_id")) ?? ""
     return String(text.prefix { $0 != "\n" })

@@ -3,27 +3,29 @@ import ClusterPlan
 import Glibc
 import MeshBase
 
-/// K3s as the unit that its installer made. The unit itself stays as it is; what is added are
-/// drop-ins:
+/// Runs K3s as the systemd unit from its installer. The unit is left unchanged, and drop-ins are
+/// added:
 ///
-///     /etc/systemd/system/k3s.service.d/90-edgevpn.conf          asks the gate before every start
-///     /run/systemd/system/k3s.service.d/91-edgevpn-bound.conf    until the release: the unit ends
-///                                                                with the daemon or at the deadline
+///     /etc/systemd/system/k3s.service.d/90-edgevpn.conf
+///         runs the gate before every start
+///     /run/systemd/system/k3s.service.d/91-edgevpn-bound.conf
+///         until the release, stops the unit with the daemon or at the deadline
 ///
-/// The installer writes either k3s.service or k3s-agent.service (K3s v1.34, `setup_env` in install.sh).
-/// If the machine gets the other role, the first drop-in also replaces the installed unit's command.
+/// The installer writes either k3s.service or k3s-agent.service (K3s v1.34, `setup_env` in
+/// install.sh). If the machine gets the other role, the first drop-in also replaces the installed
+/// unit's command.
 ///
-/// systemd counts RuntimeMaxSec= from the moment the unit is active and TimeoutStartSec= from its last
-/// step towards that, also after a reload (src/core/service.c, `service_coldplug_timeout`); so both
-/// get what has passed already besides what is left.
+/// systemd counts RuntimeMaxSec= from when the unit became active, and TimeoutStartSec= from its
+/// last state change during startup, even after a reload (src/core/service.c,
+/// `service_coldplug_timeout`). Both are therefore set to the elapsed time plus the remaining time.
 package final class SystemdService: InitSystem {
-    /// Where to look for systemctl and where the drop-ins go; other places are for tests.
+    /// The systemd tools and the drop-in directories. Tests override them.
     package struct Places: Sendable {
         package var systemctl = "systemctl"
         package var journalctl = "journalctl"
         package var persistent = "/etc/systemd/system"
         package var transient = "/run/systemd/system"
-        /// The daemon's own unit; `nil` when it is none.
+        /// The daemon's own unit, or `nil` if it does not run as one.
         package var daemonUnit: String?
 
         package init(daemonUnit: String?) {
@@ -116,7 +118,7 @@ package final class SystemdService: InitSystem {
         knownRestarts = restarts
     }
 
-    /// Until the release: no daemon, no datastore.
+    /// Binds the unit to the daemon's unit until the release.
     private func bind(until deadline: BootInstant?) throws(HostFailure) {
         guard let daemon = places.daemonUnit else {
             throw HostFailure(
@@ -135,8 +137,8 @@ package final class SystemdService: InitSystem {
         try install("\(places.transient)/\(unit).service.d", "91-edgevpn-bound.conf", text)
     }
 
-    /// How long the unit has been taking its present step of the start, or been active; 0 for what it
-    /// is not.
+    /// The seconds that the unit has spent in its current startup step, or active. Each is 0 in any
+    /// other state.
     private var secondsInState: (starting: Int, active: Int) {
         switch property("ActiveState") {
         case "activating": (seconds(since: "StateChangeTimestampMonotonic"), 0)
@@ -157,7 +159,7 @@ package final class SystemdService: InitSystem {
         guard let unit, isRunning else { throw HostFailure("the datastore is not running") }
         removeBound()
         try systemctl(["daemon-reload"])
-        // From here on the unit starts at boot by itself, if the gate lets it.
+        // From here on, the unit starts at boot if the gate allows it.
         try systemctl(["enable", unit + ".service"])
     }
 
@@ -166,7 +168,7 @@ package final class SystemdService: InitSystem {
             try bind(until: deadline)
             try systemctl(["daemon-reload"])
         } catch {
-            // The old deadline stays, which is the safe side.
+            // The earlier deadline stays in effect, which is safe.
         }
     }
 
@@ -258,7 +260,7 @@ package final class SystemdService: InitSystem {
         words.map { quoted($0) }.joined(separator: " ")
     }
 
-    /// A word of a unit's command line (systemd.service(5), "Command lines").
+    /// Quotes an argument for a unit's command line (systemd.service(5), "Command lines").
     private func quoted(_ word: String) -> String {
         var result = "\""
         for character in word {
@@ -273,7 +275,7 @@ package final class SystemdService: InitSystem {
     }
 }
 
-/// Whether systemd runs this machine and knows the unit.
+/// Whether this machine runs systemd and has the unit.
 package func systemdKnows(unit: String) -> Bool {
     guard fileExists("/run/systemd/system"), let program = locateProgram("systemctl") else {
         return false
@@ -281,8 +283,8 @@ package func systemdKnows(unit: String) -> Bool {
     return runCommand([program, "cat", unit + ".service"], limit: 10_000, interrupt: -1).succeeded
 }
 
-/// The unit that this process belongs to, from the names of its control groups; `nil` for a process of
-/// a user's session or a user's own services, which systemd's units cannot be bound to.
+/// Returns this process's unit, based on its cgroups. Returns `nil` in a user session or user
+/// service, to which system units cannot be bound.
 package func ownUnit(controlGroups text: String) -> String? {
     for line in text.split(separator: "\n") {
         let groups = line.split(separator: "/")

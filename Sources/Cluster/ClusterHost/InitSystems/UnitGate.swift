@@ -3,10 +3,11 @@ import ClusterPlan
 import Cryptography
 import MeshBase
 
-/// Whether K3s may start on this machine now, from what is on the disk alone: units ask it before
-/// every start, also when the daemon is down. In doubt it refuses; the daemon starts the unit later.
+/// Decides from the files on disk whether K3s may start on this machine. Units run this check
+/// before every start, even when the daemon is down. It fails closed; the daemon starts the unit
+/// later.
 ///
-/// Every file it reads is replaced atomically, so it needs no lock.
+/// Every file that it reads is replaced atomically, so it needs no lock.
 package enum UnitGate {
     package enum Verdict: Hashable, Sendable {
         case allowed(String)
@@ -14,8 +15,8 @@ package enum UnitGate {
     }
 
     /// - Parameters:
-    ///   - directory: where the executor keeps its files, `state-dir/cluster`.
-    ///   - role: of the unit that wants to start.
+    ///   - directory: the executor's directory, `state-dir/cluster`.
+    ///   - role: the role of the unit that is starting.
     package static func verdict(
         directory: String, k3s: K3sSettings, role: DatastoreRole
     ) -> Verdict {
@@ -49,7 +50,7 @@ package enum UnitGate {
         switch record.phase {
         case .agent: return .refused("this machine is an agent")
         case .founding:
-            // Without a permit READY may belong to another machine by now.
+            // Without a permit, READY may have been certified for another machine by now.
             return hasPermit
                 ? .allowed(
                     "this machine is bootstrapping the cluster (generation "
@@ -75,7 +76,8 @@ package enum UnitGate {
     }
 }
 
-/// The daemon's word that one start is under way, valid in this boot until an instant.
+/// A file with which the daemon authorizes a start. It is valid until a deadline, in this boot
+/// only.
 struct StartPermit {
     let path: String
 

@@ -11,7 +11,7 @@ extension Datastore {
         kind.options = ["k3s-binary", "k3s-data-dir"]
         kind.isKubernetes = true
         kind.isExperimental = true
-        // k0s builds longer names from a Node's, and ends with one of 55 characters.
+        // k0s derives longer names from a Node's name, and exits if that has 55 characters.
         kind.nameLimit = 54
         // kube-router exchanges the pod routes by BGP, on port 179.
         kind.serverPorts = [179, 2380, 6443, 8132, 9443, 10250]
@@ -32,9 +32,9 @@ extension DatastoreRunner {
     }
 }
 
-/// Where k0s is on this machine.
+/// The paths of k0s on this machine.
 package struct K0sSettings: Sendable {
-    /// A name looked up in the usual directories, or a path.
+    /// A path, or a name in the standard directories.
     package var program = "k0s"
     package var dataDirectory = "/var/lib/k0s"
     /// Holds the files of ``K0sRoleSettings``.
@@ -42,7 +42,7 @@ package struct K0sSettings: Sendable {
     package var runDirectory = "/run/k0s"
     /// kube-router's CNI configuration.
     package var networkConfiguration = "/etc/cni/net.d/10-kuberouter.conflist"
-    /// Names and addresses under which the API is reached besides those of the server at an address.
+    /// Returns the additional names and addresses of the API, given a server's address.
     package var apiNames: @Sendable (IPAddress) -> [String] = { _ in [] }
 
     package init() {}
@@ -60,7 +60,7 @@ final class K0sDriver: DatastoreDriver {
     private let settings: K0sSettings
     private let directory: String
     private let interrupt: Int32
-    /// A server's.
+    /// Uses a server's admin kubeconfig.
     private let control: K3sControl
 
     /// Milliseconds.
@@ -83,7 +83,7 @@ final class K0sDriver: DatastoreDriver {
 
     private var data: String { settings.dataDirectory }
     private var configuration: String { directory + "/k0s.yaml" }
-    /// Secret; gone once this machine has joined.
+    /// Secret. Removed once this machine has joined.
     private var tokenFile: String { directory + "/token" }
     private var authorityFile: String { data + "/pki/ca.crt" }
 
@@ -103,12 +103,12 @@ final class K0sDriver: DatastoreDriver {
         removeFile(tokenFile)
     }
 
-    /// A controller reads it with every start; its names may have changed.
+    /// Rewrites a controller's configuration for each start, because its names may have changed.
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
         if record.role == .server { try configure(record) }
     }
 
-    /// A controller without a token founds, one with a token joins, and one with data goes on.
+    /// A controller bootstraps without a token, joins with one, and resumes if it has data.
     func command(_ record: HostRecord) throws(HostFailure) -> [String] {
         let extras = K0sRoleSettings(directory: settings.configDirectory)
         let given = try extras.arguments(record.role)
@@ -140,15 +140,15 @@ final class K0sDriver: DatastoreDriver {
             guard fileExists(data + "/kubelet.conf") else {
                 throw HostFailure("the worker has no credentials yet")
             }
-            // Read once; what it holds may admit more machines.
+            // k0s needs the token only once, and it could admit more machines.
             removeFile(tokenFile)
             return
         }
         try control.checkReadiness()
     }
 
-    /// Controllers are etcd's members, with the Node at the same address; the other Nodes are
-    /// workers. A worker sees Nodes only, by their role, and perhaps its own alone.
+    /// On a server, a Node is a controller if an etcd member has its address, and otherwise a
+    /// worker. A worker relies on the Nodes' role labels, and may see only its own Node.
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
         guard record.role == .server else {
             // kubelet.conf always points at the controller that admitted this worker, which may be
@@ -173,11 +173,11 @@ final class K0sDriver: DatastoreDriver {
         }
     }
 
-    /// As ``K3sPlan/nodeColumns``, with the label of controllers in the place of etcd's.
+    /// ``K3sPlan/nodeColumns`` with the control-plane label instead of the etcd label.
     private static let nodeColumns = K3sPlan.nodeColumns.replacing(
         "io/etcd", with: "io/control-plane")
 
-    /// Reads `{"members": {NAME: "https://ADDRESS:2380"}}`, the last line that has it.
+    /// Parses the last line of the form `{"members": {NAME: "https://ADDRESS:2380"}}`.
     static func members(inList text: String) -> Set<IPAddress>? {
         struct List: Decodable { var members: [String: String] }
         for line in text.split(separator: "\n").reversed() {
@@ -193,7 +193,7 @@ final class K0sDriver: DatastoreDriver {
         return nil
     }
 
-    /// A token that is good for an hour.
+    /// Creates a join token that is valid for an hour.
     func grant(
         _ record: HostRecord, to joiner: HostIdentity, role: DatastoreRole
     ) throws(HostFailure) -> [UInt8]? {
@@ -245,7 +245,7 @@ final class K0sDriver: DatastoreDriver {
         try moveAside(settings.networkConfiguration, suffix: "\(mark)\(generation)")
         // These identify no cluster, and an offline machine cannot fetch its images again.
         let kept: Set = ["bin", "containerd", "images", "manifests"]
-        // What `holdsData` looks at goes last, so that a crash leaves the step to be repeated.
+        // Move the files that `holdsData` checks last, so that the step is repeated after a crash.
         let last = ["kubelet.conf", "etcd"]
         let others = directoryEntries(data).filter {
             !kept.contains($0) && !last.contains($0) && !$0.contains(mark)

@@ -2,23 +2,26 @@ import CProcess
 import ClusterPlan
 import MeshBase
 
-/// The one place for a server that joins: who holds it is admitted, others wait.
+/// A lock that lets only one server join the datastore at a time.
 protocol JoinersPlace: AnyObject {
-    /// Who holds it, after it was given up by whoever votes already or has not come for too long.
+    /// Returns the name of the server that holds the lock, or `nil` if the lock is free.
+    ///
+    /// Releases the lock first if its holder has become a voting member or has timed out.
     func holder(_ nodes: [K3sNode]) throws(HostFailure) -> String?
-    /// Takes it; whether it was free.
+    /// Tries to acquire the lock for `name`. Returns `false` if another server holds it.
     func take(for name: String) throws(HostFailure) -> Bool
-    /// Frees it if `name` holds it. The last server that joined does until the next one asks.
+    /// Releases the lock if `name` holds it. The last server to join holds it until the next join
+    /// request.
     func release(from name: String) throws(HostFailure)
 }
 
-/// A joiner gives up earlier by itself.
+/// Longer than a joiner's own timeout.
 private let placeLimit = Duration.seconds(200)
 
 private func bootTime() -> BootInstant { BootInstant(nanoseconds: cprocess_boot_time()) }
 
-/// Kept by this machine alone: the datastore itself takes one learner at a time, and lists it from its
-/// grant on.
+/// A join lock in this machine's memory. This is enough for a datastore that accepts one learner at
+/// a time and lists it as soon as it is granted.
 final class OwnPlace: JoinersPlace {
     private var held: (name: String, since: BootInstant)?
 
@@ -39,11 +42,12 @@ final class OwnPlace: JoinersPlace {
     }
 }
 
-/// Kept in Kubernetes, which lists a server only once it has joined: two servers that admit at once
-/// agree, and so does one that admits after another.
+/// A join lock stored in Kubernetes, which lists a server only after it has joined. All admitting
+/// servers share the lock, whether they admit concurrently or in turn.
 final class KubernetesPlace: JoinersPlace {
     private let control: K3sControl
-    /// The reservation that was seen last, and since when: a joiner that died gives its place up.
+    /// The last reservation seen, and when it was first seen, to expire the lock of a crashed
+    /// joiner.
     private var seen: (id: String, since: BootInstant)?
 
     init(_ control: K3sControl) {

@@ -3,13 +3,13 @@ import MeshBase
 import SwiftASN1
 import X509
 
-/// The authority of K3s' servers as its file holds it: one certificate that K3s made, or several after
-/// `k3s certificate rotate-ca` and where an operator brought a chain. The first one signs.
+/// K3s' server CA file. It holds one certificate that K3s generated, or several after `k3s
+/// certificate rotate-ca` or with a custom CA chain. The first one is the signing CA.
 struct K3sAuthority {
     private let file: [UInt8]
     private let certificates: [Certificate]
 
-    /// A renewed authority comes with its root, the cross-signed root and the one before.
+    /// A rotated CA comes with its root, the cross-signed root and the previous root.
     private static let limit = 16
 
     init(_ file: [UInt8]) {
@@ -21,8 +21,8 @@ struct K3sAuthority {
         }
     }
 
-    /// What K3s writes into its tokens: the hash of the file for one certificate, and that of the root
-    /// which the first one leads to for several (K3s' pkg/clientaccess/token.go, `hashCA`).
+    /// The CA hash in K3s' tokens: the hash of the file if it has one certificate, and otherwise
+    /// the hash of the first certificate's root (K3s' pkg/clientaccess/token.go, `hashCA`).
     var tokenHash: Bytes32 {
         var visited: Set<Certificate> = []
         guard certificates.count > 1, let root = root(of: certificates[0], visited: &visited),
@@ -31,9 +31,9 @@ struct K3sAuthority {
         return sha256(der)
     }
 
-    /// The certified hash where this is the certified authority or was renewed from it, else K3s' own.
-    /// Renewed means that the key of the certified one, or of one that this server had since, has signed
-    /// it, directly or in steps.
+    /// Returns the certified hash if this is the certified CA or was rotated from it, and otherwise
+    /// K3s' token hash. A rotated CA chains to the certified CA, or to a CA that this server has
+    /// used since.
     func hash(_ record: HostRecord?) -> Bytes32 {
         let own = tokenHash
         guard let record else { return own }
@@ -42,21 +42,21 @@ struct K3sAuthority {
         let former = [certified, record.renewed].compactMap { $0 }
         let isRenewed = ancestors.contains { certificate in
             guard let der = try? certificate.derBytes else { return false }
-            // K3s' own is hashed as the file that held it alone.
+            // A CA that K3s generated is hashed as a PEM file with only that certificate.
             return former.contains(sha256(der))
                 || former.contains(sha256(Array(certificatePEM(der).utf8)))
         }
         return isRenewed ? certified : own
     }
 
-    /// What tokens of the record's cluster begin with where its servers show this authority. A single
-    /// certificate has one hash only.
+    /// Returns the CA hash for tokens of the record's cluster when its servers present this CA. A
+    /// single certificate has only one hash.
     func tokenHash(_ record: HostRecord) -> Bytes32 {
         let certified = record.cluster.caHash
         return certificates.count > 1 && hash(record) == certified ? tokenHash : certified
     }
 
-    /// Everything that the first certificate leads to, itself included.
+    /// The first certificate and every certificate that it chains to.
     private var ancestors: [Certificate] {
         var found = Array(certificates.prefix(1))
         var next = 0
@@ -81,7 +81,7 @@ struct K3sAuthority {
 }
 
 extension Certificate {
-    /// As K3s tells roots from intermediate certificates.
+    /// Uses the same test as K3s to distinguish roots from intermediates.
     fileprivate var isRoot: Bool {
         guard let authority = try? extensions.authorityKeyIdentifier?.keyIdentifier else {
             return true

@@ -2,12 +2,12 @@ import ClusterPlan
 import MeshBase
 
 extension K3sControl {
-    /// All Nodes; the read needs a quorum of the datastore.
+    /// Lists all Nodes. The read needs a quorum.
     ///
     /// - Parameters:
-    ///   - own: this agent's name. Since Kubernetes 1.32 a kubelet may read its own Node and no other
-    ///     (AuthorizeNodeWithSelectors); that one is the answer then.
-    ///   - columns: as ``K3sPlan/nodes(inList:)`` reads them.
+    ///   - own: this agent's name. Since Kubernetes 1.32 a kubelet may read only its own Node
+    ///     (AuthorizeNodeWithSelectors), so only that Node is returned then.
+    ///   - columns: the output format, which ``K3sPlan/nodes(inList:)`` must be able to parse.
     package func nodes(own: String?, columns: String = K3sPlan.nodeColumns) throws(HostFailure)
         -> [K3sNode]
     {

@@ -2,11 +2,12 @@ import ClusterPlan
 import MeshBase
 import NetAddress
 
-/// Each agent has a token of its own, which does not expire, since the agent needs it at every
-/// start, and is deleted with its Node.
+/// Each agent has its own token, which is deleted with its Node. The token does not expire, because
+/// the agent needs it at every start.
 extension K3sControl {
-    /// A new token in the place of former ones; `nil` where K3s makes none, which its own help says:
-    /// a K3s that cannot be asked is no reason to hand out what all agents share.
+    /// Creates a token that replaces the agent's earlier ones. Returns `nil` only if K3s' help
+    /// shows that it cannot create tokens. If K3s fails to run, this throws, so that the shared
+    /// token is not handed out.
     func makeAgentToken(
         for node: String, dataDirectory: String
     ) throws(HostFailure) -> K3sBootstrapToken? {
@@ -26,13 +27,13 @@ extension K3sControl {
         return token
     }
 
-    /// Whether a ready server says that the token is none. One that starts does not know its tokens
-    /// yet and refuses them all; so the kubelet's certificate asks first whether it is ready, which
-    /// includes that.
+    /// Whether a ready server rejects the token. A server that is starting rejects all tokens, so
+    /// this first checks readiness with the kubelet's certificate. A ready server has loaded its
+    /// tokens.
     ///
     /// - Parameters:
-    ///   - authority: the file with the certificate that the server must show.
-    ///   - file: where the token stands meanwhile; no argument holds it.
+    ///   - authority: the CA file that verifies the server.
+    ///   - file: holds the token during the request, to keep it out of the arguments.
     package func isRefused(
         _ token: K3sBootstrapToken, by server: IPAddress, authority: String, file: String
     ) -> Bool {
@@ -84,7 +85,7 @@ extension K3sControl {
             limit: 7_000)
     }
 
-    /// Whoever has a copy of them gets in no more.
+    /// Deletes an agent's tokens, which also invalidates any copies.
     package func removeAgentTokens(of node: String) throws(HostFailure) {
         let listed = run(
             [

@@ -2,12 +2,12 @@ import ClusterPlan
 import MeshBase
 import NetAddress
 
-/// The `kubectl` within K3s or k0s, run with a kubeconfig file.
+/// Runs kubectl, such as the one built into K3s or k0s, with a kubeconfig file.
 package struct K3sControl {
     /// A name or a path; see ``call(_:limit:)``.
     let program: String
     let kubeconfig: String
-    /// Ends a running command when readable.
+    /// A descriptor that kills a running command when it becomes readable.
     let interrupt: Int32
     /// The arguments that come first in every kubectl command.
     private let leadingArguments: [String]
@@ -22,13 +22,13 @@ package struct K3sControl {
         self.leadingArguments = leadingArguments
     }
 
-    /// Milliseconds. K3s' etcd elects within ten seconds.
+    /// In milliseconds. K3s' etcd elects a leader within ten seconds.
     static let limit = 15_000
-    /// One server may join at a time: who holds the place, kept in the datastore itself, so that
-    /// two servers that admit at once agree.
+    /// The ConfigMap that serves as the join lock. It is in the datastore, so that all admitting
+    /// servers see the same holder.
     private static let place = "edgevpn-swift-joining"
 
-    /// All Nodes; the read needs a quorum of the datastore.
+    /// Lists all Nodes. The read needs a quorum.
     func nodes(limit: Int = 10_000) throws(HostFailure) -> [K3sNode] {
         let result = run(
             ["get", "nodes", "--no-headers", "-o", K3sPlan.nodeColumns], limit: limit)
@@ -50,7 +50,7 @@ package struct K3sControl {
         return String(renewal.prefix(64))
     }
 
-    /// Whether the API server finds itself ready.
+    /// - Throws: if the API server's `/readyz` check fails.
     package func checkReadiness() throws(HostFailure) {
         let result = run(["get", "--raw=/readyz"], limit: 5_000)
         guard result.succeeded, result.output.hasPrefix("ok") else {
@@ -71,8 +71,8 @@ package struct K3sControl {
         return result.succeeded ? Array(result.output.utf8) : nil
     }
 
-    /// Deletes a Node: K3s then removes its member, and its node password and its token go, too. It may
-    /// be listed as leaving afterwards, while its finalizers are at work.
+    /// Deletes a Node, its node password and its token. K3s then removes the etcd member. The Node
+    /// may be listed as leaving until its finalizers have run.
     package func remove(_ node: K3sNode) throws(HostFailure) {
         try removeAgentTokens(of: node.name)
         if node.isLeaving {
@@ -91,8 +91,8 @@ package struct K3sControl {
         guard password.succeeded else { throw HostFailure("delete secret: \(password.problem)") }
     }
 
-    /// K3s takes a Node out of CoreDNS' hosts before it lets it go, and never gets that done where
-    /// CoreDNS is disabled (seen with 1.21). The other finalizers stay, also that of its member.
+    /// With this finalizer, K3s removes a Node from CoreDNS' hosts. It never completes if CoreDNS
+    /// is disabled (seen with 1.21). The other finalizers, including the etcd member's, are kept.
     private static let hostsFinalizer = "wrangler.cattle.io/node"
 
     private func finishRemoval(of name: String) throws(HostFailure) {
@@ -115,7 +115,7 @@ package struct K3sControl {
         }
     }
 
-    /// The joiner that holds the place, and the identity of its reservation.
+    /// Returns the UID of the join lock's reservation and the name of its holder.
     package func reservation() throws(HostFailure) -> (id: String, name: String)? {
         let result = run(
             [
@@ -127,7 +127,7 @@ package struct K3sControl {
         return words.count == 2 ? (String(words[0]), String(words[1])) : nil
     }
 
-    /// Takes the place; whether it was free.
+    /// Tries to acquire the join lock. Returns `false` if it is held.
     package func reserve(for name: String) throws(HostFailure) -> Bool {
         let result = run(
             [
@@ -148,7 +148,7 @@ package struct K3sControl {
         guard result.succeeded else { throw HostFailure("delete configmap: \(result.problem)") }
     }
 
-    /// Runs a word of `kubectl`.
+    /// Runs a kubectl command.
     func run(_ words: [String], limit: Int) -> CommandOutput {
         call(
             leadingArguments + ["--kubeconfig", kubeconfig, "--request-timeout=\(limit / 1000)s"]
@@ -156,7 +156,7 @@ package struct K3sControl {
             limit: limit + 2_000)
     }
 
-    /// Runs the program itself, wherever it is installed now.
+    /// Runs the binary with exactly these arguments, looking up its path each time.
     func call(_ words: [String], limit: Int) -> CommandOutput {
         runCommand(
             [locateProgram(program) ?? program] + words, limit: limit, interrupt: interrupt)

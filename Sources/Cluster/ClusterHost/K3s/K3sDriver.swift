@@ -9,7 +9,8 @@ extension Datastore {
         kind.options = ["k3s-binary", "k3s-data-dir", "k3s-config-dir", "init"]
         kind.isKubernetes = true
         kind.isRestorable = true
-        // Kubernetes puts a Node's name into the label `kubernetes.io/hostname`, which takes 63.
+        // Kubernetes copies a Node's name to the label `kubernetes.io/hostname` (at most 63
+        // characters).
         kind.nameLimit = 63
         kind.serverPorts = [2379, 2380, 6443, 10250]
         kind.agentPorts = [10250]
@@ -31,10 +32,10 @@ extension DatastoreRunner {
     }
 }
 
-/// K3s, as a server or as an agent.
+/// Runs K3s as a server or an agent.
 ///
-/// What it writes: one drop-in of K3s' configuration and, in the executor's directory, the token
-/// files that the drop-in names. What K3s keeps is renamed at most.
+/// The driver writes a K3s configuration drop-in and, in the executor's directory, the token files
+/// that it refers to. K3s' own data may be renamed but is never deleted.
 final class K3sDriver: DatastoreDriver {
     let k3s: K3sSettings
     let directory: String
@@ -70,7 +71,7 @@ final class K3sDriver: DatastoreDriver {
         k3s.service(child: child, directory: directory, interrupt: interrupt)
     }
 
-    // MARK: - What is on the disk
+    // MARK: - Data
 
     func holdsData() throws(HostFailure) -> Bool {
         fileExists(k3s.writeAheadLog) || fileExists(k3s.sqlite)
@@ -78,8 +79,8 @@ final class K3sDriver: DatastoreDriver {
 
     var isForeign: Bool { !k3s.foreignFiles.isEmpty }
 
-    /// K3s writes its tombstone when it hears that others removed its member, and runs on without one
-    /// (K3s v1.34, pkg/executor/embed/etcd/etcd.go).
+    /// K3s writes a tombstone file when its etcd member is removed, and keeps running without a
+    /// member (K3s v1.34, pkg/executor/embed/etcd/etcd.go).
     func removal(_ record: HostRecord) -> String? {
         record.role == .server && fileExists(k3s.tombstone)
             ? "this member was removed from the cluster" : nil
@@ -91,7 +92,8 @@ final class K3sDriver: DatastoreDriver {
             ? nil : "the datastore's data is missing on this machine"
     }
 
-    /// Its token is deleted when its machine is taken out of the cluster.
+    /// Detects removal by the agent's token, which is deleted when the machine is removed from the
+    /// cluster.
     func lossOfAgent(_ record: HostRecord) -> String? {
         guard let text = try? readText(agentSecretFile),
             let token = K3sBootstrapToken(text.prefix { !$0.isWhitespace }),
@@ -109,8 +111,8 @@ final class K3sDriver: DatastoreDriver {
         record.role == .server || fileExists(k3s.agentKubeconfig)
     }
 
-    /// Each grant deletes the agent's former token, also one of a slow server whose answer nobody waits
-    /// for any more.
+    /// Each grant deletes the agent's previous token, even a late grant from a slow server that the
+    /// agent no longer waits for.
     func mayHoldVoidGrant(_ record: HostRecord) -> Bool { !hasJoined(record) }
 
     func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8] {
@@ -118,8 +120,8 @@ final class K3sDriver: DatastoreDriver {
         return try readFile(isAgent ? k3s.agentAuthority : k3s.authority)
     }
 
-    /// A founder takes K3s' word, which versions find in different ways where an operator brought a chain
-    /// of certificates.
+    /// A founder uses the hash from K3s' token, because K3s versions hash a custom CA chain
+    /// differently.
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32 {
         if record?.phase == .founding, let token = try? token(in: k3s.serverToken) {
             return token.caHash
@@ -149,7 +151,7 @@ final class K3sDriver: DatastoreDriver {
 
     // MARK: - Configuration
 
-    /// Tokens and settings; those of an earlier try are kept.
+    /// Creates the tokens and settings, or keeps those of an earlier attempt.
     func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
         try roleSettings.choose(record.role)
         let files = [secretFile, agentSecretFile, genesis.file]
@@ -173,7 +175,7 @@ final class K3sDriver: DatastoreDriver {
                 "the settings in the join grant differ from the cluster's certified settings; "
                     + "check \(genesis.file) on the server that issued it")
         }
-        // K3s compares the hash with the authority before it sends a secret.
+        // K3s checks the server's CA against the hash before it sends a secret.
         let hash = tokenHash(record, servers: record.endpoints)
         try store(
             secret: secrets.server.map {
@@ -188,8 +190,8 @@ final class K3sDriver: DatastoreDriver {
         }
     }
 
-    /// What tokens of this cluster begin with now. The servers' authority may have been renewed; one
-    /// that does not follow from the certified one is not believed, and K3s refuses it then.
+    /// Returns the current CA hash for this cluster's tokens, which changes when the CA is rotated.
+    /// A CA that does not chain to the certified CA is not trusted, and K3s then rejects it.
     private func tokenHash(_ record: HostRecord, servers: [IPAddress]) -> Bytes32 {
         shownAuthority(servers).map { K3sAuthority($0.1).tokenHash(record) }
             ?? record.cluster.caHash
@@ -203,7 +205,7 @@ final class K3sDriver: DatastoreDriver {
         return nil
     }
 
-    /// A server with its data shows nobody a token.
+    /// Only agents need this. A server that has its data presents no token.
     func followAuthority(_ record: HostRecord, servers: [IPAddress]) {
         guard record.role == .agent, let text = try? readText(agentSecretFile) else { return }
         let renewed = K3sToken.replacingHash(
@@ -215,10 +217,12 @@ final class K3sDriver: DatastoreDriver {
         }
     }
 
-    /// Writes the drop-in when it would change. A founder's says `cluster-init` until READY is
-    /// certified, everybody else's names a server that answers. From then on an empty data directory
-    /// must never found anything again: a bare `k3s server` would; one that is to join a server, and
-    /// be it itself, fails. With its data K3s does not ask that server (`shouldBootstrapLoad`).
+    /// Writes the drop-in if it has changed.
+    ///
+    /// A founder's drop-in sets `cluster-init` until READY is certified; every other drop-in
+    /// specifies a reachable server. This keeps an empty data directory from bootstrapping a new
+    /// cluster: a bare `k3s server` would do so, but one that must join a server, even itself,
+    /// fails instead. With its data, K3s does not contact that server (`shouldBootstrapLoad`).
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {
         try roleSettings.choose(record.role)
         let isServer = record.role == .server
@@ -257,7 +261,7 @@ final class K3sDriver: DatastoreDriver {
         try writeFile(k3s.dropIn, bytes)
     }
 
-    /// A founder, from here on as everybody else.
+    /// Configures a founder like any other server.
     func settle(_ record: HostRecord) throws(HostFailure) {
         try configure(record, servers: record.endpoints)
     }
@@ -270,7 +274,7 @@ final class K3sDriver: DatastoreDriver {
         try genesis.store(settings)
     }
 
-    /// 32 bytes of the kernel's randomness.
+    /// Returns 32 random bytes from the kernel, in hex.
     private func randomSecret() -> String {
         var generator = SystemRandomNumberGenerator()
         return (0..<4).map { _ in
@@ -299,12 +303,12 @@ final class K3sDriver: DatastoreDriver {
         guard record.role == .server else { return }
         try control(.server).checkReadiness()
         guard record.phase == .founding else { return }
-        // K3s from before mid-2022 writes no file for agents (its pull request 5906).
+        // K3s before mid-2022 writes no agent token file (K3s pull request 5906).
         let written = [k3s.serverToken] + [k3s.agentToken].filter { fileExists($0) }
         for path in written { _ = try token(in: path) }
     }
 
-    /// One that K3s wrote.
+    /// Reads a token that K3s wrote.
     private func token(in path: String) throws(HostFailure) -> K3sToken {
         let line = String(try readText(path).prefix { !$0.isNewline })
         guard let token = K3sToken(line) else {
@@ -313,7 +317,7 @@ final class K3sDriver: DatastoreDriver {
         return token
     }
 
-    /// The list of Nodes says it all.
+    /// Does nothing, because listing the Nodes is a sufficient health check.
     func checkHealth(_ record: HostRecord) throws(HostFailure) {}
 
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode] {
@@ -322,7 +326,7 @@ final class K3sDriver: DatastoreDriver {
 
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool { node.name == record.name }
 
-    // MARK: - Others
+    // MARK: - Other machines
 
     func refusal(of joiner: HostIdentity) -> RefusalReason? {
         let needsRoutes = (try? genesis.inForce())?.contains(K3sPlan.routingBackend) ?? false
@@ -334,7 +338,7 @@ final class K3sDriver: DatastoreDriver {
     ) throws(HostFailure) -> [UInt8]? {
         let shared = try secret(in: agentSecretFile)
         guard role == .server else {
-            // Older versions know no other token of agents than the one that all share.
+            // Older K3s versions support only the shared agent token.
             let own = try control(.server).makeAgentToken(
                 for: joiner.name, dataDirectory: k3s.dataDirectory)
             return K3sSecrets(agent: own?.text ?? shared, server: nil).encoded
@@ -344,7 +348,7 @@ final class K3sDriver: DatastoreDriver {
         return K3sSecrets(agent: shared, server: server).encoded
     }
 
-    /// A secret from a token file; in the full form its last part.
+    /// Reads the secret from a token file. In a full token, the secret is the last part.
     private func secret(in path: String) throws(HostFailure) -> String {
         let text = String(try readText(path).prefix { !$0.isWhitespace })
         let secret = K3sToken(text)?.secret ?? text

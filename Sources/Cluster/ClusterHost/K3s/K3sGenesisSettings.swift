@@ -1,11 +1,12 @@
 import ClusterPlan
 import MeshBase
 
-/// The settings that all servers share, on this machine: what was certified with READY, and what
-/// the operator's files would make K3s read instead.
+/// The K3s settings that all servers share. Compares those certified with READY to those that the
+/// operator's files on this machine would apply.
 struct K3sGenesisSettings {
     let k3s: K3sSettings
-    /// `state-dir/cluster/settings`: the founder's, one a line, as its grant brought them.
+    /// `state-dir/cluster/settings`: the founder's settings, one per line, as received in the
+    /// grant.
     let file: String
 
     init(k3s: K3sSettings, directory: String) {
@@ -30,9 +31,10 @@ struct K3sGenesisSettings {
 
     func hash() throws(HostFailure) -> Bytes32 { K3sPlan.hash(ofSettings: try text()) }
 
-    /// What the operator configured before the founding; the drop-in is none of it.
+    /// Returns the settings that the operator configured before the bootstrap, excluding the
+    /// drop-in.
     ///
-    /// - Parameter routesPods: whether every machine knows routes to pods.
+    /// - Parameter routesPods: whether every machine has routes to the pod networks.
     func configured(routesPods: Bool) throws(HostFailure) -> [String] {
         let (earlier, later) = try operatorsFiles()
         let lines = K3sPlan.foundingSettings(inFiles: earlier + later, routesPods: routesPods)
@@ -49,13 +51,13 @@ struct K3sGenesisSettings {
         return lines
     }
 
-    /// What this server runs with.
+    /// Returns this server's effective settings.
     func inForce() throws(HostFailure) -> [String] {
         K3sPlan.settingsInForce(certified: try lines(), later: try operatorsFiles().later)
     }
 
-    /// - Throws: when this server would start with other settings than the certified ones. Records of
-    ///   releases that certified none are believed.
+    /// - Throws: if this server would start with settings other than the certified ones. Records
+    ///   from releases that did not certify settings always pass.
     func check(_ record: HostRecord) throws(HostFailure) {
         guard record.role == .server, let certified = record.settings else { return }
         guard try hash() == certified else {
@@ -72,7 +74,8 @@ struct K3sGenesisSettings {
         }
     }
 
-    /// The texts of the files that K3s reads before the drop-in and after it, in its order.
+    /// Returns the contents of the files that K3s reads before and after the drop-in, in K3s'
+    /// order.
     private func operatorsFiles() throws(HostFailure) -> (earlier: [String], later: [String]) {
         let files = try k3s.operatorFiles()
         return (

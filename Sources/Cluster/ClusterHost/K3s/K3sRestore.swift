@@ -27,7 +27,7 @@ package struct K3sRestore: DatastoreRestore {
         return secret
     }
 
-    // MARK: - Before anything is stopped
+    // MARK: - Preflight checks
 
     /// A snapshot of another cluster is never accepted: it has another CA and needs another token.
     package func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure) {
@@ -81,14 +81,14 @@ package struct K3sRestore: DatastoreRestore {
         }
     }
 
-    // MARK: - The reset
+    // MARK: - Reset
 
     package func reset(to snapshot: String?, number: UInt32) throws(HostFailure) {
-        // The snapshot does not know the pods that run now.
+        // The running pods are not in the snapshot.
         if snapshot != nil { stopK3sWorkloads(k3s) }
         try makeDirectory(resetDirectory)
         let known = resetDirectory + "/known"
-        // Of the first try: what comes later may be half a restore.
+        // Record this on the first attempt only. A later attempt may see a partial restore.
         if !fileExists(known) {
             let names = directoryEntries(databases).joined(separator: "\n")
             // K3s may rename its certificates, too.
@@ -108,7 +108,7 @@ package struct K3sRestore: DatastoreRestore {
         removeScratch(resetDirectory)
     }
 
-    /// A reset of the data that is here changes it in place.
+    /// Backs up the current data, because a reset without a snapshot modifies it in place.
     private func keepCopy(_ number: UInt32) throws(HostFailure) {
         let copy = "\(database)-old-restore\(number)"
         guard !fileExists(copy) else { return }
@@ -124,10 +124,10 @@ package struct K3sRestore: DatastoreRestore {
         guard let program = locateProgram(k3s.program) else {
             throw HostFailure("\(k3s.program) is not installed")
         }
-        // K3s makes no second reset while it finds the first one's mark.
+        // K3s rejects another reset while the flag file of the previous one exists.
         removeFile(databases + "/reset-flag")
         let log = resetDirectory + "/log"
-        // K3s says the reason last, after more than a pipe's reader keeps.
+        // Log to a file, because K3s prints the error last and captured output is truncated.
         var words = [
             locateProgram("sh") ?? "/bin/sh", "-c", "exec \"$@\" >\"$0\" 2>&1", log, program,
             "server", "--config",
@@ -146,8 +146,8 @@ package struct K3sRestore: DatastoreRestore {
         throw HostFailure("k3s --cluster-reset: \(last ?? result.problem)")
     }
 
-    /// The operator's files and ours as they are, without the server to join: with it K3s refuses to
-    /// reset. The files themselves stay untouched.
+    /// Writes a copy of all configuration files without the `server` key, with which K3s rejects a
+    /// reset.
     private func writeConfiguration() throws(HostFailure) -> String {
         let main = resetDirectory + "/config.yaml"
         let text = fileExists(k3s.mainConfiguration) ? try readText(k3s.mainConfiguration) : ""
@@ -161,7 +161,7 @@ package struct K3sRestore: DatastoreRestore {
         return main
     }
 
-    /// K3s renames what was there to `etcd-old-TIME` before it restores.
+    /// Restores the previous data, which K3s renames to `etcd-old-TIME` before a restore.
     private func putBack() throws(HostFailure) {
         let known = Set(
             ((try? readText(resetDirectory + "/known")) ?? "").split(separator: "\n")

@@ -1,15 +1,15 @@
 import ClusterPlan
 import Glibc
 
-/// What only servers, or only agents, of K3s are told on a machine that learns late which it is:
+/// Role-specific K3s settings, for a machine whose role is assigned at run time:
 ///
-///     CONFIG/config.server.yaml, CONFIG/config.agent.yaml            the operator's
-///     CONFIG/config.yaml.d/80-edgevpn-role.yaml -> the one of both   made before each start
+///     CONFIG/config.server.yaml, CONFIG/config.agent.yaml    the operator's files
+///     CONFIG/config.yaml.d/80-edgevpn-role.yaml              a link to one, set before each start
 package struct K3sRoleSettings: Sendable {
     private let directory: String
     static let linkName = "80-edgevpn-role.yaml"
 
-    /// - Parameter directory: K3s' own, /etc/rancher/k3s.
+    /// - Parameter directory: K3s' configuration directory, normally /etc/rancher/k3s.
     package init(directory: String = K3sSettings.defaultConfigDirectory) {
         self.directory = directory
     }
@@ -18,7 +18,7 @@ package struct K3sRoleSettings: Sendable {
         role == .server ? "config.server.yaml" : "config.agent.yaml"
     }
 
-    /// Makes K3s read the file of `role` from its next start on, if there is one.
+    /// Makes K3s read the file for `role`, if it exists, from its next start.
     package func choose(_ role: DatastoreRole) throws(HostFailure) {
         let places = directory + "/config.yaml.d"
         let link = places + "/" + Self.linkName
@@ -31,8 +31,8 @@ package struct K3sRoleSettings: Sendable {
         }
     }
 
-    /// Puts lines into the files of K3s' configuration and of its service's environment, behind what the
-    /// operator has there. Without any, those of an earlier time go.
+    /// Replaces the marked lines at the end of a role's configuration and environment files, and
+    /// keeps the operator's lines. Empty lists remove the marked lines.
     ///
     /// - Parameters:
     ///   - settings: lines of YAML.
@@ -42,7 +42,7 @@ package struct K3sRoleSettings: Sendable {
     ) throws(HostFailure) {
         try MarkedLines.write(settings, into: directory + "/" + file(role))
         let unit = role == .server ? "k3s" : "k3s-agent"
-        // Where the installer's service looks for them.
+        // The file that the K3s installer's service reads.
         let isOpenRC = fileExists("/run/openrc/softlevel")
         let environment = isOpenRC ? "\(directory)/\(unit).env" : "/etc/sysconfig/\(unit)"
         try MarkedLines.write(variables, into: environment) { $0.hasSuffix(OpenRCFiles.gateMark) }

@@ -1,16 +1,17 @@
 import ClusterPlan
 import MeshBase
 
-/// What a machine needs to join K3s: the secret of its ``DatastoreGrant``.
+/// The secret part of a ``DatastoreGrant`` for K3s.
 ///
-/// Layout: version (1) = 1, an agent's own token or the secret that all share; for a server then the servers' secret and the
-/// founder's critical settings (each behind two bytes of length).
+/// Layout: version (1) = 1, then an agent's own token or the shared agent secret. A server's grant
+/// continues with the servers' secret and the founder's critical settings. Each field after the
+/// version has a two-byte length prefix.
 struct K3sSecrets {
     var agent: String
     var server: Server?
 
     struct Server {
-        /// Administers the cluster.
+        /// Grants admin access to the cluster.
         var secret: String
         /// Not secret.
         var settings: String
@@ -50,7 +51,7 @@ struct K3sSecrets {
         try reader.finish()
     }
 
-    /// Printable without spaces: it becomes a line of a file.
+    /// A secret must be printable ASCII without spaces, because it becomes a line in a file.
     private static func readSecret(_ reader: inout ByteReader) throws(DecodingFailure) -> String {
         let raw = try reader.readLongBytes(limit: secretLimit)
         guard !raw.isEmpty, raw.allSatisfy({ $0 > 32 && $0 < 127 }) else {

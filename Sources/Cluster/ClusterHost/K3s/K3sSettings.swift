@@ -3,23 +3,23 @@ import Configuration
 import FoundationEssentials
 import NetAddress
 
-/// Where K3s is on this machine, and who starts it.
+/// The paths of K3s on this machine, and how it is started.
 package struct K3sSettings: Sendable {
-    /// Who keeps K3s' process (`--init`).
+    /// The init system that manages the K3s process (`--init`).
     package enum Keeper: Sendable {
         case supervise, systemd, openrc
     }
 
-    /// A name looked up in the usual directories, or a path.
+    /// A path, or a name in the standard directories.
     package var program: String
     package var dataDirectory: String
     package var configDirectory: String
-    /// The mesh's device, which flannel is told to use.
+    /// The mesh interface, which flannel is configured to use.
     package var interface: String
-    /// Names and addresses under which the API is reached besides those of the server at an address.
+    /// Returns the additional names and addresses of the API, given a server's address.
     package var apiNames: @Sendable (IPAddress) -> [String]
     package var keeper: Keeper
-    /// The command that units ask before they start; see ``UnitGate``.
+    /// The command that units run before they start; see ``UnitGate``.
     package var gate: [String]
     /// For a supervised K3s. A unit has its own environment file.
     package var proxy = ProxyVariables()
@@ -53,23 +53,23 @@ package struct K3sSettings: Sendable {
         proxy = ProxyVariables(environment: ProcessInfo.processInfo.environment)
     }
 
-    // What K3s itself keeps and where.
+    // The paths of K3s' own files.
 
     var dropInDirectory: String { configDirectory + "/config.yaml.d" }
     var dropIn: String { dropInDirectory + "/" + K3sPlan.dropInName }
     var mainConfiguration: String { configDirectory + "/config.yaml" }
     var kubeconfig: String { configDirectory + "/k3s.yaml" }
     var agentKubeconfig: String { dataDirectory + "/agent/kubelet.kubeconfig" }
-    /// The servers' authority as an agent keeps it.
+    /// An agent's copy of the server CA.
     var agentAuthority: String { dataDirectory + "/agent/server-ca.crt" }
     var serverDirectory: String { dataDirectory + "/server" }
-    /// Decides how `k3s server` starts: with it as the member it was, whatever it is told.
+    /// If this exists, `k3s server` starts as its previous member, regardless of its configuration.
     var writeAheadLog: String { serverDirectory + "/db/etcd/member/wal" }
     /// Each of these, if it exists, means that this machine must not bootstrap a cluster.
     package var datastorePaths: [String] { [writeAheadLog, sqlite] + foreignFiles }
 
     var sqlite: String { serverDirectory + "/db/state.db" }
-    /// Left by a member that others removed.
+    /// Exists after this member was removed from the cluster.
     var tombstone: String { serverDirectory + "/db/etcd/tombstone" }
     var authority: String { serverDirectory + "/tls/server-ca.crt" }
     var serverToken: String { serverDirectory + "/token" }
@@ -134,7 +134,7 @@ extension K3sSettings.Keeper {
 }
 
 extension K3sSettings {
-    /// Whoever keeps K3s' process here.
+    /// Returns the init system that manages the K3s process.
     func service(
         child: SupervisedService, directory: String, interrupt: Int32
     ) -> any InitSystem {

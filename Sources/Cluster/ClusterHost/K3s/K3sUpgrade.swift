@@ -124,7 +124,7 @@ package struct K3sUpgrade: Sendable {
 }
 
 extension ClusterExecutor {
-    /// Ends the datastore in an orderly way; the coordinator starts it again within seconds.
+    /// Stops the datastore gracefully. The coordinator restarts it within seconds.
     package func restart(reason: String) async {
         execute(.stop(reason: reason))
         await passQueue()

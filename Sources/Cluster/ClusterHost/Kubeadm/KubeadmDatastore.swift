@@ -7,7 +7,8 @@ extension Datastore {
     package static let kubeadm: Datastore = {
         var kind = DatastoreKind("kubeadm")
         kind.isKubernetes = true
-        // Kubernetes puts a Node's name into the label `kubernetes.io/hostname`, which takes 63.
+        // Kubernetes copies a Node's name to the label `kubernetes.io/hostname` (at most 63
+        // characters).
         kind.nameLimit = 63
         kind.serverPorts = [2379, 2380, 6443, 10250]
         kind.agentPorts = [10250]

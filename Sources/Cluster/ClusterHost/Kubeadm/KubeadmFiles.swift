@@ -1,5 +1,4 @@
-/// Where kubeadm, the kubelet and etcd keep their files. kubeadm cannot be told other places for
-/// most of them.
+/// The paths of the files of kubeadm, the kubelet and etcd. Most are not configurable in kubeadm.
 enum KubeadmFiles {
     /// The operator's kubeadm documents; optional.
     static let overrides: String = "/etc/edgevpn/kubeadm.yaml"

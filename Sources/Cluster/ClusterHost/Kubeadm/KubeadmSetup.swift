@@ -9,7 +9,7 @@ import NetAddress
 /// Every step can be repeated after a crash.
 struct KubeadmSetup {
     let setup: DatastoreSetup
-    /// The executor's.
+    /// The executor's directory.
     let directory: String
     /// Stops a running command when readable.
     let interrupt: Int32

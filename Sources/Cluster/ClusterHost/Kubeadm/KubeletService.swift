@@ -9,9 +9,9 @@ import MeshBase
 final class KubeletService: InitSystem {
     /// `nil` if systemd runs the kubelet.
     private let child: SupervisedService?
-    /// The executor's.
+    /// The executor's directory.
     private let directory: String
-    /// The mesh's.
+    /// The mesh interface.
     private let interface: String
 
     private static let unit: String = "kubelet.service"
@@ -100,7 +100,7 @@ final class KubeletService: InitSystem {
 }
 
 extension Workloads {
-    /// - Parameter directory: the executor's.
+    /// - Parameter directory: the executor's directory.
     static func kubeadm(directory: String, interface: String) -> Workloads {
         Workloads(
             containerdSocket: "/run/containerd/containerd.sock",

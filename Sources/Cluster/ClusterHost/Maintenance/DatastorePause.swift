@@ -1,19 +1,19 @@
 import ClusterPlan
 import MeshBase
 
-/// Present while this machine's datastore must not start with the data that is here: `cluster restore`
-/// is under way, or has put a snapshot in its place. It lies among what is set aside together with the
-/// data, so it ends with them.
+/// A marker file that keeps the datastore from starting with its current data, because `cluster
+/// restore` is in progress or has superseded that data. The file is in the cluster directory, so it
+/// is moved away together with the data.
 package struct DatastorePause: Hashable, Sendable {
     package enum Kind: String, Sendable {
-        /// Until the restore has ended in one way or the other.
+        /// Paused until the restore succeeds or fails.
         case held
-        /// For good: the machine joins anew.
+        /// Paused permanently. The machine must rejoin.
         case outdated
     }
 
     package var kind: Kind
-    /// For a person.
+    /// A human-readable reason.
     package var reason: String
 
     package init(_ kind: Kind, reason: String) {
@@ -27,7 +27,7 @@ package struct DatastorePause: Hashable, Sendable {
     package init?(in directory: String) {
         let path = DatastorePause.path(directory)
         guard fileExists(path) else { return nil }
-        // A file that cannot be read is no leave to start.
+        // Fail closed: an unreadable file still blocks the start.
         let lines = ((try? readText(path)) ?? "").split(separator: "\n", maxSplits: 1)
         kind = lines.first.flatMap { Kind(rawValue: String($0)) } ?? .held
         reason = lines.count > 1 ? lines[1].filter { $0 != "\n" } : "the datastore is paused"
@@ -42,8 +42,8 @@ package struct DatastorePause: Hashable, Sendable {
         removeFile(path(directory))
     }
 
-    /// In the place of a start that must not be: whatever an earlier life of the daemon left running
-    /// is stopped, and the coordinator learns why.
+    /// While paused, replaces a start command with one that stops any process left by an earlier
+    /// run of the daemon, and reports the reason to the coordinator.
     static func substitute(
         for letter: CommandMailbox.Letter, in directory: String,
         report: @escaping @Sendable (HostReport) -> Void
@@ -59,22 +59,22 @@ package struct DatastorePause: Hashable, Sendable {
 }
 
 extension ClusterExecutor {
-    /// Stops the datastore and keeps it stopped, also over restarts of the node. Returns when it has
-    /// ended.
+    /// Stops the datastore and keeps it stopped, even across node restarts. Returns once it has
+    /// exited.
     package func pause(_ pause: DatastorePause) async throws(HostFailure) {
         try pause.store(in: directory)
         execute(.stop(reason: pause.reason))
         await passQueue()
-        // The coordinator begins to start it again, and learns why that is not possible.
+        // The coordinator then attempts a restart, which fails with the reason for the pause.
         report(.exited(reason: pause.reason))
     }
 
-    /// Lets the datastore start again with the data that is here.
+    /// Allows the datastore to start again with its current data.
     package func resume() {
         DatastorePause.remove(from: directory)
     }
 
-    /// Returns when everything that was ordered before has been done.
+    /// Waits until all queued commands have finished.
     func passQueue() async {
         await withCheckedContinuation { continuation in
             post { continuation.resume() }

@@ -24,7 +24,8 @@ package protocol DatastoreRestore: Sendable {
     /// - Throws: why the restore must not begin.
     func check(snapshot: String?, allowsForeign: Bool) throws(HostFailure)
 
-    /// Whether the datastore accepts connections at `address`, whatever the mesh knows of that machine.
+    /// Whether the datastore accepts connections at `address`, regardless of that machine's mesh
+    /// status.
     func serves(_ address: IPAddress) -> Bool
 
     /// Whether the datastore on this machine responds to a read.
@@ -76,7 +77,7 @@ extension DatastoreRestore {
             cluster: cluster, number: number, restorer: restorer, secret: secret)
     }
 
-    /// Whether the owner of an order knows the servers' secret; any member can publish an order.
+    /// Whether an order's owner knows the servers' secret. Any member can publish an order.
     package func isOfServer(_ order: RestoreOrder, owner: NodeID) -> Bool {
         (try? proof(order.cluster, number: order.number, restorer: owner)) == order.proof
     }

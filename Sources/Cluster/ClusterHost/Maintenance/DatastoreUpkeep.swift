@@ -4,7 +4,8 @@ import Glibc
 import MeshBase
 import X509
 
-/// Looks at what will need an operator one day, and takes the snapshots of a plain etcd. Calls block.
+/// Reports datastore conditions that will need maintenance, and takes snapshots of a plain etcd.
+/// Calls block.
 package struct DatastoreUpkeep: Sendable {
     private let k3s: K3sSettings?
     /// `state-dir/cluster`
@@ -20,7 +21,7 @@ package struct DatastoreUpkeep: Sendable {
 
     private var record: HostRecord? { try? HostRecord(in: directory) }
 
-    /// - Returns: `nil` while this machine is no part of a certified cluster.
+    /// - Returns: `nil` while this machine is not part of a certified cluster.
     package func report() -> UpkeepReport? {
         guard let record, record.phase == .server || record.phase == .agent else { return nil }
         return k3s.map { report($0, record.role) } ?? etcdReport(record)
@@ -36,7 +37,7 @@ package struct DatastoreUpkeep: Sendable {
             let texts = ([k3s.mainConfiguration] + dropIns(k3s)).compactMap { try? readText($0) }
             let value = { (key: String) in K3sPlan.value(of: key, inFiles: texts) }
             report.takesSnapshots = value("etcd-disable-snapshots") != "true"
-            // Any schedule of the operator's; a month without a snapshot is none.
+            // Accept any custom schedule, but still report a month without a snapshot.
             if value("etcd-snapshot-schedule-cron") != nil { report.interval = 14 * 86_400 }
             let snapshots =
                 value("etcd-snapshot-dir") ?? k3s.serverDirectory + "/db/snapshots"
@@ -58,8 +59,8 @@ package struct DatastoreUpkeep: Sendable {
         return report
     }
 
-    /// Whether K3s has been an agent here for ten minutes without getting a single image: its own are
-    /// read from `agent/images`, fetched ones are in containerd's store.
+    /// Whether K3s' agent has run for ten minutes without any image. Bundled images are read from
+    /// `agent/images`, and pulled ones are in containerd's store.
     private func lacksImages(_ k3s: K3sSettings) -> Bool {
         let agent = k3s.dataDirectory + "/agent"
         guard let began = entry(agent + "/kubelet.kubeconfig")?.time,
@@ -75,7 +76,7 @@ package struct DatastoreUpkeep: Sendable {
             .map { k3s.dropInDirectory + "/" + $0 }
     }
 
-    /// Of the first certificate in a file: the others in it are authorities.
+    /// Returns the expiry of the first certificate in a file. The others are CAs.
     private func end(ofCertificate path: String) -> UInt64? {
         let mark = "-----END CERTIFICATE-----"
         guard let text = try? readText(path), let range = text.firstRange(of: mark),
@@ -84,7 +85,7 @@ package struct DatastoreUpkeep: Sendable {
         return UInt64(max(1, certificate.notValidAfter.timeIntervalSince1970))
     }
 
-    /// - Parameter program: a path, or a name in the usual directories.
+    /// - Parameter program: a path, or a name in the standard directories.
     package func version(of program: String) -> K3sVersion? {
         guard let path = locateProgram(program) else { return nil }
         let result = runCommand([path, "--version"], limit: 20_000, interrupt: -1)
@@ -93,7 +94,7 @@ package struct DatastoreUpkeep: Sendable {
 
     // MARK: - etcd
 
-    /// Beside the datastore's directory, so that snapshots stay when its data is set aside.
+    /// Outside the datastore's directory, so that snapshots stay when the data is moved away.
     private var snapshotDirectory: String { directory + ".snapshots" }
 
     private func etcdReport(_ record: HostRecord) -> UpkeepReport? {
@@ -104,7 +105,7 @@ package struct DatastoreUpkeep: Sendable {
         return report
     }
 
-    /// Takes a snapshot of a plain etcd when the last one is half a day old, and deletes the oldest.
+    /// Takes a snapshot of a plain etcd if the last one is 12 hours old, and prunes old snapshots.
     ///
     /// - Parameter now: seconds since 1970.
     package func takeSnapshot(at now: UInt64) throws(HostFailure) {
@@ -125,7 +126,7 @@ package struct DatastoreUpkeep: Sendable {
         }
     }
 
-    /// A snapshot that fills the disk would stop the datastore that it is for.
+    /// A snapshot that fills the disk would stop the datastore.
     private func checkSpace(for database: String) throws(HostFailure) {
         guard let size = fileSize(database), let free = freeSpace(in: snapshotDirectory) else {
             return
@@ -137,7 +138,7 @@ package struct DatastoreUpkeep: Sendable {
     }
 
     private func files(in directory: String) -> [SnapshotRetention.File] {
-        // Clients of etcd write into `NAME.part` first.
+        // etcd clients write to `NAME.part` first.
         directoryEntries(directory).filter { !$0.hasSuffix(".part") }
             .compactMap { entry("\(directory)/\($0)") }
     }

@@ -1,10 +1,10 @@
 import ClusterPlan
 import Synchronization
 
-/// Finds proof in the datastore's output that this machine's disk went back in time.
+/// Detects from the datastore's output that this machine's disk was rolled back.
 ///
-/// Only output of the current failure counts: a log can still hold the panic of a disk that has been
-/// replaced since.
+/// Only output of the current failure counts, because a log can still hold the panic from a disk
+/// that has since been replaced.
 final class RollbackDetector: Sendable {
     static let reason =
         "this member's data was rolled back, as by a restored backup or VM snapshot: its raft log "

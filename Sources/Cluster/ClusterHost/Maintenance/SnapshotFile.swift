@@ -8,7 +8,7 @@ struct SnapshotFile {
 
     private static let chunk = 1 << 20
     private static let checksum = 32
-    /// bbolt's smallest sector; a file of full sectors and 32 bytes ends with its checksum.
+    /// bbolt's smallest sector size. A snapshot with a checksum is whole sectors plus 32 bytes.
     private static let sector = 512
 
     /// Verifies the checksum and searches the database for text that identifies a cluster.
@@ -42,7 +42,7 @@ struct SnapshotFile {
     ) throws(HostFailure) -> (isWhole: Bool, hasSignature: Bool) {
         var hash = RunningSHA256()
         var hasSignature = false
-        // The end of the last chunk stays, so that nothing is missed between two.
+        // Keep the end of the previous chunk, to find a signature that spans two chunks.
         var kept: [UInt8] = []
         let overlap = signatures.map(\.count).max() ?? 0
         var left = size - SnapshotFile.checksum

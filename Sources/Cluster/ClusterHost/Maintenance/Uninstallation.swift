@@ -1,11 +1,11 @@
 import ClusterPlan
 import Glibc
 
-/// Takes back what nodes wrote into the system so that K3s asks them before it starts: with the program
-/// gone, it would never start again.
+/// Removes the start gates that nodes installed. Without the binary, a gated K3s would never start
+/// again.
 ///
 /// - Parameters:
-///   - root: the system's root without a slash at its end; empty for the running one.
+///   - root: the system's root without a trailing slash; empty for the running system.
 ///   - k3sConfiguration: K3s' configuration directory in that system.
 /// - Returns: the files that were changed or removed.
 package func removeStartGates(root: String, k3sConfiguration: String) -> [String] {
@@ -24,7 +24,7 @@ package func removeStartGates(root: String, k3sConfiguration: String) -> [String
     files = files.filter(fileExists)
     for file in files {
         removeFile(file)
-        // Others' drop-ins keep it.
+        // Fails harmlessly if the directory has other drop-ins.
         rmdir(parentDirectory(file))
     }
     files += OpenRCFiles.removeGeneratedServices(root: root)
@@ -36,10 +36,10 @@ package func removeStartGates(root: String, k3sConfiguration: String) -> [String
     return files + marked.filter { (try? MarkedLines.remove(from: $0)) == true }
 }
 
-/// Stops the datastore that goes on without the node that started it; its data stays.
+/// Stops a datastore that outlived its node, and keeps its data.
 ///
-/// - Parameter stateDirectory: the node's.
-/// - Returns: whether one ran.
+/// - Parameter stateDirectory: the node's state directory.
+/// - Returns: whether a datastore was running.
 package func stopDatastore(stateDirectory: String) -> Bool {
     let paths = HostPaths(directory: stateDirectory + "/cluster")
     let service = SupervisedService(supervisor: [], processFile: paths.process) { _ in }

@@ -1,5 +1,5 @@
-/// Runs what blocks for long on a thread of its own, which lives until it is done: programs that are
-/// started meanwhile end with the thread that started them.
+/// Runs a long blocking operation on a dedicated thread. The thread lives until the operation
+/// finishes, because child processes are killed when the thread that started them exits.
 package func runBlocking<Value: Sendable>(
     _ body: @escaping @Sendable () throws(HostFailure) -> Value
 ) async throws(HostFailure) -> Value {

@@ -1,9 +1,9 @@
 import CProcess
 import Glibc
 
-/// What a finished command printed and how it ended.
+/// The output and exit status of a finished command.
 struct CommandOutput: Sendable {
-    /// The exit code; 128 + the signal's number when a signal ended it; negative errno when it
+    /// The exit code, 128 + the signal number if the command was killed, or a negative errno if it
     /// could not be run.
     var status: Int
     var output: String
@@ -13,10 +13,10 @@ struct CommandOutput: Sendable {
 
     var succeeded: Bool { status == 0 && !wasInterrupted && !timedOut }
 
-    /// Whether the program was there and came to its own end, good or bad.
+    /// Whether the command was executed and exited by itself, successfully or not.
     var hasEnded: Bool { (0..<126).contains(status) && !wasInterrupted && !timedOut }
 
-    /// The last line of the error text, without the structured log lines that etcdctl prints.
+    /// The last line of stderr, ignoring etcdctl's structured log lines.
     var problem: String {
         if wasInterrupted { return "interrupted" }
         if timedOut { return "timed out" }
@@ -25,18 +25,19 @@ struct CommandOutput: Sendable {
     }
 }
 
-/// The environment of every child: nothing of the daemon's own, which may hold the token.
+/// The base environment of every child. The daemon's environment may contain the token, so it is
+/// not inherited.
 private let childEnvironment = ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]
 
-/// 4,096 agents of at most 160 bytes each.
+/// Enough to list 4,096 agents of at most 160 bytes each.
 private let outputLimit = 1 << 20
 private let errorLimit = 1 << 14
 
-/// Runs a program to its end. Arguments carry no secrets: they are visible to every user.
+/// Runs a command to completion. Never pass secrets as arguments, which are visible to every user.
 ///
 /// - Parameters:
-///   - limit: how long it may take, in milliseconds.
-///   - interrupt: a descriptor that kills the program when it becomes readable.
+///   - limit: the timeout in milliseconds.
+///   - interrupt: a descriptor that kills the command when it becomes readable.
 func runCommand(
     _ arguments: [String], environment: [String] = [], limit: Int, interrupt: Int32
 ) -> CommandOutput {
@@ -69,10 +70,10 @@ func startBound(_ arguments: [String], control: Int32) -> pid_t {
     }
 }
 
-/// Runs the supervisor's loop in the process that ``startBound(_:control:)`` made.
+/// Runs the supervisor loop in the process that ``startBound(_:control:)`` created, and returns the
+/// exit code.
 ///
-/// The command's `main` calls it before it does anything else when its first argument is
-/// ``supervisorArgument``; the result is the exit code.
+/// `main` calls this before anything else if the first argument is ``supervisorArgument``.
 ///
 ///     internal-supervise PARENT DEADLINE LOG PROGRAM [ARGUMENT ...]
 package func superviseDatastore(_ arguments: [String]) -> Int32 {
@@ -88,7 +89,7 @@ package func superviseDatastore(_ arguments: [String]) -> Int32 {
     }
 }
 
-/// The size of the message with a datastore's variables. `NO_PROXY` can list many networks.
+/// The maximum size of the environment message. `NO_PROXY` can list many networks.
 let environmentLimit = 1 << 16
 
 /// Reads the variables that ``SupervisedService`` queued on the control socket before the start.
@@ -102,10 +103,10 @@ private func receiveEnvironment() -> [String] {
         .map { String(decoding: $0, as: UTF8.self) }
 }
 
-/// The first argument that makes the command a supervisor.
+/// The first argument that makes the binary run as a supervisor.
 package let supervisorArgument = "internal-supervise"
 
-/// Lends a null-terminated array of C strings.
+/// Calls `body` with a null-terminated array of C strings.
 private func withCStrings<Result>(
     _ strings: [String], _ body: (UnsafePointer<UnsafeMutablePointer<CChar>?>) -> Result
 ) -> Result {
@@ -115,12 +116,13 @@ private func withCStrings<Result>(
     return body(pointers)
 }
 
-/// The absolute path of a program: as given when it has a slash, else from the usual directories.
+/// Returns the path of an executable. A name without a slash is searched in the standard
+/// directories.
 package func locateProgram(_ name: String) -> String? {
     places(of: name).first { access($0, X_OK) == 0 }
 }
 
-/// A file that is where the program should be, and may not be executed.
+/// Returns the path of a file that matches `name` but is not executable.
 package func locateUnexecutable(_ name: String) -> String? {
     places(of: name).first { place in
         var found = stat()

@@ -1,15 +1,15 @@
 import CProcess
 import FoundationEssentials
 
-/// When this program was built, to the day, in seconds since 1970.
+/// The day before this binary was built, in Unix time.
 package var buildTime: Int64 { cprocess_build_time() }
 
-/// Why certificates that are made now would be worth nothing once the clock is set, if so. Machines
-/// without a battery say 1970 until they have asked a time server.
+/// Returns an error message if the clock is so far behind that new certificates would expire once
+/// it is corrected. A machine without an RTC battery reports 1970 until it has synchronized.
 ///
 /// - Parameters:
-///   - now: what the clock says, in seconds since 1970.
-///   - built: when this program was built, which is in the past; ``buildTime``.
+///   - now: the system clock, in Unix time.
+///   - built: a time known to be in the past; see ``buildTime``.
 package func clockProblem(now: Int64, built: Int64) -> String? {
     guard now < built else { return nil }
     let days = [now, built].map { seconds in

@@ -6,7 +6,7 @@ func errnoText(_ code: Int32) -> String {
     String(cString: strerror(code))
 }
 
-/// Replaces `path` by a file that only the owner reads, durable before the call returns.
+/// Atomically replaces `path` with a file of mode 0600, and syncs it before returning.
 func writeFile(_ path: String, _ bytes: [UInt8]) throws(HostFailure) {
     let draft = path + ".new"
     let descriptor = open(draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
@@ -28,9 +28,9 @@ func writeFile(_ path: String, _ bytes: [UInt8]) throws(HostFailure) {
     try syncDirectory(parentDirectory(path))
 }
 
-/// Gives a file that only its owner reads these bytes, unless it has them; directories above it are made.
+/// Writes a file of mode 0600 unless it already has this content. Creates parent directories.
 ///
-/// - Returns: whether it changed.
+/// - Returns: whether the file changed.
 @discardableResult
 package func updateFile(_ path: String, _ bytes: [UInt8]) throws(HostFailure) -> Bool {
     if fileExists(path), try readFile(path) == bytes { return false }
@@ -39,7 +39,7 @@ package func updateFile(_ path: String, _ bytes: [UInt8]) throws(HostFailure) ->
     return true
 }
 
-/// The bytes of a small file; refuses more than `limit`.
+/// Reads a small file. Throws if it is larger than `limit` bytes.
 func readFile(_ path: String, limit: Int = 1 << 16) throws(HostFailure) -> [UInt8] {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw HostFailure("open \(path): \(errnoText(errno))") }
@@ -72,7 +72,7 @@ func modificationTime(_ path: String) -> Int {
     return stat(path, &file) == 0 ? Int(file.st_mtim.tv_sec) : 0
 }
 
-/// Makes a directory that only the owner enters; an existing one is tightened.
+/// Creates a directory with mode 0700, or sets that mode on an existing one.
 func makeDirectory(_ path: String) throws(HostFailure) {
     if mkdir(path, 0o700) != 0, errno != EEXIST {
         throw HostFailure("mkdir \(path): \(errnoText(errno))")
@@ -82,12 +82,12 @@ func makeDirectory(_ path: String) throws(HostFailure) {
     }
 }
 
-/// Removes a file if it is there.
+/// Removes a file if it exists.
 func removeFile(_ path: String) {
     unlink(path)
 }
 
-/// Makes a directory and those above it, 0755 unless they exist.
+/// Creates a directory and its missing parents with mode 0755.
 func makeDirectories(_ path: String) throws(HostFailure) {
     var current = ""
     for part in path.split(separator: "/") {
@@ -98,7 +98,7 @@ func makeDirectories(_ path: String) throws(HostFailure) {
     }
 }
 
-/// The names in a directory, sorted; none when it cannot be read.
+/// Returns the sorted names in a directory, or none if it cannot be read.
 package func directoryEntries(_ path: String) -> [String] {
     guard let handle = opendir(path) else { return [] }
     defer { closedir(handle) }
@@ -112,7 +112,7 @@ package func directoryEntries(_ path: String) -> [String] {
     return names.sorted()
 }
 
-/// Whether something at `address` takes a TCP connection within a second.
+/// Whether `address` accepts a TCP connection within a second.
 func answers(_ address: IPAddress, port: UInt16) -> Bool {
     guard address.isIPv4 else { return false }
     let descriptor = socket(
@@ -140,9 +140,9 @@ func answers(_ address: IPAddress, port: UInt16) -> Bool {
     return problem == 0
 }
 
-/// Renames `path` out of the way; `suffix` gets a number when the name is taken.
+/// Renames `path` by appending `suffix`, plus a number if that name is taken.
 ///
-/// - Returns: its new name; `nil` where there is nothing.
+/// - Returns: the new path, or `nil` if `path` does not exist.
 @discardableResult
 func moveAside(_ path: String, suffix: String) throws(HostFailure) -> String? {
     guard fileExists(path) else { return nil }

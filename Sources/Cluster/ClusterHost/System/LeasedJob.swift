@@ -2,29 +2,28 @@ import CProcess
 import Glibc
 import MeshBase
 
-/// A command that runs under a lease: it and its process group end before the lease can pass to
-/// another machine, also when this process is killed or stopped. A keeper process of its own sees
-/// to it (job.c).
+/// A command that runs under a lease. A watchdog process (job.c) kills its process group before the
+/// lease can pass to another machine, even if this process is killed or stopped.
 package final class LeasedJob {
     private let keeper: pid_t
     private let control: Int32
     private var end: End?
 
     package enum End: Hashable, Sendable {
-        /// By itself or because it was told to: its exit code, or 128 and the signal that ended it.
+        /// The job exited by itself or on request, with this exit code or 128 + the signal number.
         case ended(Int32)
-        /// The lease ended first, and the job was told so; what it did then counts for nothing. Or
-        /// its keeper was killed, and nobody knows.
+        /// The job was signaled because the lease was expiring, so its exit code is meaningless.
+        /// Also used if the watchdog was killed and the outcome is unknown.
         case lost
     }
 
-    /// Starts a command of the user's.
+    /// Starts a user's command.
     ///
     /// - Parameters:
     ///   - arguments: the program, searched in PATH, and its arguments.
     ///   - environment: `NAME=value` each.
-    ///   - deadline: when the work has ended at the latest.
-    /// - Throws: the errno of what could not be done.
+    ///   - deadline: when the job is killed.
+    /// - Throws: the errno of the call that failed.
     package init(
         _ arguments: [String], environment: [String], deadline: BootInstant
     ) throws(LeasedJobFailure) {
@@ -48,7 +47,7 @@ package final class LeasedJob {
 
     deinit { close(control) }
 
-    /// How the job ended; `nil` while it runs.
+    /// Returns the job's outcome, or `nil` while it is running.
     package func hasEnded() -> End? {
         if end == nil {
             let code = cprocess_collect(keeper)
@@ -57,7 +56,7 @@ package final class LeasedJob {
         return end
     }
 
-    /// The kind of the last message, of a keeper that is gone.
+    /// The type of the last message from the watchdog, which has exited.
     private var wordOfKeeper: Int {
         var message = [UInt8](repeating: 0, count: 9)
         let count = cprocess_receive(control, &message, message.count, Int32(MSG_DONTWAIT))
@@ -68,7 +67,7 @@ package final class LeasedJob {
         tell("D", deadline.nanoseconds)
     }
 
-    /// SIGTERM to the job and its process group.
+    /// Sends SIGTERM to the job's process group.
     package func terminate() { tell("T", 0) }
 
     package func kill() { tell("K", 0) }
@@ -78,7 +77,7 @@ package final class LeasedJob {
         for shift in stride(from: 0, to: 64, by: 8) {
             message.append(UInt8(truncatingIfNeeded: number >> UInt64(shift)))
         }
-        // A keeper that is gone has ended the job.
+        // Ignore errors: if the watchdog is gone, so is the job.
         _ = send(control, message, message.count, Int32(MSG_NOSIGNAL))
     }
 }
@@ -88,10 +87,10 @@ package struct LeasedJobFailure: Error, CustomStringConvertible {
     package var description: String { String(cString: strerror(number)) }
 }
 
-/// Signals that ask a command to end, noted instead of obeyed.
+/// Records SIGTERM, SIGINT and SIGHUP instead of letting them terminate the process.
 package enum EndingSignals {
     package static func catchThem() { cprocess_catch_ending() }
-    /// The last one; `nil` while there was none.
+    /// The last signal received, or `nil`.
     package static var last: Int32? {
         let number = cprocess_ending()
         return number == 0 ? nil : number

@@ -1,10 +1,10 @@
-/// Lines of this program at the end of an operator's file, between marks: the rest stays as it is.
+/// Manages a marked block of lines at the end of an operator's file, and leaves the rest unchanged.
 enum MarkedLines {
     static let mark = "# edgevpn-swift:"
     private static let begin = "\(mark) begin (changes here are lost)"
     private static let end = "\(mark) end"
 
-    /// - Returns: the text with `own` in the place of what stood between the marks.
+    /// - Returns: the text with the marked block replaced by `own`.
     static func text(_ known: String, with own: [String]) -> String {
         var lines: [Substring] = []
         var isOurs = false
@@ -18,9 +18,9 @@ enum MarkedLines {
         return own.isEmpty ? kept : kept + ([begin] + own + [end]).map { $0 + "\n" }.joined()
     }
 
-    /// Takes this program's lines out of a file, which goes when nothing else is in it.
+    /// Removes the marked block from a file, and deletes the file if nothing else is in it.
     ///
-    /// - Returns: whether there were any.
+    /// - Returns: whether the file had a marked block.
     static func remove(from path: String) throws(HostFailure) -> Bool {
         guard fileExists(path) else { return false }
         let known = try readText(path)

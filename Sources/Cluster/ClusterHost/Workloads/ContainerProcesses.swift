@@ -91,7 +91,7 @@ struct ContainerProcesses {
         return found
     }
 
-    /// All processes but zombies.
+    /// Returns all processes except zombies.
     private static func processes() -> [Process] {
         directoryEntries("/proc").compactMap { name in
             guard let id = pid_t(name), let status = try? readFile("/proc/\(id)/stat", limit: 2048),

@@ -11,7 +11,7 @@ package struct Workloads: Sendable {
     package var containerdSocket: String
     /// Everything that is mounted below these directories is unmounted.
     package var mountRoots: [String]
-    /// The network devices to remove. The ports of a bridge are removed with it.
+    /// The network interfaces to remove. The ports of a bridge are removed with it.
     package var devices: [String]
     /// The name of the pods' CNI network.
     package var cniNetwork: String
