@@ -25,7 +25,7 @@ struct CertificateTests {
             meshID: meshID, delegation: delegation ?? self.delegation(), issuerKey: issuer)
     }
 
-    @Test("What was issued verifies, and survives its encoding")
+    @Test("An issued certificate verifies and round-trips through its encoding")
     func roundTrip() throws {
         let issued = try certificate([.member, .voter])
         let bytes = issued.encode()
@@ -35,7 +35,7 @@ struct CertificateTests {
         try decoded.verify(meshID: meshID, root: root.publicKey)
     }
 
-    @Test("Every single flipped bit is noticed")
+    @Test("A certificate with any single bit flipped is rejected")
     func flippedBits() throws {
         let bytes = try certificate().encode()
         for index in bytes.indices {
@@ -50,7 +50,7 @@ struct CertificateTests {
         }
     }
 
-    @Test("Short and long encodings are refused")
+    @Test("Truncated and overlong certificates are rejected")
     func lengths() throws {
         let bytes = try certificate().encode()
         for count in 0..<bytes.count {
@@ -63,7 +63,7 @@ struct CertificateTests {
         }
     }
 
-    @Test("Another mesh and another root do not accept it")
+    @Test("A certificate is invalid for another mesh or admin key")
     func foreignMesh() throws {
         let issued = try certificate()
         #expect(throws: CertificateProblem.delegation) {
@@ -75,7 +75,7 @@ struct CertificateTests {
         #expect(!delegation().isValid(meshID: meshID.reversed(), root: root.publicKey))
     }
 
-    @Test("An issuer of members cannot make a voter, and only the issuer issues")
+    @Test("Issuing fails for roles that are not delegated or with the wrong issuer key")
     func roles() throws {
         #expect(throws: CertificateProblem.roles) {
             try certificate(.voter, under: delegation(.member))
@@ -88,7 +88,7 @@ struct CertificateTests {
         }
     }
 
-    @Test("A voter's certificate spliced onto a member issuer's delegation is refused")
+    @Test("A voter certificate spliced onto a member issuer's delegation is rejected")
     func splicedDelegation() throws {
         var bytes = try certificate(.voter).encode()
         var writer = ByteWriter()
@@ -101,7 +101,7 @@ struct CertificateTests {
         }
     }
 
-    @Test("Revocation by node and serial, by issuer, by epoch")
+    @Test("A certificate can be revoked by node and serial, by issuer or by epoch")
     func revocation() throws {
         let issued = try certificate()
         func verify(_ list: RevocationList) throws {

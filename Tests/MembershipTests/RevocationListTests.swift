@@ -2,9 +2,9 @@ import Membership
 import MeshBase
 import Testing
 
-@Suite("What the root takes back")
+@Suite("Revocation lists")
 struct RevocationListTests {
-    @Test("A list survives its encoding, and lists add up")
+    @Test("A revocation list round-trips through its encoding and merges with another")
     func coding() throws {
         var generator = SeededGenerator(seed: 4)
         var list = RevocationList()
@@ -21,7 +21,7 @@ struct RevocationListTests {
         #expect(other == list)
     }
 
-    @Test("Damaged lists are refused, and none traps")
+    @Test("Truncated or unsorted revocation lists are rejected without a crash")
     func damage() throws {
         var generator = SeededGenerator(seed: 5)
         var list = RevocationList()
@@ -32,7 +32,7 @@ struct RevocationListTests {
                 _ = try RevocationList(decoding: Array(bytes.prefix(count)))
             }
         }
-        // Who knows a part of what was taken back honours that part.
+        // Trailing bytes are ignored, so the known revocations still apply.
         #expect(try RevocationList(decoding: bytes + [7]) == list)
         let swapped = Array(bytes[0..<3] + bytes[43..<83] + bytes[3..<43] + bytes[83...])
         #expect(throws: DecodingFailure.self) { _ = try RevocationList(decoding: swapped) }

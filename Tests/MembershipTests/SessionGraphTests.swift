@@ -3,8 +3,8 @@ import Membership
 import MeshBase
 import Testing
 
-/// The two ways to ask who is next to whom on the ring agree.
-@Test(arguments: 2...12) func neighboursOnTheRing(members: Int) {
+@Test("Both ring neighbor functions agree for every pair of members", arguments: 2...12)
+func neighboursOnTheRing(members: Int) {
     var random = SeededGenerator(seed: UInt64(members))
     let ids = (0..<members).map { _ in NodeID(random.bytes32()) }.sorted()
     for own in ids {

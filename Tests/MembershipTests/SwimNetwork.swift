@@ -1,7 +1,8 @@
 import MeshBase
 import Membership
 
-/// A mesh of ``SwimInstance`` values over a virtual network: 20 ms one way plus jitter, and loss.
+/// A mesh of ``SwimInstance`` values on a virtual network with 20 ms one-way delay, jitter and
+/// loss.
 struct SwimNetwork {
     struct Packet {
         let due: BootInstant
@@ -24,7 +25,7 @@ struct SwimNetwork {
     var now = BootInstant(nanoseconds: 1_000_000_000)
     var random: SeededGenerator
     var loss = 0.0
-    /// Pairs of groups cannot talk; one group means no partition.
+    /// Each node's partition. Nodes in different groups cannot communicate.
     var group: [Int]
     /// Two nodes whose link is dead in both directions.
     var cut: [Int] = []
@@ -136,7 +137,7 @@ struct SwimNetwork {
     }
 }
 
-/// What a failed expectation prints: the last news of everybody.
+/// Prints the most recent state changes when an expectation fails.
 extension SwimNetwork: CustomStringConvertible, CustomReflectable {
     var description: String {
         let news = changes.suffix(40).map {

@@ -6,7 +6,7 @@ import Testing
 struct SwimRulesTests {
     let start = BootInstant(nanoseconds: 1_000_000_000)
 
-    /// A node with `count` admitted members, all heard from at the start.
+    /// Returns a node with `count` admitted members, all seen at the start.
     func instance(count: UInt64, incarnation: UInt32 = 0) -> SwimInstance {
         var swim = SwimInstance(local: node(0), incarnation: incarnation, at: start)
         var actions: [SwimAction] = []
@@ -27,7 +27,7 @@ struct SwimRulesTests {
         return fingerprint.value
     }
 
-    /// A gossip by hand: state, subject, incarnation, accuser of a suspicion.
+    /// Encodes a gossip message. Only a suspect rumor has an accuser.
     func gossip(
         incarnation: UInt32 = 0,
         _ rumors: [(state: UInt8, subject: NodeID, incarnation: UInt32, accuser: NodeID?)]
@@ -45,7 +45,7 @@ struct SwimRulesTests {
         return writer.bytes
     }
 
-    @Test("Random and damaged bytes change nothing")
+    @Test("Malformed random messages do not change the state")
     func hostileBytes() {
         var swim = instance(count: 5)
         let before = fingerprint(swim)
@@ -68,7 +68,7 @@ struct SwimRulesTests {
         #expect(malformed > 4_000)
     }
 
-    @Test("Every cut of a message is malformed")
+    @Test("Every truncation of a message is malformed")
     func truncated() {
         let whole = gossip([(2, node(2), 7, node(3)), (1, node(4), 9, nil)])
         for count in 0..<whole.count {
@@ -84,7 +84,7 @@ struct SwimRulesTests {
         }
     }
 
-    @Test("Strangers are not heard, and rumors about strangers are ignored")
+    @Test("Messages from and rumors about unadmitted nodes are ignored")
     func strangers() {
         var swim = instance(count: 3)
         let before = fingerprint(swim)
@@ -99,7 +99,7 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(98)) == nil)
     }
 
-    @Test("Incarnation first, then alive < suspect < dead < left")
+    @Test("Rumors rank by incarnation, then by alive < suspect < dead < left")
     func precedence() {
         let later = start + .seconds(30)
         let order: [(state: UInt8, incarnation: UInt32, result: MemberState)] = [
@@ -117,7 +117,7 @@ struct SwimRulesTests {
         }
     }
 
-    @Test("Own ears beat hearsay: the accused is told instead of condemned")
+    @Test("A death rumor about a member seen just now is sent to it instead of applied")
     func freshEvidence() {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
@@ -130,7 +130,7 @@ struct SwimRulesTests {
         #expect(told)
     }
 
-    @Test("A node refutes what is said about it with a higher incarnation")
+    @Test("A node refutes a rumor about itself with a higher incarnation")
     func refutation() {
         var swim = instance(count: 5)
         var random = SeededGenerator(seed: 1)
@@ -154,7 +154,7 @@ struct SwimRulesTests {
         #expect(swim.localHealth == 1, "being suspected speaks against the own timing")
     }
 
-    @Test("A message begins with what its receiver must refute")
+    @Test("A message starts with the rumor that its receiver must refute")
     func buddy() {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
@@ -170,7 +170,7 @@ struct SwimRulesTests {
         #expect(Array(answer[10..<43]) == [4] + accused.bytes.bytes)
     }
 
-    @Test("Incarnations far ahead are believed by nobody", arguments: [UInt8(1), 3, 4])
+    @Test("Rumors with incarnations far ahead are ignored", arguments: [UInt8(1), 3, 4])
     func farAhead(state: UInt8) {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
@@ -182,24 +182,24 @@ struct SwimRulesTests {
             swim.receive(bytes, from: node(1), at: later, into: &actions)
         }
         #expect(swim.state(of: node(3)) == .alive)
-        // What is true is still heard.
+        // A plausible rumor is still applied.
         swim.receive(gossip([(3, node(3), 0, nil)]), from: node(1), at: later, into: &actions)
         #expect(swim.state(of: node(3)) == .dead)
         #expect(ownIncarnation(&swim, at: later) == 0)
-        // The member itself may count from anywhere.
+        // The member itself may report any incarnation.
         swim.receive(
             gossip(incarnation: 1 << 30, []), from: node(3), at: later, into: &actions)
         #expect(swim.state(of: node(3)) == .alive)
     }
 
-    @Test("There is no last incarnation that cannot be refuted")
+    @Test("The maximum incarnation can be refuted by wrapping around")
     func noLastIncarnation() {
         var swim = instance(count: 5, incarnation: .max)
         var actions: [SwimAction] = []
         swim.receive(gossip([(3, node(0), .max, nil)]), from: node(1), at: start, into: &actions)
         #expect(ownIncarnation(&swim, at: start) == 0)
         let later = start + .seconds(60)
-        // The member itself may count from anywhere, and here it counts from the end.
+        // The member itself may report any incarnation, here the maximum.
         for incarnation in [1 << 31, UInt32.max] {
             swim.receive(
                 gossip(incarnation: incarnation, []), from: node(2), at: start, into: &actions)
@@ -210,7 +210,7 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(2)) == .alive)
     }
 
-    /// What a node says of itself in the answer to a ping.
+    /// Returns the incarnation in the node's response to a ping.
     func ownIncarnation(_ swim: inout SwimInstance, at now: BootInstant) -> UInt32? {
         var actions: [SwimAction] = []
         let ping: [UInt8] = [1] + [0, 0, 0, 0] + [0, 0, 0, 9] + [0]
@@ -219,7 +219,7 @@ struct SwimRulesTests {
         return answer[1..<5].reduce(0) { $0 << 8 | UInt32($1) }
     }
 
-    @Test("Nobody says good-bye for a member that was heard lately")
+    @Test("A secondhand departure of a recently seen member is verified first")
     func foreignGoodbye() {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
@@ -232,7 +232,7 @@ struct SwimRulesTests {
             if case .send(let target, _) = action { target == node(2) } else { false }
         }
         #expect(told, "it can refute what is said")
-        // It answers in time, or does not.
+        // The member either responds in time or does not.
         for answers in [true, false] {
             var waiting = swim
             if answers {
@@ -241,7 +241,7 @@ struct SwimRulesTests {
             waiting.timeout(at: start + .milliseconds(8_600), random: &random, into: &actions)
             #expect(waiting.state(of: node(2)) == (answers ? .alive : .left))
         }
-        // A neighbour passes on what it heard of a member that is silent.
+        // A secondhand departure of a long-idle member is applied at once.
         var silent = swim
         silent.receive(goodbye, from: node(1), at: start + .seconds(11), into: &actions)
         #expect(silent.state(of: node(2)) == .left)
@@ -249,7 +249,7 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(2)) == .left, "it says so itself")
     }
 
-    @Test("A member that was heard lately is suspected before it is dead")
+    @Test("A recently seen member is suspected before it is declared dead")
     func foreignDeath() {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
@@ -265,7 +265,7 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(2)) == .alive)
     }
 
-    @Test("Packets under way when a member leaves do not bring it back, later ones do")
+    @Test("Packets in flight do not revive a member that left, but later packets do")
     func leaveGrace() {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
@@ -276,7 +276,7 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(2)) == .alive)
     }
 
-    @Test("A member that restarts is back with its new session")
+    @Test("A restarted member becomes alive again with its new session")
     func restart() throws {
         var swim = instance(count: 1)
         var restarted = SwimInstance(local: node(1), incarnation: 0, at: start)
@@ -293,7 +293,7 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(1)) == .alive)
     }
 
-    /// The one message that an input sets off.
+    /// Returns the single message that an input triggers.
     private func onlyMessage(_ input: (inout [SwimAction]) -> Void) throws -> [UInt8] {
         var actions: [SwimAction] = []
         input(&actions)
@@ -304,10 +304,10 @@ struct SwimRulesTests {
         return messages[0]
     }
 
-    @Test("Independent accusers shorten a suspicion, one accuser repeating itself does not")
+    @Test("Independent accusers shorten a suspicion, but repeated accusations do not")
     func accusers() {
-        // At 21 members: 4 * log10(22) = 5.37 s at the least, six times that at the most, and
-        // two confirmations lead from one to the other.
+        // With 21 members the minimum is 4 * log10(22) = 5.37 s and the maximum is six times that.
+        // Two confirmations reduce the timeout to the minimum.
         let now = start + .seconds(30)
         func death(_ accusers: [UInt64]) -> Duration? {
             var swim = instance(count: 21)
@@ -324,7 +324,7 @@ struct SwimRulesTests {
                     swim.heard(from: node(UInt64(other)), at: clock, into: &actions)
                 }
                 swim.heard(from: node(1), at: clock, into: &actions)
-                // The own probe would be an accuser too.
+                // This node's own probe would count as an accuser too.
                 swim.setProbeTargets([])
                 swim.timeout(at: clock, random: &random, into: &actions)
             }
@@ -339,7 +339,7 @@ struct SwimRulesTests {
         #expect((alone ?? .zero) > (three ?? .seconds(99)))
     }
 
-    @Test("Whoever was suspended itself restarts its suspicions instead of ending them")
+    @Test("A node that was suspended restarts its suspicions instead of expiring them")
     func stall() {
         var swim = instance(count: 5)
         var actions: [SwimAction] = []
@@ -354,7 +354,7 @@ struct SwimRulesTests {
         #expect(swim.state(of: node(2)) == .alive)
     }
 
-    @Test("An expelled member is unknown at once")
+    @Test("An expelled member is removed from the table immediately")
     func expel() {
         var swim = instance(count: 3)
         swim.expel(node(2))
@@ -362,7 +362,7 @@ struct SwimRulesTests {
         #expect(swim.table.map(\.node) == [node(1), node(3)].sorted())
     }
 
-    @Test("The table is bounded")
+    @Test("The member table is limited to 4,096 entries")
     func bounded() {
         var swim = SwimInstance(local: node(0), at: start)
         var admitted = 0

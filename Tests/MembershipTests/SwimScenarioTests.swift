@@ -4,7 +4,7 @@ import Testing
 
 @Suite("SWIM scenarios")
 struct SwimScenarioTests {
-    @Test("Twenty nodes mark a dead one within 15 s", arguments: 1...10)
+    @Test("A mesh of 20 nodes detects a dead node within 15 s", arguments: 1...10)
     func deadWithinBound(seed: UInt64) {
         var network = SwimNetwork(count: 20, seed: seed)
         network.run(for: .seconds(20))
@@ -19,7 +19,7 @@ struct SwimScenarioTests {
         #expect(network.longest <= 512)
     }
 
-    @Test("With 20 % loss a dead node is still marked, and no living one", arguments: 1...4)
+    @Test("At 20% loss, only the dead node is declared dead", arguments: 1...4)
     func deadUnderLoss(seed: UInt64) {
         var network = SwimNetwork(count: 20, seed: seed)
         network.loss = 0.2
@@ -31,7 +31,7 @@ struct SwimScenarioTests {
         #expect(network.changes.allSatisfy { $0.state != .dead || $0.subject == 3 })
     }
 
-    @Test("No false death at 20 % loss in ten minutes", arguments: [2, 5, 20])
+    @Test("At 20% loss, no live node is declared dead in ten minutes", arguments: [2, 5, 20])
     func noFalsePositive(count: Int) {
         var network = SwimNetwork(count: count, seed: 77)
         network.loss = 0.2
@@ -41,7 +41,8 @@ struct SwimScenarioTests {
         #expect(network.changes.contains { $0.state == .suspect }, "the loss was felt")
     }
 
-    @Test("Everybody knows within 2 s who left, and nobody calls it dead", arguments: 1...5)
+    @Test(
+        "A departure reaches all nodes within 2 s and is not reported as a death", arguments: 1...5)
     func leave(seed: UInt64) {
         var network = SwimNetwork(count: 20, seed: seed)
         network.run(for: .seconds(5))
@@ -57,7 +58,7 @@ struct SwimScenarioTests {
         #expect(!network.changes.contains { $0.state == .dead })
     }
 
-    @Test("A node that left or died comes back under its old name", arguments: [true, false])
+    @Test("A node that left or died can rejoin with the same ID", arguments: [true, false])
     func comeBack(politely: Bool) {
         var network = SwimNetwork(count: 12, seed: 5)
         network.run(for: .seconds(5))
@@ -86,7 +87,7 @@ struct SwimScenarioTests {
         }
     }
 
-    @Test("A stranger to everybody learns the whole table from one contact")
+    @Test("New nodes learn the whole member table from one contact")
     func firstContact() {
         var network = SwimNetwork(count: 15, seed: 8, acquainted: false)
         for node in 1..<15 {
@@ -101,7 +102,7 @@ struct SwimScenarioTests {
         }
     }
 
-    @Test("A newcomer to a quiet mesh of forty learns the whole table from passing messages")
+    @Test("A new node in an idle mesh of 40 learns the table from piggybacked rows")
     func quietMesh() {
         var network = SwimNetwork(count: 40, seed: 14)
         network.run(for: .seconds(20))
@@ -115,7 +116,7 @@ struct SwimScenarioTests {
         #expect(unseen.isEmpty)
     }
 
-    @Test("The halves of a partition find each other again")
+    @Test("Both sides of a partition reconnect after it heals")
     func partition() {
         var network = SwimNetwork(count: 10, seed: 6)
         network.run(for: .seconds(5))
@@ -129,16 +130,16 @@ struct SwimScenarioTests {
         for node in 0..<10 { #expect(network.everybody(0..<10, sees: node, as: .alive)) }
     }
 
-    @Test("One silent link is bridged by helpers: nobody is suspected")
+    @Test("Indirect probes prevent suspicion when one link is down")
     func indirectProbes() {
         var network = SwimNetwork(count: 5, seed: 3)
-        // Nodes 0 and 1 cannot talk; 2, 3 and 4 talk to both.
+        // Nodes 0 and 1 cannot reach each other. Nodes 2, 3 and 4 reach both.
         network.cut = [0, 1]
         network.run(for: .seconds(120))
         #expect(network.changes.isEmpty, "\(network.changes)")
     }
 
-    @Test("A suspended node does not bury its peers when it wakes")
+    @Test("A suspended node does not declare its peers dead when it resumes")
     func suspend() {
         var network = SwimNetwork(count: 6, seed: 4)
         network.run(for: .seconds(5))
@@ -152,7 +153,7 @@ struct SwimScenarioTests {
         #expect(network.everybody(0..<6, sees: 2, as: .alive))
     }
 
-    @Test("Peers that carry traffic are not probed at all")
+    @Test("Peers with recent traffic are not probed")
     func trafficIsProof() {
         var network = SwimNetwork(count: 3, seed: 2)
         network.run(for: .seconds(1))
@@ -169,7 +170,7 @@ struct SwimScenarioTests {
         #expect(network.sent - before < 10, "only what was under way at the start")
     }
 
-    @Test("An idle mesh stays below 1 kB/s and node")
+    @Test("An idle mesh sends less than 1 kB/s per node")
     func idleTraffic() {
         var network = SwimNetwork(count: 50, seed: 9)
         network.run(for: .seconds(30))

@@ -4,7 +4,7 @@ import NetAddress
 import Simulator
 import Testing
 
-/// Two machines that have never met, and every list of actions that they return.
+/// Two nodes that have never connected, and every action list that they return.
 private struct Pair {
     var nodes: [Node]
     var now: Now
@@ -26,14 +26,14 @@ private struct Pair {
             nodes[index].receive(input, at: now, into: &actions)
             lists.append(actions)
             for case .send(let datagram, let target) in actions where target == places[1 - index] {
-                // Packet threads would open these.
+                // Packet threads would decrypt these.
                 guard datagram.first != 4 else { continue }
                 waiting.insert((1 - index, .datagram(datagram, from: places[index])), at: 0)
             }
         }
     }
 
-    /// Tells one of them where the other is, and lets both work for a second.
+    /// Gives one node the other's address and runs both for a second.
     mutating func meet() {
         feed(.candidates([places[1]]), to: 0)
         for _ in 0..<20 {
@@ -43,11 +43,10 @@ private struct Pair {
     }
 }
 
-/// The order in which a node returns its actions is the order of their effects, whichever parts of the
-/// node they come from.
+/// A node returns actions in the order in which they must take effect, across all its components.
 @Suite("Order of actions")
 struct ActionOrderTests {
-    @Test("A handshake's timestamp is reserved before the handshake leaves")
+    @Test("A handshake's timestamp is reserved before the handshake is sent")
     func timestamp() throws {
         var pair = try Pair()
         pair.meet()
@@ -59,7 +58,7 @@ struct ActionOrderTests {
         #expect(try #require(reservation) < initiation)
     }
 
-    @Test("A session is in the forwarding table before the answer that makes it leaves")
+    @Test("A session is in the forwarding table before its handshake response is sent")
     func session() throws {
         var pair = try Pair()
         pair.meet()
@@ -74,7 +73,7 @@ struct ActionOrderTests {
         }
     }
 
-    @Test("An entry is written to the disk before any member hears of it")
+    @Test("A ledger entry is persisted before it is sent to any member")
     func entry() throws {
         let world = Simulation(options: SimulationOptions(seed: 22, machines: 3))
         try #require(world.run(until: world.now + .seconds(30)) { $0.isFullyConnected })
@@ -91,7 +90,7 @@ struct ActionOrderTests {
 }
 
 extension NodeAction {
-    /// Whether a datagram leaves that begins with one of these types.
+    /// Whether this action sends a datagram whose first byte is one of `types`.
     fileprivate func isSend(of types: [UInt8]) -> Bool {
         guard case .send(let datagram, _) = self, let type = datagram.first else { return false }
         return types.contains(type)

@@ -3,10 +3,10 @@ import MeshNode
 import NetAddress
 import Testing
 
-/// Which IPv4 plan a mesh uses where machines have networks of their own.
-@Suite struct AddressPlanTests {
+@Suite("Address range selection")
+struct AddressPlanTests {
     @Test(
-        "Only what is as specific as the mesh's plan or more conflicts with it",
+        "Only a network within the mesh's address range conflicts with it",
         arguments: [
             ("10.0.0.0/8", false), ("10.0.0.0/15", false), ("0.0.0.0/1", false),
             ("10.1.0.0/16", true), ("10.1.7.0/24", true), ("10.1.7.9/32", true),
@@ -18,7 +18,7 @@ import Testing
         #expect(network.conflicts(with: plan) == isOne)
     }
 
-    @Test("Every machine of a mesh computes the same further plans, which avoid the token's")
+    @Test("All nodes derive the same fallback ranges, distinct from the token's")
     func candidates() throws {
         let token = try token("10.57.0.0/20")
         let plans = AddressPlans(token).candidates
@@ -31,7 +31,7 @@ import Testing
         #expect(AddressPlans(try self.token("10.0.0.0/12")).candidates.count == 1)
     }
 
-    @Test("A machine says which plans its networks and its fixed address rule out")
+    @Test("Local networks and a static address mark ranges as unusable")
     func unusable() throws {
         let token = try token("10.1.0.0/16")
         let third = AddressPlans(token).candidates[2]
@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test(
-        "The present plan stays unless a machine cannot use it; whoever chooses needs an address",
+        "The current range stays unless it is unusable, and the chooser must have an address",
         arguments: [
             // own, others, canMove, chosen from index 1
             (0, 0, true, 1), (0b10, 0, true, 0), (0, 0b10, true, 0), (0b11, 0b100, true, 3),
@@ -57,7 +57,7 @@ import Testing
         #expect(plans.choice(own: own, others: others, canMove: canMove) == chosen)
     }
 
-    @Test("A new mesh gets a plan that is free where its token is made")
+    @Test("A new mesh gets a range that is free on the machine that creates the token")
     func draw() throws {
         var random = SeededGenerator(seed: 1)
         let free = try #require(AddressPlans.rarelyUsed.first)

@@ -6,13 +6,13 @@ import NetAddress
 import Simulator
 import Testing
 
-/// What a later release says, as this one reads it: docs/development/protocols/evolution.md.
-@Suite("Room for later releases")
+/// How this release reads data from later releases; see docs/development/protocols/evolution.md.
+@Suite("Forward compatibility")
 struct EvolutionTests {
     private static let address = SocketAddress(ip: .v4(0xC0A8_0001), port: 41_641)
 
     @Test(
-        "A later release's machine record keeps its name, IPv4 address and the addresses before an unknown family"
+        "A newer machine record decodes up to the first unknown address family"
     )
     func machineRecord() throws {
         let record = MachineRecord(
@@ -21,7 +21,7 @@ struct EvolutionTests {
         var bytes = record.encode()
         #expect(try MachineRecord(decoding: bytes + [7, 7]) == record)
         bytes[0] = 2
-        // The priority stands behind the name, the second family 7 bytes before the end.
+        // The priority follows the name, and the second family is 7 bytes before the end.
         bytes[8] = 9
         bytes[bytes.count - 7] = 12
         let read = try MachineRecord(decoding: bytes)
@@ -29,7 +29,7 @@ struct EvolutionTests {
         #expect(read.priority == .used && read.endpoints == [Self.address])
     }
 
-    @Test("Facts of a later release stay beside those that are known, and a torn one is left out")
+    @Test("Unknown facts are preserved, and a truncated fact is ignored")
     func machineFacts() {
         var facts = MachineFacts()
         #expect(facts.release == .unnumbered)
@@ -41,7 +41,7 @@ struct EvolutionTests {
         #expect(MachineFacts(decoding: known + [200, 0, 9, 5]) == facts)
     }
 
-    @Test("Members know what each other speaks, and skip a frame that only a later release knows")
+    @Test("Members learn each other's protocol version and drop unknown frame kinds")
     func members() throws {
         let world = Simulation(options: SimulationOptions(seed: 3, machines: 3))
         #expect(world.run(until: world.now + .seconds(60)) { $0.complaints.isEmpty })
@@ -60,7 +60,7 @@ struct EvolutionTests {
         #expect(node.drops["malformed frame"] == nil)
     }
 
-    @Test("Fields that a later release put into a token are passed on by `token grow`")
+    @Test("`token grow` preserves fields that a later release added")
     func token() throws {
         var request = TokenRequest()
         request.policy = GenesisPolicy(voterLimit: 3)
@@ -69,7 +69,7 @@ struct EvolutionTests {
         var layout = try #require([UInt8](base64URL: plain.text.dropFirst(5)))
         layout.removeLast(4)
         layout[0] = 2
-        // No named voters, then something new.
+        // No voter grants, then an unknown field.
         layout += [0, 0xAB, 0xCD]
         let text = "evpn1" + (layout + sha256(layout).bytes.prefix(4)).base64URL
         let later = try NetworkToken(parsing: text)

@@ -3,10 +3,10 @@ import MeshNode
 import NetAddress
 import Testing
 
-/// The exit node through which this machine reaches the Internet.
-@Suite struct ExitTests {
+@Suite("Exit nodes")
+struct ExitTests {
     @Test(
-        "A block without a part of it is the fewest blocks that hold the rest",
+        "Subtracting a prefix yields the fewest prefixes that cover the rest",
         arguments: [
             ("10.0.0.0/8", "10.64.0.0/10", ["10.0.0.0/10", "10.128.0.0/9"]),
             ("10.0.0.0/8", "10.0.0.0/8", []), ("10.1.0.0/16", "10.0.0.0/8", []),
@@ -19,7 +19,8 @@ import Testing
         #expect(found.sorted().map(\.description) == rest)
     }
 
-    @Test func everythingButTheMeshIsThirtyTwoBlocksAtMost() throws {
+    @Test("The default route minus a /16 mesh is 16 prefixes that cover all other addresses")
+    func everythingButTheMeshIsThirtyTwoBlocksAtMost() throws {
         let all = try #require(IPPrefix("0.0.0.0/0"))
         let mesh = try #require(IPPrefix("10.1.0.0/16"))
         let rest = all.without(mesh)
@@ -33,7 +34,8 @@ import Testing
         }
     }
 
-    @Test func aWayOutIsAFactAndLaterReleasesMaySayMore() {
+    @Test("The exit node fact round-trips and ignores unknown bits and bytes")
+    func aWayOutIsAFactAndLaterReleasesMaySayMore() {
         var facts = MachineFacts()
         #expect(facts.offeredExit == nil)
         facts.offeredExit = .ipv4

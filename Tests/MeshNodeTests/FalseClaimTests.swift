@@ -10,7 +10,7 @@ import Simulator
 import Testing
 import WireGuard
 
-/// A member that says of itself what it likes: it has the token, and so can certify itself.
+/// A malicious member. It holds the token, so it can certify itself and claim anything.
 private struct Liar {
     let signingKey: SigningKey
     let certificate: MembershipCertificate
@@ -19,7 +19,8 @@ private struct Liar {
 
     var node: NodeID { signingKey.publicKey }
 
-    /// - Parameter tunnelKey: the one that its certificate names; it needs none to be certified.
+    /// - Parameter tunnelKey: the key to put in its certificate, which needs no proof of
+    ///   possession.
     init(_ number: UInt64, token: NetworkToken, tunnelKey: StaticPublicKey? = nil) throws {
         var keys = SeededGenerator(seed: 0xBAD + number)
         let key = SigningKey(seed: SecretBytes(keys.bytes32()))
@@ -36,7 +37,7 @@ private struct Liar {
             at: .zero)
     }
 
-    /// What the ledger of others gets to read: its certificate, and the record of its machine.
+    /// Returns its ledger entries: its certificate and, with an address, its machine record.
     mutating func entries(claiming address: IPAddress?) throws -> [LedgerEntry] {
         var actions: [LedgerAction] = []
         let certificate = try ledger.put(
@@ -53,7 +54,7 @@ private struct Liar {
         ]
     }
 
-    /// Lets a guest in; the layout is in docs/development/protocols/ledger.md.
+    /// Adds a guest. The layout is in docs/development/protocols/ledger.md.
     mutating func guest(_ key: StaticPublicKey, ipv4: IPAddress? = nil) throws -> LedgerEntry {
         let address = ipv4.map { [4] + $0.bytes } ?? [0]
         return try write("guest", key.bytes.bytes.hex, [1, 1, 1, 103] + address)
@@ -65,7 +66,7 @@ private struct Liar {
             bucket: bucket, key: key, value: value, at: .zero, random: &random, into: &actions)
     }
 
-    /// One that would win an address if only hashes decided.
+    /// Returns a member that would win `address` if only hashes decided.
     static func winning(
         _ address: IPAddress, against node: NodeID, token: NetworkToken
     ) throws -> Liar {
@@ -79,7 +80,7 @@ private struct Liar {
     }
 }
 
-/// Tells machine `index` of a world what the ledger of another one has.
+/// Delivers ledger entries to machine `index` as if a connected peer had sent them.
 private func tell(_ entries: [LedgerEntry], to index: Int, in world: Simulation) throws {
     let connected = try #require(
         world.node(of: index)?.members.values.first { $0.isConnected })
@@ -88,7 +89,7 @@ private func tell(_ entries: [LedgerEntry], to index: Int, in world: Simulation)
         .controlFrame(frame.encode(), from: connected.certificate.staticKey), into: index)
 }
 
-/// Has the mesh's root withdraw a member.
+/// Revokes a member with the admin key.
 private func withdraw(_ member: NodeID, in world: Simulation) throws {
     var list = RevocationList()
     list.revoke(member, throughSerial: .max)
@@ -100,7 +101,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
     world.run(until: world.now + .seconds(10))
 }
 
-@Suite struct FalseClaimTests {
+@Suite("False claims by members")
+struct FalseClaimTests {
     private func connectedPair(seed: UInt64, planLength: Int = 16) throws -> (
         Simulation, NetworkToken
     ) {
@@ -111,7 +113,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         return (world, try #require(world.node(of: 0)).configuration.token)
     }
 
-    @Test func aGuestWithAMembersKeyTakesNoPacketsOfThatMember() throws {
+    @Test("A guest entry with a member's key does not capture that member's traffic")
+    func aGuestWithAMembersKeyTakesNoPacketsOfThatMember() throws {
         let (world, token) = try connectedPair(seed: 12)
         let key = try #require(world.node(of: 1)).configuration.identity.staticKey.publicKey
         var liar = try Liar(1, token: token)
@@ -122,7 +125,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect(peers.map(\.isGuest) == [false])
     }
 
-    @Test func aGuestWhoseKeyAMemberTookIsBackWhenThatMemberIsWithdrawn() throws {
+    @Test("A guest works again after the member that claimed its key is revoked")
+    func aGuestWhoseKeyAMemberTookIsBackWhenThatMemberIsWithdrawn() throws {
         let (world, token) = try connectedPair(seed: 13)
         let key = StaticPrivateKey(SecretBytes(Bytes32(word0: 7, word1: 0, word2: 0, word3: 1)))
         _ = try world.perform(on: 0) {
@@ -148,7 +152,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect(isAnswered)
     }
 
-    @Test func theRecordsOfAWithdrawnMemberAreForgotten() throws {
+    @Test("The DNS records of a revoked member are removed")
+    func theRecordsOfAWithdrawnMemberAreForgotten() throws {
         let (world, _) = try connectedPair(seed: 14)
         _ = try world.perform(on: 1) {
             try $0.publish(name: "www", type: "TXT", data: "a", ttl: nil, at: $1, into: &$2)
@@ -159,7 +164,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect(world.node(of: 0)?.nameRecords.count == 0)
     }
 
-    @Test func aTableOfManyRecordsIsMadeOnceForManyChanges() throws {
+    @Test("A large DNS table is rebuilt once for a burst of changes")
+    func aTableOfManyRecordsIsMadeOnceForManyChanges() throws {
         let (world, token) = try connectedPair(seed: 16)
         let lines = Array((0..<64).map { "TXT \($0)" }.joined(separator: "\n").utf8)
         var liar = try Liar(1, token: token)
@@ -192,7 +198,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect(node.nameRecords.count { $0.isServed } == 2 * 40 * 64 + 20)
     }
 
-    @Test func aSmallTableIsNotMadeForEachOfVeryManyChanges() throws {
+    @Test("Rebuilds of a small DNS table are rate limited")
+    func aSmallTableIsNotMadeForEachOfVeryManyChanges() throws {
         let (world, _) = try connectedPair(seed: 18)
         var node = try #require(world.node(of: 0))
         var actions: [NodeAction] = []
@@ -206,7 +213,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect((2...65).contains(tables))
     }
 
-    @Test func madeUpMachinesThatFillTheZoneTakeNoRecordOfOthers() throws {
+    @Test("Fake machines that fill the zone do not displace real machines' records")
+    func madeUpMachinesThatFillTheZoneTakeNoRecordOfOthers() throws {
         let (world, token) = try connectedPair(seed: 17)
         let lines = Array((0..<64).map { "TXT \($0)" }.joined(separator: "\n").utf8)
         for key in ["www", "db"] {
@@ -247,7 +255,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         world.run(until: world.now + .seconds(5))
     }
 
-    @Test func aMachineThatFoundAllAddressesTakenSaysSoAndGetsOneWhenThereIsRoom() throws {
+    @Test("A node warns when the range is full and gets an address once one is free")
+    func aMachineThatFoundAllAddressesTakenSaysSoAndGetsOneWhenThereIsRoom() throws {
         let (world, token) = try connectedPair(seed: 15, planLength: 28)
         var claimants: [IPAddress: NodeID] = [:]
         for host: UInt32 in 1...13 {
@@ -265,7 +274,7 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         #expect(Set([0, 1].compactMap { world.node(of: $0)?.ipv4 }).count == 2)
     }
 
-    @Test("Guest entries for every address of the mesh displace no machine and not the API address")
+    @Test("Guest entries for every address displace neither machines nor the API address")
     func guestsClaimEveryAddress() throws {
         let (world, token) = try connectedPair(seed: 15, planLength: 28)
         let addresses = [0, 1].compactMap { world.node(of: $0)?.ipv4 }
@@ -296,8 +305,9 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         try check("the guests came first")
     }
 
-    /// Where a datastore was founded, and where none is.
-    @Test(arguments: [true, false]) func anAddressStaysWithTheMachineThatHasIt(isServer: Bool)
+    /// Runs with and without a bootstrapped datastore.
+    @Test("A machine keeps its address against a later false claim", arguments: [true, false])
+    func anAddressStaysWithTheMachineThatHasIt(isServer: Bool)
         throws
     {
         var options = SimulationOptions(seed: 7, machines: 3)
@@ -321,8 +331,9 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         }
     }
 
-    /// Somebody gives a new machine the address of another one.
-    @Test func aNewcomerWithTheSameAddressHasNone() throws {
+    /// A new machine is configured with another machine's address.
+    @Test("A new machine with a duplicate static address is not assigned that address")
+    func aNewcomerWithTheSameAddressHasNone() throws {
         var options = SimulationOptions(seed: 11, machines: 4)
         options.latecomers = [3: .seconds(200)]
         let before = Simulation(options: options)
@@ -349,8 +360,9 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         }
     }
 
-    /// A server that was up for a moment only has nothing but the datastore's list to show.
-    @Test func aServerKeepsItsAddressFromTheBeginning() throws {
+    /// A server that has only just started is protected only by the datastore's member list.
+    @Test("A new server keeps its address against a false claim")
+    func aServerKeepsItsAddressFromTheBeginning() throws {
         var options = SimulationOptions(seed: 8, machines: 3)
         options.policy = GenesisPolicy(voterLimit: 3)
         let world = Simulation(options: options)
@@ -369,7 +381,8 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
             world.node(of: 0)?.members[victim.configuration.identity.node]?.ipv4 == address)
     }
 
-    @Test func aTunnelKeyBelongsToTheMachineThatHasIt() throws {
+    @Test("A tunnel key goes to the machine that proves possession, not the first claimant")
+    func aTunnelKeyBelongsToTheMachineThatHasIt() throws {
         let world = Simulation(options: SimulationOptions(seed: 9, machines: 2))
         world.split([0])
         world.run(until: world.now + .seconds(10))
@@ -402,7 +415,7 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
         machines[0].receive(.datagram(hello, from: elsewhere), at: now, into: &unused)
         #expect(machines[0].members[liar.node] != nil)
 
-        // Then the owner.
+        // Then the key's owner connects.
         var waiting: [(to: Int, input: NodeInput)] = [(1, .candidates([places[0]]))]
         for _ in 0..<200 {
             now.boot = now.boot + .milliseconds(50)
@@ -420,13 +433,14 @@ private func withdraw(_ member: NodeID, in world: Simulation) throws {
             }
         }
         #expect(Set(machines[0].members.keys) == [owner.identity.node])
-        // It cannot come back with that key.
+        // The liar cannot return with that key.
         machines[0].receive(.datagram(hello, from: elsewhere), at: now, into: &unused)
         #expect(Set(machines[0].members.keys) == [owner.identity.node])
     }
 
-    /// As many names as a node admits, made up by somebody with the token.
-    @Test func machinesThatAreThereTakeTheRoomOfNames() throws {
+    /// A token holder fills the member table with fake identities.
+    @Test("A running machine evicts a fake identity from a full member table")
+    func machinesThatAreThereTakeTheRoomOfNames() throws {
         let world = Simulation(options: SimulationOptions(seed: 10, machines: 2))
         try #require(world.run(until: world.now + .seconds(30)) { $0.isFullyConnected })
         let first = try #require(world.node(of: 0))

@@ -1,8 +1,9 @@
 import MeshNode
 import Testing
 
-@Suite struct FoldedTextTests {
-    @Test("Lines end at spaces, and commands are not broken")
+@Suite("Text wrapping")
+struct FoldedTextTests {
+    @Test("Lines wrap at spaces and never inside a command")
     func commandsStayWhole() {
         let text = "  if it is lost for good, say `edgevpn-swift cluster remove n2-ab12cd` there"
         #expect(

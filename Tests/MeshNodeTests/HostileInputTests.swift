@@ -8,8 +8,8 @@ import Simulator
 import Testing
 import WireGuard
 
-/// Three machines that know each other, with a cluster; the victim is a copy of the first node,
-/// so every input meets the same state.
+/// A cluster of three connected machines. The victim is a copy of the first node, so every input is
+/// applied to the same state.
 private struct Stage {
     let victim: Node
     let now: Now
@@ -27,7 +27,7 @@ private struct Stage {
         member = route.key
         memberAddress = try #require(route.endpoint)
         now = world.clock(of: 0)
-        // Whatever is due now and the news that the member lives are done before the attack.
+        // Run due timers and mark the member as seen before the test input arrives.
         var settled = node
         var actions: [NodeAction] = []
         settled.receive(.timeout, at: now, into: &actions)
@@ -36,7 +36,7 @@ private struct Stage {
         victim = settled
     }
 
-    /// Feeds one input to a copy of the victim.
+    /// Whether an input leaves a copy of the victim unchanged and causes no side effects.
     func isUnmoved(by input: NodeInput) -> Bool {
         var node = victim
         var actions: [NodeAction] = []
@@ -52,7 +52,7 @@ private struct Stage {
 }
 
 extension NodeAction {
-    /// Nothing leaves the node and nothing is written.
+    /// Whether the action neither sends nor writes anything.
     fileprivate var isHarmless: Bool {
         switch self {
         case .log(let level, _): level == .debug
@@ -66,7 +66,8 @@ extension NodeAction {
 
 private let stranger = SocketAddress(ip: .v4(0xC633_6401), port: 999)
 
-@Test func randomDatagramsOfEveryFirstByteChangeNothing() throws {
+@Test("Random datagrams with any first byte do not change a node")
+func randomDatagramsOfEveryFirstByteChangeNothing() throws {
     let stage = try Stage()
     var random = SeededGenerator(seed: 1)
     for first in UInt8.min...UInt8.max {
@@ -79,7 +80,8 @@ private let stranger = SocketAddress(ip: .v4(0xC633_6401), port: 999)
     }
 }
 
-@Test func randomDatagramsOfEveryLengthChangeNothing() throws {
+@Test("Random datagrams of any length do not change a node")
+func randomDatagramsOfEveryLengthChangeNothing() throws {
     let stage = try Stage()
     var random = SeededGenerator(seed: 2)
     /// Handshake messages have their exact length (WireGuard 5.4), the envelope has its header.
@@ -97,7 +99,8 @@ private let stranger = SocketAddress(ip: .v4(0xC633_6401), port: 999)
     }
 }
 
-@Test func randomFramesOfAMemberChangeNothing() throws {
+@Test("Random control frames from a member do not change a node")
+func randomFramesOfAMemberChangeNothing() throws {
     let stage = try Stage()
     var random = SeededGenerator(seed: 3)
     for first in UInt8.min...UInt8.max where first != 0x13 && first != 0x15 {
@@ -107,9 +110,9 @@ private let stranger = SocketAddress(ip: .v4(0xC633_6401), port: 999)
     for kind in ControlFrame.Kind.allCases where kind != .ping && kind != .pathProbe {
         for round in 0..<300 {
             var body = random.bytes(Int(random.next() % 400))
-            // Half of them get past the first checks of a core.
+            // Half of them pass the protocol's first checks.
             if !body.isEmpty, round.isMultiple(of: 2) { body[0] = UInt8(round / 2 % 16) }
-            // Any list of handles of eight bytes is a question that a member may ask the ledger.
+            // Any list of 8-byte handles is a valid ledger request.
             if kind == .ledger, body.count % 8 == 1 { continue }
             let frame = ControlFrame(kind: kind, requestID: 7, body: body)
             #expect(
@@ -119,7 +122,8 @@ private let stranger = SocketAddress(ip: .v4(0xC633_6401), port: 999)
     }
 }
 
-@Test func framesOfStrangersChangeNothing() throws {
+@Test("Control frames from non-members do not change a node")
+func framesOfStrangersChangeNothing() throws {
     let stage = try Stage()
     let key = StaticPrivateKey(SecretBytes(Bytes32(word0: 1, word1: 2, word2: 3, word3: 4)))
         .publicKey
@@ -131,7 +135,8 @@ private let stranger = SocketAddress(ip: .v4(0xC633_6401), port: 999)
     #expect(stage.isUnmoved(by: .sessionConfirmed(localIndex: 0x1234_5678)))
 }
 
-@Test func randomMulticastChangesNothing() throws {
+@Test("Random multicast DNS packets do not change a node")
+func randomMulticastChangesNothing() throws {
     let stage = try Stage()
     var random = SeededGenerator(seed: 4)
     for count in 0..<600 {
@@ -148,7 +153,8 @@ private let stranger = SocketAddress(ip: .v4(0xC633_6401), port: 999)
     }
 }
 
-@Test func lateReportsOfTheHostChangeNothing() throws {
+@Test("Stale host reports do not change a node")
+func lateReportsOfTheHostChangeNothing() throws {
     let stage = try Stage()
     let nobody = NodeID(.zero)
     let reports: [HostReport] = [
@@ -162,15 +168,15 @@ private let stranger = SocketAddress(ip: .v4(0xC633_6401), port: 999)
     for report in reports { #expect(stage.isUnmoved(by: .host(report)), "\(report)") }
 }
 
-/// Every recorded handshake and envelope, replayed to a node that has seen it, is refused.
-@Test func replaysChangeNothing() throws {
+@Test("Replayed handshakes and envelopes do not change any endpoint")
+func replaysChangeNothing() throws {
     let world = Simulation(options: SimulationOptions(seed: 12, machines: 2))
     world.recordsDatagrams = true
     world.run(until: world.now + .seconds(20))
     let recorded = world.recordedDatagrams(to: 0)
     try #require(recorded.count > 5)
     for (bytes, source) in recorded where bytes.first != 4 {
-        // A replayed hello may be answered; it must not move anything.
+        // A replayed hello may get a response, but must not move an endpoint.
         let before = try #require(world.node(of: 0)).forwarding.map(\.endpoint)
         world.inject(.datagram(bytes, from: stranger), into: 0)
         #expect(try #require(world.node(of: 0)).forwarding.map(\.endpoint) == before)

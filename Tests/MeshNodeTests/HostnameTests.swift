@@ -4,16 +4,16 @@ import MeshBase
 import MeshNode
 import Testing
 
-/// Which machine gets which name when several want the same one.
-@Suite struct HostnameTests {
+@Suite("Hostname conflicts")
+struct HostnameTests {
     private struct Machine {
         let node: Node
-        /// Its signed ledger entries, as they lie on every member's disk.
+        /// Its signed ledger entries, as every member stores them.
         let entries: [[UInt8]]
     }
 
     private let token: NetworkToken
-    /// In the order of their ids.
+    /// Sorted by node ID.
     private let identities: [NodeIdentity]
     private let now = Now(
         boot: BootInstant(nanoseconds: 1_000_000_000), wall: WallTime(seconds: 1_790_000_000))
@@ -50,7 +50,7 @@ import Testing
             })
     }
 
-    @Test("Machines with one hostname get the first digits of their ids appended")
+    @Test("Machines with a duplicate hostname get a prefix of their ID appended")
     func duplicates() throws {
         let long = String(repeating: "y", count: 63)
         for (name, kept) in [("web", "web"), (long, String(long.prefix(56)))] {
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test("A machine gets a name of its own when others took all that its id gives")
+    @Test("A machine gets a unique name even if all its ID-based names are taken")
     func everyNameTaken() throws {
         let victim = try #require(identities.last)
         let digits = victim.node.description

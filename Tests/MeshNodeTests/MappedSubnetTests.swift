@@ -18,7 +18,7 @@ import Testing
         return MachineFacts(decoding: facts.encoded)
     }
 
-    @Test("Earlier releases read the advertised prefixes, and find no DNS server in them")
+    @Test("Earlier releases see the advertised prefixes with no DNS server inside them")
     func encoding() throws {
         let facts = try router()
         #expect(
@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test(
-        "The DNS server is queried at its mapped address, also for the site's other mapped prefixes",
+        "A site's DNS server is queried at its mapped address for all mapped prefixes",
         arguments: [
             ("10.201.1.0/24", ["1.201.10.in-addr.arpa", "cell.lan"]),
             ("fd99::/16", ["9.9.d.f.ip6.arpa"]), ("172.20.0.0/24", []),

@@ -19,7 +19,8 @@ private func makeToken(
     return try NetworkToken.make(request, random: &random)
 }
 
-@Test func aTokenComesBackFromItsText() throws {
+@Test("A token round-trips through its text form")
+func aTokenComesBackFromItsText() throws {
     let (token, rootKey) = try makeToken()
     let text = token.text
     #expect(text.hasPrefix("evpn1"))
@@ -39,8 +40,9 @@ private func makeToken(
     #expect(try NetworkToken(parsing: try makeToken(policy: nil).token.text).policy == nil)
 }
 
-/// Through mail programs, editors of other systems, YAML, shells and lists of variables.
-@Test func aTokenIsTakenAsPeopleSaveIt() throws {
+/// Covers what mail clients, other systems' editors, YAML, shells and environment files do to it.
+@Test("A token parses when it is quoted, wrapped or prefixed with a variable name")
+func aTokenIsTakenAsPeopleSaveIt() throws {
     let text = try makeToken().token.text
     let half = text.index(text.startIndex, offsetBy: text.count / 2)
     let wrapped = [String(text[..<half]), String(text[half...])]
@@ -57,7 +59,8 @@ private func makeToken(
     }
 }
 
-@Test func noTwoMeshesShareASecret() throws {
+@Test("Two new meshes share no ID, secret or admin key")
+func noTwoMeshesShareASecret() throws {
     let first = try makeToken(seed: 1).token
     let second = try makeToken(seed: 2).token
     #expect(first.meshID != second.meshID)
@@ -67,7 +70,8 @@ private func makeToken(
     #expect(first.root != second.root)
 }
 
-@Test func everyChangedByteIsRefused() throws {
+@Test("A token with any byte changed is rejected")
+func everyChangedByteIsRefused() throws {
     let bytes = Array(try makeToken().token.text.utf8)
     for position in bytes.indices {
         for flip in [UInt8(1), 0x20, 0x80] {
@@ -81,7 +85,8 @@ private func makeToken(
     }
 }
 
-@Test func everyTruncationAndExtensionIsRefused() throws {
+@Test("Truncated and extended tokens are rejected")
+func everyTruncationAndExtensionIsRefused() throws {
     let text = try makeToken().token.text
     for count in 0..<text.utf8.count {
         #expect(throws: TokenProblem.self, "\(count) characters") {
@@ -93,15 +98,19 @@ private func makeToken(
     }
 }
 
-@Test(arguments: [
-    "", " ", "evpn1", "evpn1AAAA", "evpn1AAAAAAAA", "evpn2AAAA", "EVPN1AAAA", "b3RwOgo=",
-    "evpn1" + String(repeating: "A", count: 20_000), "evpn1\u{0}", "evpn1é",
-]) func hostileTextIsNoToken(text: String) {
+@Test(
+    "Malformed token text is rejected",
+    arguments: [
+        "", " ", "evpn1", "evpn1AAAA", "evpn1AAAAAAAA", "evpn2AAAA", "EVPN1AAAA", "b3RwOgo=",
+        "evpn1" + String(repeating: "A", count: 20_000), "evpn1\u{0}", "evpn1é",
+    ]) func hostileTextIsNoToken(text: String)
+{
     #expect(throws: TokenProblem.self) { _ = try NetworkToken(parsing: text) }
 }
 
-/// Whoever has a token can write a fitting checksum, but not the root's signature.
-@Test func whatTheRootDidNotSignIsRefused() throws {
+/// A token holder can recompute the checksum, but cannot forge the admin key's signature.
+@Test("A token with a policy or issuer that the admin key did not sign is rejected")
+func whatTheRootDidNotSignIsRefused() throws {
     let (token, _) = try makeToken()
     let (foreign, foreignRoot) = try makeToken(seed: 2)
 
@@ -146,7 +155,8 @@ private func makeToken(
     }
 }
 
-@Test func aGrownTokenMakesMembersThatNeverVote() throws {
+@Test("A token from `token grow` can certify members but not voters")
+func aGrownTokenMakesMembersThatNeverVote() throws {
     let (token, _) = try makeToken()
     #expect(token.grantsVoters)
     let grown = try NetworkToken(parsing: token.grown().text)
@@ -155,7 +165,7 @@ private func makeToken(
     let issuer = try #require(grown.issuer(for: .member))
     #expect(issuer.delegation.roles == .member)
     #expect(grown.policy == token.policy)
-    // Even with the grown token's key, nobody can issue himself a vote.
+    // No key in the grown token can issue a voter certificate.
     #expect(grown.issuers.allSatisfy { !$0.delegation.roles.contains(.voter) })
     let founding = try #require(token.issuer(for: [.member, .voter]))
     for grownIssuer in grown.issuers {
@@ -163,7 +173,8 @@ private func makeToken(
     }
 }
 
-@Test func aDescriptionHoldsNoSecret() throws {
+@Test("A token's description contains no secrets")
+func aDescriptionHoldsNoSecret() throws {
     let (token, rootKey) = try makeToken()
     var secrets = [
         token.discoverySecret.exposedCopy(), token.admissionSecret.exposedCopy(),
@@ -183,7 +194,8 @@ private func makeToken(
     #expect("\(token)".contains("test-mesh"))
 }
 
-@Test func impossibleRequestsAreRefused() {
+@Test("Token requests with an invalid name, range, MTU or peer hint are rejected")
+func impossibleRequestsAreRefused() {
     func problem(_ change: (inout TokenRequest) -> Void) -> TokenProblem? {
         var request = TokenRequest()
         change(&request)

@@ -6,12 +6,11 @@ import Simulator
 import Testing
 import WireGuard
 
-/// Three members on a LAN, of which one node learns that the address of another one leads through
-/// the mesh.
+/// Three members on a LAN. One node learns that another's address is routed through the mesh.
 private struct Stage {
     var node: Node
     let now: Now
-    /// The LAN address of another member, and its tunnel key.
+    /// Another member's LAN address. `route` is its forwarding entry.
     let address: SocketAddress
     let route: ForwardingPeer
 
@@ -30,7 +29,7 @@ private struct Stage {
         return actions
     }
 
-    /// The LAN as before, but what `block` holds is reached by the mesh's device.
+    /// Returns the same LAN, but with `block` routed through the mesh interface.
     func networks(overlay block: IPPrefix) -> LocalNetworks {
         let lan = LocalInterface(
             index: 1, name: "eth0", addresses: [.v4(0xC0A8_0001)],
@@ -50,7 +49,8 @@ private func targets(_ actions: [NodeAction]) -> [SocketAddress] {
     actions.compactMap { if case .send(_, let target) = $0 { target } else { nil } }
 }
 
-@Test func aPathThatComesToLeadThroughTheMeshIsGivenUp() throws {
+@Test("A path is dropped when its address becomes routed through the mesh")
+func aPathThatComesToLeadThroughTheMeshIsGivenUp() throws {
     var stage = try Stage()
     let actions = stage.feed(.interfaces(stage.networks(overlay: IPPrefix(host: stage.address.ip))))
     #expect(!targets(actions).contains(stage.address))
@@ -58,7 +58,8 @@ private func targets(_ actions: [NodeAction]) -> [SocketAddress] {
     #expect(route?.endpoint != stage.address)
 }
 
-@Test func whatComesThroughTheMeshIsNoPathAndGetsNoAnswer() throws {
+@Test("An address routed through the mesh is not used as a path and gets no response")
+func whatComesThroughTheMeshIsNoPathAndGetsNoAnswer() throws {
     var stage = try Stage()
     let pods = SocketAddress(ip: .v4(0x0A2A_0200), port: 41_641)
     let block = try #require(IPPrefix(pods.ip, length: 24))
@@ -70,8 +71,9 @@ private func targets(_ actions: [NodeAction]) -> [SocketAddress] {
     #expect(stage.node.drops["through the mesh itself"] == 1)
 }
 
-/// Without the rule the same address is asked at once.
-@Test func anAddressOutsideTheMeshIsAsked() throws {
+/// The control case for the previous test.
+@Test("A candidate address outside the mesh is probed immediately")
+func anAddressOutsideTheMeshIsAsked() throws {
     var stage = try Stage()
     let other = SocketAddress(ip: .v4(0x0A2A_0200), port: 41_641)
     #expect(targets(stage.feed(.candidates([other]))).contains(other))

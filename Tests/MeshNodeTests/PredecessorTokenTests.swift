@@ -4,7 +4,7 @@ import MeshBase
 import MeshNode
 import Testing
 
-/// As `edgevpn -g -b` prints it, with keys of our own.
+/// The file that `edgevpn -g -b` encodes, with test keys.
 private let yaml = """
     otp:
       dht:
@@ -22,12 +22,13 @@ private let yaml = """
 
     """
 
-@Suite("A token of edgevpn as a seed")
+@Suite("Meshes derived from edgevpn tokens")
 struct PredecessorTokenTests {
     private let text = Array(yaml.utf8).base64
 
-    /// Another release must derive the same mesh, so these values never change.
-    @Test func everyMachineDerivesTheSameMesh() throws {
+    /// Every release must derive the same mesh, so these values must never change.
+    @Test("Every machine derives the same mesh from an edgevpn token")
+    func everyMachineDerivesTheSameMesh() throws {
         let token = try #require(try PredecessorToken.token(from: text))
         #expect(token.isDerived)
         #expect(token.meshID.hex == "92abbb9f17396d2f869b53336972ef61")
@@ -37,12 +38,13 @@ struct PredecessorTokenTests {
         var wrapped = text
         wrapped.insert("\n", at: wrapped.index(wrapped.startIndex, offsetBy: 76))
         #expect(try PredecessorToken.token(from: " \(wrapped)\n")?.text == token.text)
-        // What it becomes is an ordinary token.
+        // The result is an ordinary token.
         #expect(try NetworkToken(parsing: token.text).text == token.text)
     }
 
-    /// There, the same settings are the same network, however the file was saved.
-    @Test func aFileThatWasSavedAgainIsTheSameMesh() throws {
+    /// edgevpn treats equal settings as one network, regardless of formatting.
+    @Test("A reformatted edgevpn file yields the same mesh")
+    func aFileThatWasSavedAgainIsTheSameMesh() throws {
         let lines = yaml.split(separator: "\n").map(String.init)
         let quoted = lines.map { line in
             guard let space = line.range(of: ": ") else { return line }
@@ -61,7 +63,8 @@ struct PredecessorTokenTests {
         #expect(try PredecessorToken.token(from: longer)?.meshID != mesh)
     }
 
-    @Test func thePolicyIsTheRequestsAndTheMeshIsNot() throws {
+    @Test("The request changes the derived token's policy but not its mesh")
+    func thePolicyIsTheRequestsAndTheMeshIsNot() throws {
         var request = TokenRequest()
         request.policy = GenesisPolicy(voterLimit: 3)
         let three = try #require(try PredecessorToken.token(from: text, request: request))
@@ -73,14 +76,16 @@ struct PredecessorTokenTests {
         #expect(three.text != five.text)
     }
 
-    @Test func anotherTokenIsAnotherMesh() throws {
+    @Test("A different edgevpn token yields a different mesh")
+    func anotherTokenIsAnotherMesh() throws {
         let other = Array(yaml.replacing("AAAA", with: "AAAB").utf8).base64
         let token = try #require(try PredecessorToken.token(from: text))
         let second = try #require(try PredecessorToken.token(from: other))
         #expect(token.meshID != second.meshID && token.root != second.root)
     }
 
-    @Test func nothingElseIsTaken() throws {
+    @Test("Text that is not an edgevpn token yields no mesh")
+    func nothingElseIsTaken() throws {
         let short = yaml.replacing(String(repeating: "B", count: 43), with: "BBBB")
         let others = [
             "", "evpn1abc", "hello", Array("otp:\n  key: x\n".utf8).base64,

@@ -3,7 +3,10 @@ import MeshNode
 import NetAddress
 import Testing
 
-@Test(arguments: ControlFrame.Kind.allCases) func framesComeBack(kind: ControlFrame.Kind) throws {
+@Test(
+    "Control frames round-trip, and truncation or bad padding is rejected",
+    arguments: ControlFrame.Kind.allCases) func framesComeBack(kind: ControlFrame.Kind) throws
+{
     for count in [0, 1, 15, 16, 1_199, ControlFrame.bodyLimit] {
         let frame = ControlFrame(
             kind: kind, requestID: 0xDEAD_BEEF, body: [UInt8](repeating: 0xA5, count: count))
@@ -28,7 +31,8 @@ import Testing
     }
 }
 
-@Test func everyFirstByteButOursIsNoFrame() {
+@Test("Control frames with an unknown first byte or an oversized body are rejected")
+func everyFirstByteButOursIsNoFrame() {
     let known = Set(ControlFrame.Kind.allCases.map { 0x10 | $0.rawValue })
     for first in UInt8.min...UInt8.max where !known.contains(first) {
         #expect(throws: DecodingFailure.field("frame kind")) {
@@ -46,7 +50,9 @@ private let endpoints = [
     SocketAddress(ip: .v6(0xFD00_0000_0000_0000, 1), port: 7),
 ]
 
-@Test(arguments: [ClaimPriority.requested, .promised, .used])
+@Test(
+    "Machine records round-trip, and truncated ones are rejected",
+    arguments: [ClaimPriority.requested, .promised, .used])
 func machineRecordsComeBack(priority: ClaimPriority) throws {
     for ipv4 in [nil, IPAddress.v4(0x0A01_0203)] {
         let record = MachineRecord(
@@ -64,15 +70,16 @@ func machineRecordsComeBack(priority: ClaimPriority) throws {
     }
 }
 
-@Test func aMachineWithManyAddressesTellsTheFirst() throws {
+@Test("A machine record keeps only the first endpoints when there are too many")
+func aMachineWithManyAddressesTellsTheFirst() throws {
     let many = (0..<20).map { SocketAddress(ip: .v4(UInt32($0) + 1), port: 1) }
     let record = MachineRecord(hostname: "a", ipv4: nil, priority: .requested, endpoints: many)
     let decoded = try MachineRecord(decoding: record.encode())
     #expect(decoded.endpoints == Array(many.prefix(MachineRecord.endpointLimit)))
 }
 
-/// Everything that decodes at all is written back so that it says the same.
-@Test func hostileRecordsAreRefusedOrHaveOneMeaning() {
+@Test("A corrupted machine record is rejected or re-encodes to the same value")
+func hostileRecordsAreRefusedOrHaveOneMeaning() {
     let record = MachineRecord(
         hostname: "node-1", ipv4: .v4(0x0A01_0203), priority: .used, endpoints: endpoints)
     let bytes = record.encode()
@@ -93,9 +100,11 @@ func machineRecordsComeBack(priority: ClaimPriority) throws {
     }
 }
 
-@Test(arguments: [
-    "", "-a", "a-", "a.b", "a b", "ä", "a\u{0}", "a_b", String(repeating: "a", count: 64),
-])
+@Test(
+    "A hostname that is not one DNS label is invalid",
+    arguments: [
+        "", "-a", "a-", "a.b", "a b", "ä", "a\u{0}", "a_b", String(repeating: "a", count: 64),
+    ])
 func hostnamesAreOneLabel(name: String) {
     #expect(!MachineRecord.isValidHostname(name))
 }

@@ -3,8 +3,8 @@ import MeshNode
 import NetAddress
 import Testing
 
-/// Which networks behind members a machine takes, and through whom.
-@Suite struct RouteTests {
+@Suite("Subnet routes")
+struct RouteTests {
     private static let (anna, bert, rosa) = (node(1), node(2), node(3))
 
     private static func node(_ number: UInt64) -> NodeID {
@@ -12,7 +12,7 @@ import Testing
     }
 
     @Test(
-        "What would take this machine's own networks, the mesh or the way to a member is refused",
+        "Routes that overlap local networks, the mesh or a peer's endpoint are rejected",
         arguments: [
             ("192.168.7.0/24", nil), ("172.16.0.0/12", nil), ("fd07::/64", nil),
             ("0.0.0.0/0", "default route"), ("::/0", "default route"),
@@ -47,9 +47,9 @@ import Testing
         }
     }
 
-    /// Bert carries so far; the first rows are about him alone.
+    /// Bert is the current next hop in every row.
     @Test(
-        "Who answers and is best reached carries, and of equals the one who does already",
+        "The best responsive router is selected, and the current one wins ties",
         arguments: [
             ("nobody is there", [], nil, nil),
             ("bert in doubt, nobody else", [.init(bert, isSound: false)], bert, bert),
@@ -76,7 +76,7 @@ import Testing
         RouteCandidate(machine, isDirect: isDirect, roundTrip: .milliseconds(milliseconds))
     }
 
-    @Test("A machine that is slow now and then keeps its networks")
+    @Test("A router that is only occasionally slow keeps its subnets")
     func holdDown() {
         let candidates = { [Self.reached(Self.anna, 10), Self.reached(Self.bert, $0)] }
         var now = BootInstant.zero + .seconds(100)
@@ -89,7 +89,7 @@ import Testing
         }
     }
 
-    @Test("Offered networks come back, and what a later release says of them is skipped")
+    @Test("Advertised subnets round-trip, and unknown fields are skipped")
     func facts() {
         var facts = MachineFacts()
         #expect(facts.offeredNetworks == [])
@@ -103,7 +103,7 @@ import Testing
             facts.offeredNetworks == [IPPrefix("172.20.0.0/16")].compactMap { $0 } + networks)
     }
 
-    @Test("Everything that a machine may say about itself fits into one entry")
+    @Test("The largest possible machine facts fit in one ledger entry")
     func largestFacts() {
         let networks = (1...99).compactMap { IPPrefix("fd07:\($0)::/64") }
         var facts = MachineFacts()
@@ -121,7 +121,7 @@ import Testing
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
     }
 
-    @Test("Name servers of a network come back, and what a later release says of them is skipped")
+    @Test("A subnet's DNS servers round-trip, and unknown fields are skipped")
     func resolvers() throws {
         let known = [
             try Self.resolver("home.lan", "192.168.7.1:53"),
@@ -148,7 +148,7 @@ import Testing
         return try #require(NetworkResolver(suffix: suffix, server: address))
     }
 
-    @Test("The servers of a network know its reverse names, too")
+    @Test("A subnet's DNS servers also serve its reverse zones")
     func reverseNames() throws {
         let resolvers = [
             try Self.resolver("home.lan", "192.168.6.1:53"),

@@ -5,8 +5,9 @@ import MeshBase
 import MeshNode
 import Testing
 
-/// Mode `voters`: the mesh root names each voter, and no key in the token can.
-@Suite struct VoterGrantTests {
+/// In `voters` mode, the admin key appoints each voter, and no key in the token can.
+@Suite("Voter grants")
+struct VoterGrantTests {
     private static func key(_ number: UInt8) -> SigningKey {
         SigningKey(seed: SecretBytes(copying: [UInt8](repeating: number, count: 32)))
     }
@@ -18,14 +19,16 @@ import Testing
         return try NetworkToken.make(request, random: &random)
     }
 
-    @Test func theTokenAloneNamesNobody() throws {
+    @Test("A token without grants certifies members but no voters")
+    func theTokenAloneNamesNobody() throws {
         let (token, _) = try Self.makeToken()
         #expect(!token.grantsVoters)
         #expect(token.issuer(for: [.member, .voter], of: Self.key(1)) == nil)
         #expect(token.issuer(for: .member, of: Self.key(1)) != nil)
     }
 
-    @Test func theNamedMachineVotesAndNobodyElse() throws {
+    @Test("A grant makes only the granted machine a voter")
+    func theNamedMachineVotesAndNobodyElse() throws {
         let (token, rootKey) = try Self.makeToken()
         let granted = try token.granting(voter: Self.key(1).publicKey, rootKey: rootKey)
         let read = try NetworkToken(parsing: granted.text)
@@ -40,7 +43,7 @@ import Testing
         }
         let certificate = try issue(to: Self.key(1).publicKey, by: issuer)
         try certificate.verify(meshID: read.meshID, root: read.root)
-        // The named machine cannot name another one, and another one cannot use its grant.
+        // The granted machine cannot certify another, and no other machine can use its grant.
         #expect(throws: CertificateProblem.issuer) {
             try issue(to: Self.key(2).publicKey, by: issuer)
         }
@@ -51,11 +54,12 @@ import Testing
         #expect(throws: CertificateProblem.issuer) {
             try other.verify(meshID: read.meshID, root: read.root)
         }
-        // Later machines get a token that names nobody.
+        // The token for additional machines has no grants.
         #expect(try NetworkToken(parsing: read.grown().text).voterGrants.isEmpty)
     }
 
-    @Test func anotherMeshsRootNamesNobodyHere() throws {
+    @Test("Grants from another admin key and open voter issuers are rejected")
+    func anotherMeshsRootNamesNobodyHere() throws {
         let (token, rootKey) = try Self.makeToken()
         #expect(throws: TokenProblem.badSignature("voter")) {
             try token.granting(voter: Self.key(1).publicKey, rootKey: Self.key(7))
@@ -69,7 +73,7 @@ import Testing
         #expect(throws: TokenProblem.badSignature("voter")) {
             try NetworkToken(parsing: forged.text)
         }
-        // A key in the token that could name voters is what the mode promises not to have.
+        // This mode guarantees that no key in the token can certify voters.
         let open = Self.key(3)
         forged.voterGrants = []
         forged.issuers.append(

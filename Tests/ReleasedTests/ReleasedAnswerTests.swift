@@ -3,15 +3,15 @@ import HTTPAPI
 import Operations
 import Testing
 
-/// What the commands of the release 5bc42f9 printed with `--json`, which is what its API answered.
-@Suite("Answers of the release 5bc42f9")
+/// The `--json` output of release 5bc42f9, which is also what its API returned.
+@Suite("API compatibility with release 5bc42f9")
 struct ReleasedAnswerTests {
     private struct Listing: Codable {
         var names: [NameModel]
         var records: [NameRecordModel]
     }
 
-    @Test("Every field is still there, with its name and its kind of value")
+    @Test("Every JSON field of the release keeps its name and type")
     func fields() throws {
         let text = try ReleasedFiles.text("answers.json")
         let answers = try #require(
@@ -31,7 +31,7 @@ struct ReleasedAnswerTests {
         try check(LedgerChangeModel.self, answers["ledger-watch"])
     }
 
-    /// Reads the answer as this release does and writes it again.
+    /// Decodes a response with the current models, encodes it again and compares the two.
     private func check<Model: Codable>(_ type: Model.Type, _ answer: Any?) throws {
         let answer = try #require(answer, "\(type)")
         let bytes = try JSONSerialization.data(withJSONObject: answer)
@@ -40,7 +40,7 @@ struct ReleasedAnswerTests {
         for path in missing(answer, in: again) { Issue.record("\(type) has no \(path)") }
     }
 
-    /// The paths in `old` that `new` lacks or says otherwise.
+    /// Returns the paths in `old` that are missing or different in `new`.
     private func missing(_ old: Any, in new: Any?, at path: String = "") -> [String] {
         switch (old, new) {
         case (let old as [String: Any], let new as [String: Any]):

@@ -8,13 +8,13 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
-/// Something that goes over the wire, as a value that this release makes and reads.
+/// A wire message, as the current code encodes and decodes it.
 struct ReleasedMessage: Sendable {
     let name: String
     let encoded: [UInt8]
-    /// Whether `bytes` mean the same value.
+    /// Whether `bytes` decode to the same value.
     let isRead: @Sendable (_ bytes: [UInt8]) -> Bool
-    /// Whether a later release may put fields behind.
+    /// Whether a later release may append fields.
     let hasRoom: Bool
 
     init<Value: Equatable & Sendable>(
@@ -28,7 +28,7 @@ struct ReleasedMessage: Sendable {
     }
 }
 
-/// One of every kind, each with values that are like no other's, so that exchanged fields show.
+/// One message of each kind. Every field has a distinct value, so that swapped fields are detected.
 enum ReleasedMessages {
     static let all = frames + facts + joins + foundings + leases + ledgers + livenesses + probes
 

@@ -10,17 +10,17 @@ import Storage
 import Testing
 import WireGuard
 
-/// A machine that founded etcd with the release 5bc42f9 and was stopped: Released/state.txt has a line for
-/// each of its files, with the name, the size, and what is not zero as offset and base64. The keys
-/// belong to nothing else.
-@Suite("The state of the release 5bc42f9")
+/// The state of a stopped machine that bootstrapped etcd with release 5bc42f9. Released/state.txt
+/// has one line per file: the name, the size, and each nonzero range as an offset and base64. The
+/// keys are used nowhere else.
+@Suite("State compatibility with release 5bc42f9")
 struct ReleasedStateTests {
     private static let machine =
         "a4f6e6529bf69cf639593cf4064f3ffe8817b483342e00cae8aec8f42913d8ab"
     private static let neighbour =
         "950707359e3b2216bdce805c0a6167be8613f69e6c11e686a31c110d7aad89ab"
 
-    /// Writes the files into a directory of their own and runs `body` with it.
+    /// Writes the files to a temporary directory and calls `body` with it.
     private func withState(_ body: (URL) throws -> Void) throws {
         let url = FileManager.default.temporaryDirectory
             .appendingPathComponent("released-state-\(UUID().uuidString.prefix(8))")
@@ -45,7 +45,7 @@ struct ReleasedStateTests {
         try body(url)
     }
 
-    /// The node that goes on where the release stopped.
+    /// Creates a node from the release's state.
     private func makeNode(_ url: URL, at now: Now) throws
         -> (node: Node, first: [NodeAction], restored: RestoredState)
     {
@@ -70,7 +70,7 @@ struct ReleasedStateTests {
     private static let now = Now(
         boot: BootInstant(nanoseconds: 5_000_000_000), wall: WallTime(seconds: 0))
 
-    @Test("The node goes on with its identity, name, address, members, cluster and lease voters")
+    @Test("A node restores the release's identity, address, members, cluster and lease voters")
     func state() throws {
         try withState { url in
             let (node, first, restored) = try makeNode(url, at: Self.now)
@@ -87,7 +87,7 @@ struct ReleasedStateTests {
             #expect(founding.phase == .ready && founding.alarm == nil && founding.generation == 1)
             #expect(founding.votersSeen.count == 3)
             #expect(node.status(at: Self.now.boot).leaseVoters.map(\.description) == [Self.machine])
-            // Going back must work: what the release has to read stays as it was.
+            // A downgrade must work, so the records that the release reads must not change.
             for case .persist(let record) in first {
                 switch record {
                 case .ledgerEntry: break
@@ -98,7 +98,7 @@ struct ReleasedStateTests {
         }
     }
 
-    @Test("A hello, member messages and a handshake of the release are answered")
+    @Test("A node responds to the release's hello, member message and handshake")
     func datagrams() throws {
         let lines = try ReleasedFiles.text("datagrams.txt").split(separator: "\n").map { line in
             let space = line.lastIndex(of: " ") ?? line.startIndex

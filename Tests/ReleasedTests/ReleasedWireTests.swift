@@ -2,9 +2,9 @@ import Foundation
 import MeshBase
 import Testing
 
-/// What commit 5bc42f9 says and understands, byte for byte: Released/messages.txt has a line for each
-/// message, its name and its bytes.
-@Suite("The wire of the release 5bc42f9")
+/// The exact wire format of commit 5bc42f9. Released/messages.txt has one line per message, with
+/// its name and its bytes.
+@Suite("Wire compatibility with release 5bc42f9")
 struct ReleasedWireTests {
     private static let lines: [String: [UInt8]] = {
         let lines = (try? ReleasedFiles.text("messages.txt"))?.split(separator: "\n") ?? []
@@ -19,7 +19,7 @@ struct ReleasedWireTests {
             })
     }()
 
-    @Test("Every message has the release's bytes, and those mean the same here")
+    @Test("Every message encodes to the release's bytes and decodes from them")
     func messages() {
         #expect(Self.lines.count == ReleasedMessages.all.count)
         for message in ReleasedMessages.all {
@@ -29,7 +29,7 @@ struct ReleasedWireTests {
         }
     }
 
-    @Test("Fields of a later release are skipped where there is room, and refused where they count")
+    @Test("Trailing fields are skipped in extensible messages and rejected in the others")
     func laterFields() {
         for message in ReleasedMessages.all where !message.name.hasPrefix("founding") {
             let isRead = message.isRead(message.encoded + [0xAB, 0xCD, 0xEF])
@@ -38,7 +38,7 @@ struct ReleasedWireTests {
     }
 }
 
-/// The files beside the tests, made by the release.
+/// The fixture files that the release generated.
 enum ReleasedFiles {
     static let directory = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appendingPathComponent("Released")

@@ -2,15 +2,15 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// Who hears what.
+/// Routes events between the node's components.
 ///
-/// What a part wants goes on an agenda: actions leave for the interpreter in their order, events go to
-/// the parts that hear them, whose own wishes come before the rest of the agenda.
+/// Component outputs go on a stack. Actions are returned to the interpreter in order. Events go to
+/// their handlers, whose own outputs are processed before the rest of the stack.
 extension Node {
     typealias Hearer = @Sendable (inout Node) -> Void
 
-    /// The parts that hear an event, in this order, each after everything that followed from the one
-    /// before. What a part needs of another one is looked up here.
+    /// Returns the handlers for an event, in order. Each runs after all effects of the previous
+    /// one. Handlers also pass in any state that one component needs from another.
     func hearers(of event: NodeEvent) -> [Hearer] {
         switch event {
         // Sessions and frames
@@ -172,7 +172,7 @@ extension Node {
                     if let former = $0.membership.addKeyRival(certificate) {
                         $0.reachability.forget(former, &$0.context)
                     }
-                    // From now on its messages can be opened, if they are sealed under that key.
+                    // The claimant's messages can now be decrypted, if it really holds that key.
                     $0.reachability.openMessages(of: certificate)
                 }
             ]
@@ -313,7 +313,7 @@ extension Node {
         }
     }
 
-    /// Whom the failure detector watches, and whom voters can talk to.
+    /// Passes the connected members to the failure detector and the bootstrap state machine.
     static let connectionsChanged: Hearer = {
         let connected = $0.membership.connected
         $0.membership.swim.setProbeTargets(connected)

@@ -1,7 +1,7 @@
 import MeshBase
 
 extension Node {
-    /// Folds everything that decides the node's future into one hash.
+    /// Hashes all state that affects the node's future behavior.
     package func fingerprint(into fingerprint: inout Fingerprint) {
         membership.tunnels.fingerprint(into: &fingerprint)
         reachability.paths.fingerprint(into: &fingerprint)

@@ -5,15 +5,14 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
-/// For whoever moves packets: the routes and channels that a node has chosen.
+/// The routes and relay channels that the node provides to the data plane.
 extension Node {
-    /// What the packet threads need of every member that has a session or waits for one, and of the
-    /// guests that are here.
+    /// The forwarding entries for all members and for the guests served here.
     package var forwarding: [ForwardingPeer] {
         members.keys.sorted().compactMap(forwarding(to:)) + guestForwarding
     }
 
-    /// What ``forwarding`` says of the member or guest with a session.
+    /// Returns the ``forwarding`` entry of the member or guest that owns a session.
     package func forwarding(ofSession localIndex: UInt32) -> ForwardingPeer? {
         if let member = membership.member(ofSession: localIndex) { return forwarding(to: member) }
         return guestForwarding.first { guest in
@@ -34,7 +33,7 @@ extension Node {
         return ForwardingPeer(
             key: member.certificate.staticKey, endpoint: endpoint, prefixes: prefixes,
             exitBlocks: exitBlocks(through: node), standbyPrefixes: routes.standbys[node] ?? [],
-            // Without an address packets wait, and the node is told.
+            // Without an endpoint, packets are queued and the node is notified.
             sending: endpoint == nil ? nil : member.sending, receiving: member.sessions,
             channel: member.endpoint?.relayChannel ?? 0, address: member.endpoint,
             pathLimit: member.pathMTU?.limit, joinsPieces: member.joinsPieces,
@@ -42,12 +41,12 @@ extension Node {
             propagatesMarks: member.propagatesMarks)
     }
 
-    /// What a relayed datagram from `source` is, for an interpreter that opens packets itself.
+    /// Decapsulates a relayed datagram, for an interpreter that decrypts packets itself.
     package func relayed(_ bytes: [UInt8], from source: SocketAddress) -> RelayedDatagram? {
         reachability.paths.decapsulate(bytes, from: source)
     }
 
-    /// What the packet threads need of channels.
+    /// The relay channels for the packet threads.
     package var relaying: RelayingRoutes {
         RelayingRoutes(
             carried: reachability.paths.forwardedChannels, ended: reachability.paths.relayedChannels
@@ -55,7 +54,7 @@ extension Node {
     }
 }
 
-/// The channels of relays as the packet threads see them.
+/// The relay channels that this node forwards (`carried`) and terminates (`ended`).
 package struct RelayingRoutes: Hashable, Sendable {
     package let carried: [ForwardedChannel]
     package let ended: [RelayedChannel]

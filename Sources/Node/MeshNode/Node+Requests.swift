@@ -5,11 +5,11 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// What people and their programs ask of the ledger, the addresses and the names.
+/// API requests for the ledger, addresses and DNS.
 extension Node {
-    /// Writes an own entry.
+    /// Writes an entry owned by this node.
     ///
-    /// - Throws: when the entry breaks a bound of the ledger; nothing changed then.
+    /// - Throws: if the entry exceeds a ledger limit, in which case nothing has changed.
     package mutating func put(
         bucket: String, key: String, value: [UInt8], at now: Now, into actions: inout [NodeAction]
     ) throws(LedgerProblem) {
@@ -18,7 +18,7 @@ extension Node {
         }
     }
 
-    /// Deletes an own entry.
+    /// Deletes an entry owned by this node.
     package mutating func delete(
         bucket: String, key: String, at now: Now, into actions: inout [NodeAction]
     ) throws(LedgerProblem) {
@@ -27,23 +27,23 @@ extension Node {
         }
     }
 
-    /// Takes in an entry that an operator signed with the root key.
+    /// Imports an entry signed with the admin key.
     ///
-    /// - Returns: why it was refused; nothing changed then.
+    /// - Returns: the reason for a rejection, in which case nothing has changed.
     package mutating func adopt(
         _ entry: LedgerEntry, at now: Now, into actions: inout [NodeAction]
     ) -> LedgerDropReason? {
         step(at: now, into: &actions) { $0.records.adopt(entry, &$0.context) }
     }
 
-    // MARK: - Names
+    // MARK: - DNS
 
-    /// Publishes a record as this node's own.
+    /// Publishes a DNS record owned by this node.
     ///
     /// - Parameters:
     ///   - name: relative to the zone or in it, `@`, `*.NAME`, or a pattern between slashes.
     ///   - data: in presentation format.
-    /// - Returns: everything that this node publishes under the name now.
+    /// - Returns: all records that this node now publishes under the name.
     package mutating func publish(
         name: String, type: String, data: String, ttl: UInt32?, at now: Now,
         into actions: inout [NodeAction]
@@ -55,10 +55,10 @@ extension Node {
         return nameRecords.filter { $0.author == id && $0.name == key }
     }
 
-    /// Withdraws this node's own records under `name`: all of them, those of `type`, or the one
-    /// with `data`.
+    /// Deletes this node's records under `name`: all of them, those of `type`, or the one with
+    /// `data`.
     ///
-    /// - Returns: the records that are no more.
+    /// - Returns: the deleted records.
     package mutating func withdraw(
         name: String, type: String?, data: String?, at now: Now, into actions: inout [NodeAction]
     ) throws(NameProblem) -> [NameRecord] {
@@ -67,49 +67,49 @@ extension Node {
         }
     }
 
-    /// What all members publish, by name, then by author.
+    /// The DNS records of all members, sorted by name and then by author.
     package var nameRecords: [NameRecord] { records.nameRecords }
 
-    /// Who resolves names on the networks that this machine reaches through members.
+    /// The DNS servers for the subnets that this machine reaches through members.
     package var nameRoutes: [ResolverRoute] { routes.resolvers }
 
-    /// The newest snapshot of names for the resolver.
+    /// The latest DNS snapshot for the resolver.
     package var names: NameTable { records.names }
 
-    /// Which machine has which name in the zone.
+    /// Each machine's hostname in the zone.
     package var hostnames: [NodeID: String] { records.hostnames(among: members) }
 
-    /// The name of the control plane's servers in the zone; no machine is called so.
+    /// The DNS name of the control plane. No machine can have it.
     package static let controlPlaneName = Records.controlPlaneName
 
     // MARK: - Addresses
 
     package var ipv4: IPAddress? { records.address.ipv4 }
     package var ipv6: IPAddress { configuration.certificate.ipv6 }
-    /// Which IPv4 plan the mesh uses, and what is in the way here.
+    /// The mesh's IPv4 address range and the local networks that conflict with it.
     package var plans: AddressPlans { records.plans }
     package var ipv4Plan: IPPrefix { records.plans.current }
 
     // MARK: - Machines
 
-    /// Every node with a verified certificate, this one excluded.
+    /// All other nodes with a verified certificate.
     package var members: [NodeID: Member] { membership.known }
 
-    /// All with whom this node keeps a session without being asked.
+    /// The members with which this node keeps permanent sessions.
     package var wantedSessions: Set<NodeID> { membership.wantedSessions }
 
-    /// What was dropped and why, for `status` and for tests.
+    /// Drop counters by reason, for `status` and for tests.
     package var drops: [String: UInt64] { context.drops }
 
-    /// What a member says about itself; empty before it says anything, and for earlier releases.
+    /// Returns a member's published facts. Empty until they arrive, and for earlier releases.
     package func facts(of node: NodeID) -> MachineFacts {
         node == id ? records.facts : members[node]?.facts ?? MachineFacts()
     }
 
-    /// Whether everybody who may read what this node writes understands `release`.
+    /// Whether every member that may read this node's entries supports `release`.
     ///
-    /// Members that are not there do not count, so the answer can become `false` again when one
-    /// returns: ask each time, and write the earlier form then.
+    /// Absent members do not count, so the result can revert to `false` when one returns. Check
+    /// before each write, and use the older format if it is `false`.
     package func everyMemberSpeaks(_ release: ProtocolRelease, at now: Now) -> Bool {
         members.allUnderstand(release, at: now.boot)
     }

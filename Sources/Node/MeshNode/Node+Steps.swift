@@ -1,13 +1,13 @@
 import MeshBase
 
-// One step: a part acts, and then everybody who hears of it, until nobody has anything to say.
+// A step runs one operation and then the handlers of all resulting events, until none are left.
 extension Node {
     private enum Item {
         case output(StepOutput)
         case hearer(Hearer)
     }
 
-    /// Has a part do something, and then everything that follows from it.
+    /// Runs `first`, then processes all events and actions that result from it.
     mutating func step<Answer, Refusal: Error>(
         at now: Now, into actions: inout [NodeAction],
         _ first: (inout Node) throws(Refusal) -> Answer
@@ -31,13 +31,13 @@ extension Node {
         }
     }
 
-    /// What decisions about addresses and names look at.
+    /// The state that address and DNS decisions depend on.
     var mesh: MeshView { MeshView(members: members, cluster: cluster, guests: guests) }
 
-    // MARK: - Beginning and time
+    // MARK: - Startup and timers
 
-    /// What must happen once, before the first input. The root's word comes first: it may revoke the
-    /// certificates that follow.
+    /// The steps that run once, before the first input. Revocations are read before certificates,
+    /// which they may invalidate.
     static func start(_ restored: RestoredState) -> [Hearer] {
         [
             { $0.beginIdentityCheck() },
@@ -66,7 +66,7 @@ extension Node {
         ]
     }
 
-    /// Everything that may be due. Each looks at its own deadline.
+    /// All timer handlers. Each checks its own deadline.
     static let timers: [Hearer] = [
         { $0.membership.runTunnelTimers(&$0.context) },
         { $0.reachability.checkPathTimers(&$0.context) },

@@ -2,20 +2,20 @@ import Cryptography
 import MeshBase
 import PathDiscovery
 
-/// One machine of the mesh as a value: six parts that own the protocol cores.
+/// The state machine of one mesh node: six components that own the protocol state machines.
 ///
 ///     NodeInput
-///         |   one part handles it
-///     Reachability   which path reaches a member: first contact, probes, the DHT, gateways
-///     Members        who is a member and who is there; sessions, frames inside them
-///     Records        the ledger; who has which address and which name
-///     Cluster        who founds it; this machine's datastore; leases
-///     Routes         which networks behind members are reached, and through whom
-///     Guests         devices with the stock WireGuard app, and where they are
-///         |   what they want, in order
-///     actions for the interpreter, and events for the other parts (Node+Events)
+///         |   handled by one component
+///     Reachability   paths to members: first contact, probes, the DHT, port mapping
+///     Members        membership, liveness, sessions and control frames
+///     Records        the ledger, IPv4 addresses and DNS
+///     Cluster        the bootstrap, the local datastore and leases
+///     Routes         subnet routes and their next hops
+///     Guests         devices with the standard WireGuard app
+///         |   outputs, in order
+///     actions for the interpreter, and events for other components (Node+Events)
 ///
-/// An interpreter feeds it one ``NodeInput`` at a time and carries out the returned actions in order.
+/// An interpreter passes in one ``NodeInput`` at a time and executes the returned actions in order.
 package struct Node {
     package internal(set) var configuration: NodeConfiguration
     var context: StepContext
@@ -27,12 +27,12 @@ package struct Node {
     var guests: Guests
     var identityCheck: IdentityCheck
 
-    /// Makes a node. Nothing is sent before its first input.
+    /// Creates a node. Nothing is sent before its first input.
     ///
     /// - Parameters:
-    ///   - seed: 32 bytes from the kernel, or a simulator's.
-    ///   - now: the moment of the start.
-    ///   - actions: what has to be carried out before the first input.
+    ///   - seed: 32 random bytes from the kernel or a simulator.
+    ///   - now: the start time.
+    ///   - actions: receives the actions to execute before the first input.
     package init(
         configuration: NodeConfiguration, restored: RestoredState, seed: Bytes32, at now: Now,
         into actions: inout [NodeAction]
@@ -54,9 +54,9 @@ package struct Node {
 
     var id: NodeID { configuration.identity.node }
 
-    // MARK: - The one entry point
+    // MARK: - Input
 
-    /// Handles one input and appends what has to be done.
+    /// Handles one input and appends the resulting actions.
     package mutating func receive(
         _ input: NodeInput, at now: Now, into actions: inout [NodeAction]
     ) {
@@ -74,7 +74,7 @@ package struct Node {
         reachability.updateSearchPace(at: now.boot)
     }
 
-    /// Gives an input to the part that it is for.
+    /// Dispatches an input to its component.
     private mutating func handle(_ input: NodeInput) {
         switch input {
         case .datagram(let bytes, let source):
@@ -133,12 +133,12 @@ package struct Node {
         }
     }
 
-    /// Mixes kernel entropy into the generator; the interpreter does it now and then.
+    /// Mixes kernel entropy into the random generator. The interpreter calls this periodically.
     package mutating func stir(_ entropy: Bytes32) {
         context.random.stir(entropy)
     }
 
-    /// When the node wants ``NodeInput/timeout`` at the latest.
+    /// The latest time at which to deliver ``NodeInput/timeout``.
     package var deadline: BootInstant? {
         guard concededTo == nil else { return nil }
         return earlier(

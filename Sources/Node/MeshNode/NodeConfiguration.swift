@@ -6,7 +6,7 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// The keys of one machine, made once and kept for ever.
+/// A machine's permanent keys.
 package struct NodeIdentity: Sendable {
     package let signingKey: SigningKey
     package let staticKey: StaticPrivateKey
@@ -19,43 +19,42 @@ package struct NodeIdentity: Sendable {
     package var node: NodeID { signingKey.publicKey }
 }
 
-/// What the operator of a machine chooses for its node. The options of `up` set it, and the node uses it
-/// as it is.
+/// The operator's settings for a node. They come from the options of `up` and are used unchanged.
 package struct NodeChoices: Hashable, Sendable {
     /// One DNS label, lower case.
     package var hostname: String
-    /// An IPv4 address that the operator insists on; otherwise it comes from the key.
+    /// A static IPv4 address. If `nil`, the address is derived from the key.
     package var fixedIPv4: IPAddress?
     /// Whether members on the LAN are found by multicast DNS.
     package var usesLocalDiscovery = true
-    /// `nil` leaves it to the token.
+    /// `nil` uses the token's mode.
     package var dhtMode: DHTMode?
-    /// Plain KRPC in a private network, for other programs.
+    /// Whether a private DHT uses unencrypted KRPC, for other clients.
     package var isDHTPlain = false
-    /// Whether the node announces itself as BitTorrent's peers do, too, where strangers can see it.
+    /// Whether the node also announces itself like a BitTorrent peer, which is publicly visible.
     package var announcesOnDHT = false
-    /// Without a trailing dot; `nil` means the mesh's name below `internal`.
+    /// Without a trailing dot. `nil` means the mesh's name under `internal`.
     package var dnsZone: String?
-    /// The datastore that the mesh founds.
+    /// The datastore that the mesh bootstraps.
     package var clusterKind = DatastoreKind.none
     package var clusterRole = RolePreference.auto
-    /// What this machine carries for members that do not reach each other.
+    /// How much traffic this machine relays for members that have no direct path.
     package var relay = RelayBudget.usual
-    /// Whether the gateway is asked to send a port here.
+    /// Whether to request a port mapping from the gateway.
     package var mapsPorts = true
-    /// Whether many ports are tried where two NATs leave nothing else.
+    /// Whether to use birthday punching when two NATs defeat ordinary hole punching.
     package var guessesPorts = false
-    /// Networks behind this machine that the others may reach through it.
+    /// The subnet routes that this machine advertises.
     package var offeredNetworks: [IPPrefix] = []
-    /// The real LAN of each of ``offeredNetworks`` that is advertised under another prefix (1:1 NAT).
+    /// The real LAN of each ``offeredNetworks`` entry advertised under another prefix (1:1 NAT).
     package var mappedNetworks: [IPPrefix: IPPrefix] = [:]
-    /// Networks behind others are reached through them if they lie in one of these blocks.
+    /// Subnet routes from other members are accepted if they lie within one of these prefixes.
     package var acceptedNetworks: [IPPrefix] = []
-    /// Name servers on the networks that this machine offers, at their real addresses.
+    /// DNS servers on the advertised subnets, at their real addresses.
     package var networkResolvers: [NetworkResolver] = []
-    /// Whether others may reach the Internet through this machine.
+    /// Whether this machine advertises itself as an exit node.
     package var offersExit = false
-    /// The member through which this machine reaches the Internet, as people name it; `nil` for none.
+    /// The exit node to use, as the operator specified it; `nil` for none.
     package var exitNode: String?
     package var exitFallback = ExitFallback.block
 
@@ -64,7 +63,7 @@ package struct NodeChoices: Hashable, Sendable {
     }
 }
 
-/// What a node is told at start; nothing of it changes while it runs.
+/// A node's startup configuration. It does not change while the node runs.
 @dynamicMemberLookup
 package struct NodeConfiguration: Sendable {
     package var choices: NodeChoices
@@ -75,34 +74,33 @@ package struct NodeConfiguration: Sendable {
     package var listenPort: UInt16
     /// Stored keys may be a copy of a running machine's, which the node checks at its start.
     package var identityOrigin = IdentityOrigin.generated
-    /// What this machine reaches without the mesh when it starts.
+    /// The networks that this machine reaches without the mesh at startup.
     package var outsideNetworks: [OutsideNetwork] = []
-    /// What Kubernetes has set up for pods when it starts.
+    /// The local pod networking state at startup.
     package var pods = LocalPods()
-    /// In which families it reaches the Internet without the mesh when it starts.
+    /// The address families with Internet access outside the mesh at startup.
     package var internet: InternetFamilies = [.ipv4, .ipv6]
-    /// The packet suites that this machine is fast at, one bit each.
+    /// The cipher suites that run fast on this machine.
     package var suites: PacketSuites
-    /// Whether the state directory survives a power cut; without it the node never votes.
+    /// Whether the state directory survives a power failure. If not, the node never votes.
     package var isDurable: Bool
-    /// Whether data of a datastore is on this machine already.
+    /// Whether this machine already has datastore data.
     package var hasClusterData: Bool
-    /// The founding record existed and cannot be read: the node never votes again.
+    /// The bootstrap record exists but is unreadable, so the node never votes again.
     package var isAmnesiac: Bool
-    /// How many servers the cluster shall get that this machine founds, where the token has no
-    /// room for it.
+    /// The server count to use if this machine bootstraps the cluster and the token cannot hold it.
     package var wantedServers: Int?
-    /// Whether the interpreter carries datagrams by streams and other UDP ports.
+    /// Whether the interpreter can send datagrams over streams and additional UDP ports.
     package var canOpenSockets = false
-    /// SHA-256 of ledger entries that ended an earlier run; they are left out.
+    /// The SHA-256 hashes of ledger entries that crashed a previous run. They are skipped.
     package var quarantine: Set<Bytes32> = []
-    /// Hears the SHA-256 of another's ledger entry before it takes effect, and `nil` when all have: a
-    /// trap in between is due to one of them.
+    /// Called with the SHA-256 of a peer's ledger entry before it is applied, and with `nil` once
+    /// all are applied. A crash in between is attributed to those entries.
     package var notesEntry: (@Sendable (Bytes32?) -> Void)?
-    /// Whether what happens to the founding and the planner is written down.
+    /// Whether to write the bootstrap log.
     package var keepsFoundingLog = false
 
-    /// A node that finds its members by itself: without a DHT and without a gateway.
+    /// Creates a configuration with the DHT and port mapping turned off.
     package init(
         token: NetworkToken, identity: NodeIdentity, certificate: MembershipCertificate,
         hostname: String, listenPort: UInt16
@@ -137,15 +135,15 @@ package struct NodeConfiguration: Sendable {
 /// How much a machine relays for others.
 package enum RelayBudget: Hashable, Sendable {
     case off
-    /// Bytes a second, of all channels together.
+    /// Bytes per second, across all channels.
     case limited(bytesPerSecond: UInt64)
     case unlimited
 
-    /// 10 Mbit/s: enough for work, too little to notice at home.
+    /// 10 Mbit/s: usable for work, and unnoticeable on a home connection.
     package static let usual = RelayBudget.limited(bytesPerSecond: 1_250_000)
 }
 
-/// Packet suites as members tell each other, one bit per suite.
+/// The cipher suites that a member advertises, one bit per suite.
 package struct PacketSuites: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 
@@ -156,18 +154,18 @@ package struct PacketSuites: OptionSet, Hashable, Sendable {
     package static let chaCha20Poly1305 = PacketSuites(rawValue: 1)
     package static let aes256GCM = PacketSuites(rawValue: 2)
 
-    /// What this machine can do.
+    /// The suites that this machine supports.
     package static var available: PacketSuites {
         PacketSuite.aes256GCM.isAvailable ? [.chaCha20Poly1305, .aes256GCM] : .chaCha20Poly1305
     }
 
-    /// The suite of two nodes: AES-256-GCM exactly when both name it.
+    /// Returns the suite for two nodes: AES-256-GCM only if both advertise it.
     package func chosen(with other: PacketSuites) -> PacketSuite {
         contains(.aes256GCM) && other.contains(.aes256GCM) ? .aes256GCM : .chaCha20Poly1305
     }
 }
 
-/// What a node wrote in an earlier life.
+/// The state that a previous run persisted.
 package struct RestoredState: Sendable {
     package var founding: [UInt8]?
     package var leases: [UInt8]?

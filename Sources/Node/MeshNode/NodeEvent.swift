@@ -7,38 +7,38 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
-/// What one part of a node tells the others. Node+Events says who hears it.
+/// An event that one node component sends to the others. Node+Events lists the handlers.
 enum NodeEvent: Sendable {
-    // From several parts
-    /// A control frame for a member.
+    // From several components
+    /// Send a control frame to a member.
     case frame(ControlFrame, to: NodeID)
-    /// A member is needed and does not answer where it was. Forced, it introduces itself again also
-    /// where it answers.
+    /// A needed member is not reachable at its last address. If `isForced` is set, request a new
+    /// introduction even where it does respond.
     case memberMissing(NodeID, isForced: Bool = false)
-    /// Somebody is a member. What is heard is more than a name.
+    /// A member's certificate was found. `isHeard` means that some node has seen it running.
     case certificateFound(MembershipCertificate, isHeard: Bool)
 
-    // From reachability
-    /// A handshake message of WireGuard.
+    // From `Reachability`
+    /// A WireGuard handshake message.
     case handshake([UInt8], from: SocketAddress)
     /// A message that a member sent outside of its tunnel.
     case messageReceived([UInt8], from: NodeID)
-    /// Somebody showed its certificate.
+    /// A peer presented its certificate.
     case introduced(PeerIntroduction)
-    /// Somebody has the tunnel key in its certificate.
+    /// A peer proved possession of the tunnel key in its certificate.
     case keyProven(NodeID)
     case pathSelected(SelectedPath, to: NodeID)
     case pathLost(to: NodeID)
-    /// Paths are to be probed, chosen or given up now.
+    /// Paths are due to be probed, selected or expired.
     case pathTimersDue
-    /// The addresses of this machine's own networks may be others.
+    /// This machine's local addresses may have changed.
     case interfacesChanged
-    /// Where a gateway listens for this machine.
+    /// The external address of the gateway's port mapping changed.
     case mappedAddressChanged(SocketAddress?)
     case defaultRouteChanged
 
-    // From the members
-    /// Datagrams of a tunnel; see the actions of these names. The address may stand for a relay.
+    // From `Members`
+    /// Tunnel datagrams; see the actions with the same names. The address may represent a relay.
     case send([UInt8], to: SocketAddress)
     case sendUnfragmented([UInt8], to: SocketAddress)
     case sendJoined([[UInt8]], to: SocketAddress)
@@ -47,75 +47,75 @@ enum NodeEvent: Sendable {
     case frameReceived(ControlFrame, from: NodeID)
     case memberAdmitted(MembershipCertificate, isHeard: Bool)
     case memberForgotten(NodeID)
-    /// The failure detector believes something else of a member.
+    /// The failure detector changed a member's state.
     case memberStateChanged(NodeID, MemberState)
-    /// The same, for those who do not keep sessions.
+    /// The same change, for the components that do not manage sessions.
     case presenceChanged(NodeID, MemberState)
-    /// Others call a machine alive that is no member here.
+    /// Peers report a node as alive that this node has not admitted.
     case strangerAlive(NodeID)
-    /// A session with a member may be had over its path.
+    /// Start a handshake over the member's current path.
     case handshakeNeeded(NodeID)
-    /// A handshake or a timer changed the sessions of a tunnel, or where it leads.
+    /// A handshake or a timer changed a tunnel's sessions or endpoint.
     case tunnelChanged(TunnelAction)
     /// An authenticated packet of a member came from this address.
     case tunnelHeard(NodeID, from: SocketAddress)
     case sessionUsable(NodeID)
-    /// The ledger and the founding may talk to a member now.
+    /// The ledger and bootstrap protocols can now send to a member.
     case memberConnected(NodeID)
     case memberDisconnected(NodeID)
-    /// A path is needed for longer.
+    /// Keep the path to a member alive.
     case pathNeeded(to: NodeID, candidates: [SocketAddress])
-    /// Members without a session are searched again.
+    /// It is time to search for members without a session.
     case searchDue
-    /// Somebody shows the tunnel key of a member that has not proven to have it.
+    /// A certificate contests a member's unproven tunnel key.
     case keyContested(MembershipCertificate, holder: NodeID)
-    /// It has proven it.
+    /// The contesting node proved possession of the key.
     case keyRivalWon(MembershipCertificate)
-    /// These and earlier ones are void.
+    /// The cumulative revocation list changed.
     case certificatesRevoked(RevocationList)
-    /// This machine has another certificate.
+    /// This machine has a new certificate.
     case certificateRenewed(MembershipCertificate)
     case leaving
 
-    // From the records
-    /// An entry of the ledger is new or changed.
+    // From `Records`
+    /// A ledger entry was added or changed.
     case entryChanged(LedgerEntry)
     /// An entry was read from the disk.
     case entryRestored(LedgerEntry)
-    /// An entry left the ledger without a tombstone.
+    /// An entry was removed from the ledger without a tombstone.
     case entryErased(LedgerKey)
-    /// All entries of an exchange have had their effect.
+    /// All entries of an exchange have been applied.
     case entriesRead
     case clusterEntryChanged(LedgerEntry)
     case clusterEntryErased(LedgerKey)
-    /// The root took certificates back.
+    /// A revocation list was read from the ledger.
     case revoked(RevocationList)
-    /// What a member's machine says about itself.
+    /// A member's machine record changed.
     case machineRecord(NodeID, MachineRecord?)
     case machineFacts(NodeID, MachineFacts)
-    /// Who has which IPv4 address was decided.
+    /// Conflict resolution changed a member's IPv4 address.
     case addressAssigned(NodeID, AssignedAddress?)
-    /// Machines came or went, or have other addresses or names.
+    /// Machines joined, left, or changed their addresses or names.
     case machinesChanged
-    /// Networks of this machine are in the way of IPv4 plans, or not any more.
+    /// The local networks that conflict with candidate address ranges changed.
     case planObstaclesChanged
     /// Whether this machine has an IPv4 address in the mesh, or can have one.
     case addressable(Bool)
 
-    // From the cluster
-    /// The founding registers have handled an input.
+    // From `Cluster`
+    /// The bootstrap state machine handled an input.
     case foundingAdvanced
-    /// The coordinator of the datastore has handled an input.
+    /// The datastore coordinator handled an input.
     case datastoreAdvanced
-    /// An operator chose between two foundings.
+    /// An operator resolved a split brain by choosing a cluster.
     case foundingChosen
-    /// This machine votes on the founding from now on.
+    /// This machine became a bootstrap voter.
     case voterRoleGained
-    /// The datastore that this machine founded is healthy.
+    /// The datastore that this machine bootstrapped is healthy.
     case datastoreFounded(caHash: Bytes32, GenesisFacts)
     case datastoreFailed(String)
-    /// The data of a datastore was moved away; nothing rests on this machine's address any more.
+    /// The datastore's data was moved to a backup, so nothing depends on this machine's address.
     case datastoreSetAside
-    /// Something that everybody shall read in the ledger's bucket `cluster`.
+    /// Publish a value in the ledger's `cluster` bucket.
     case clusterFact(key: String, value: [UInt8])
 }

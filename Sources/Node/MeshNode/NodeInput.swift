@@ -6,15 +6,15 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
-/// Everything that can happen to a node.
+/// An input to the node's state machine.
 package enum NodeInput: Sendable {
     /// A datagram at the UDP port that is not a packet of a known session.
     case datagram([UInt8], from: SocketAddress)
     /// A decrypted tunnel payload whose first nibble is neither 4 nor 6.
     case controlFrame([UInt8], from: StaticPublicKey)
-    /// Packets wait for a session with this peer.
+    /// Packets are queued until there is a session with this peer.
     case sessionWanted(StaticPublicKey)
-    /// Packets leave for this peer in long runs; once a second while they do.
+    /// Bulk traffic is being sent to this peer. Reported once per second.
     case bulkSent(StaticPublicKey)
     /// The first authenticated packet came in on this session.
     case sessionConfirmed(localIndex: UInt32)
@@ -22,39 +22,39 @@ package enum NodeInput: Sendable {
     case endpointMoved(StaticPublicKey, to: SocketAddress)
     /// A multicast DNS datagram.
     case multicast([UInt8], from: SocketAddress, interface: UInt32, toGroup: Bool)
-    /// The networks of this machine, at start and whenever they changed.
+    /// This machine's interfaces, at startup and after every change.
     case interfaces(LocalNetworks)
-    /// What this machine reaches without the mesh, whenever it changed.
+    /// The networks that this machine reaches without the mesh changed.
     case outsideNetworks([OutsideNetwork])
-    /// What Kubernetes has set up for pods here, whenever it changed.
+    /// The local pod networking state changed.
     case pods(LocalPods)
-    /// In which families this machine has a default route without the mesh, whenever that changed.
+    /// The address families that have a default route outside the mesh changed.
     case internet(InternetFamilies)
     /// The families in which the host can forward safely. The node advertises no route and no exit
     /// in the others.
     case forwardable(InternetFamilies)
-    /// Addresses where members may be, given by the user.
+    /// Peer addresses that the user configured.
     case candidates([SocketAddress])
-    /// Addresses where nodes of the DHT may be.
+    /// Addresses of DHT bootstrap nodes.
     case dhtBootstrap([SocketAddress])
     /// A stream or an extra UDP socket opened or closed.
     case socket(SocketEvent)
-    /// Packets leave this machine by another default route, though its addresses are the same.
+    /// The default route changed, but this machine's addresses did not.
     case defaultRouteChanged
-    /// Who may map ports, at start and whenever it changed.
+    /// The gateway to ask for port mappings, at startup and after every change.
     case gatewayChanged(GatewayLink?)
     case gateway(GatewayReport)
-    /// A datastore command came to an end.
+    /// A datastore command finished.
     case host(HostReport)
-    /// Somebody asks for something.
+    /// A request from the API.
     case command(NodeCommand)
     /// The deadline passed.
     case timeout
 }
 
-/// Where members may be reached, and where not.
+/// The interfaces usable for reaching members, and the destinations that are routed into the mesh.
 package struct LocalNetworks: Hashable, Sendable, ExpressibleByArrayLiteral {
-    /// None of them lies on the mesh.
+    /// Excludes interfaces that run over the mesh.
     package var interfaces: [LocalInterface]
     package var overlay: OverlayDestinations
 
@@ -63,7 +63,7 @@ package struct LocalNetworks: Hashable, Sendable, ExpressibleByArrayLiteral {
         self.overlay = overlay
     }
 
-    /// The networks of a machine on which nothing rests on the mesh.
+    /// Creates the networks of a machine that routes nothing over the mesh.
     package init(arrayLiteral interfaces: LocalInterface...) {
         self.init(interfaces: interfaces, overlay: OverlayDestinations())
     }
@@ -74,10 +74,10 @@ package struct LocalInterface: Hashable, Sendable {
     package var index: UInt32
     package var name: String
     package var addresses: [IPAddress]
-    /// The blocks that are directly on the link.
+    /// The on-link prefixes.
     package var prefixes: [IPPrefix]
     package var isMulticast: Bool
-    /// Whether other machines may know this one by its addresses; not where only containers are.
+    /// Whether to advertise the addresses to peers. `false` for container-only networks.
     package var isAnnounced: Bool
 
     package init(
@@ -93,26 +93,26 @@ package struct LocalInterface: Hashable, Sendable {
     }
 }
 
-/// What the API asks of a node.
+/// A request from the API.
 package enum NodeCommand: Sendable {
     /// Probe a member through its tunnel; answered by ``NodeAction/pong(id:roundTrip:)``.
     case ping(id: UInt32, NodeID)
-    /// Say goodbye: the node is about to stop.
+    /// Announce the node's departure, because it is about to stop.
     case leave
 }
 
-/// Everything that a node can want, to be carried out in order.
+/// A side effect that the node requests. The interpreter executes actions in order.
 package enum NodeAction: Sendable {
     case send([UInt8], to: SocketAddress)
-    /// Send a datagram that nobody on the path may cut: it tells whether it fits.
+    /// Send a datagram with fragmentation disabled, to test the path MTU.
     case sendUnfragmented([UInt8], to: SocketAddress)
-    /// Send datagrams of one size as packets of the device leave: in one send that the kernel cuts.
+    /// Send equal-sized datagrams in one call with UDP GSO, as the data plane does.
     case sendJoined([[UInt8]], to: SocketAddress)
-    /// Sent so that it dies after so many hops: it opens our NAT and does not arrive.
+    /// Send with a low TTL, so that the datagram opens the local NAT but does not arrive.
     case sendShort([UInt8], to: SocketAddress, hops: UInt8)
-    /// For streams and extra UDP sockets.
+    /// A command for streams and extra UDP sockets.
     case socket(SocketCommand)
-    /// For whoever speaks with the gateway.
+    /// A command for the port mapping client.
     case gateway(PortMappingAction)
     case sendMulticast([UInt8], to: DiscoveryDestination)
     /// Must be durable before any later action of the same list is carried out.
@@ -121,31 +121,31 @@ package enum NodeAction: Sendable {
     case forwardingChanged
     /// The addresses of the interface changed to these.
     case addressesChanged(ipv4: IPAddress?, ipv6: IPAddress)
-    /// The names of the zone changed: publish ``Node/names``.
+    /// The zone changed: publish ``Node/names``.
     case namesChanged
     case host(HostCommand)
     case pong(id: UInt32, roundTrip: Duration)
     case log(LogLevel, String)
-    /// Lines for the founding log: what happened, what was wanted, and the state after it. They come
-    /// before the actions that they tell of.
+    /// Lines for the bootstrap log: the input, the actions and the resulting state. They precede
+    /// the actions that they describe.
     case record(String)
 }
 
-/// What a node keeps over restarts.
+/// State that a node persists across restarts.
 package enum DurableRecord: Sendable {
-    /// The whole founding record; replaces the former one.
+    /// The whole bootstrap record; replaces the previous one.
     case founding([UInt8])
-    /// The whole lease record; replaces the former one.
+    /// The whole lease record; replaces the previous one.
     case leases([UInt8])
-    /// The whole chain of the voters on leases.
+    /// The whole chain of lease voter changes.
     case leaseVoters([UInt8])
-    /// The membership certificate that the node made for itself; replaces the former one.
+    /// The node's self-issued membership certificate; replaces the previous one.
     case certificate([UInt8])
     /// One ledger entry, appended.
     case ledgerEntry([UInt8])
-    /// An entry left the ledger: what is alive replaces the whole file before it grows again.
+    /// An entry was removed: rewrite the file with the live entries before the next append.
     case ledgerShrank
-    /// The newest handshake stamp that may be used, reserved ahead.
+    /// The highest handshake timestamp that may be used, reserved in advance.
     case timestamp(TAI64N)
     /// Addresses of members, for the next start; need not be durable at once.
     case peerCache([UInt8])

@@ -1,18 +1,18 @@
 import MeshBase
 
-/// What a part of the node gets with each input: the time, randomness, and a list for what it wants.
+/// Gives a node component the time, a random generator and an output queue for each input.
 ///
-/// The order of the list is the order of effects: an action is carried out, and an event is heard
-/// with everything that follows from it, before what stands behind it. Nobody hears an event before
-/// the part that emitted it has returned.
+/// Outputs take effect in order: an action is executed, or an event is handled with all its
+/// consequences, before the next output. No event is handled until the component that emitted it
+/// has returned.
 struct StepContext: Sendable {
-    /// The same for everything that follows from one input.
+    /// Constant while one input and its consequences are handled.
     var now: Now
     var random: SeededGenerator
     private var outputs: [StepOutput] = []
-    /// What was dropped and why.
+    /// Drop counters by reason.
     private(set) var drops: [String: UInt64] = [:]
-    /// Bytes of the datagrams that the node made, by what they say; those of the paths count there.
+    /// Control bytes sent, by message type. `PathFinder` counts its own.
     private(set) var sentBytes: [String: UInt64] = [:]
 
     init(now: Now, random: SeededGenerator) {
@@ -20,10 +20,10 @@ struct StepContext: Sendable {
         self.random = random
     }
 
-    /// Has the interpreter do something.
+    /// Queues an action for the interpreter.
     mutating func act(_ action: NodeAction) { outputs.append(.action(action)) }
 
-    /// Has others hear of something; Node+Events says who.
+    /// Queues an event for the handlers in Node+Events.
     mutating func emit(_ event: NodeEvent) { outputs.append(.event(event)) }
 
     mutating func log(_ level: LogLevel, _ text: String) { act(.log(level, text)) }

@@ -1,8 +1,8 @@
 import Cryptography
 import MeshBase
 
-/// What a certificate allows its holder to be. Unknown bits are refused, never ignored: a role
-/// that this release does not know cannot be checked by it.
+/// The roles that a certificate grants. Unknown bits are rejected, not ignored, because this
+/// release cannot enforce a role that it does not know.
 package struct MembershipRoles: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 
@@ -12,31 +12,31 @@ package struct MembershipRoles: OptionSet, Hashable, Sendable {
 
     /// May open tunnels and write its own ledger entries.
     package static let member = MembershipRoles(rawValue: 1 << 0)
-    /// May vote on who founds the cluster.
+    /// May vote in the election of the founder.
     package static let voter = MembershipRoles(rawValue: 1 << 1)
 
-    /// In a delegation only: the issuer may certify itself and nobody else. With it the mesh root
-    /// names a voter without handing out a key that could name others.
+    /// Valid only in a delegation: the issuer may certify only itself. This lets the admin key
+    /// appoint a voter without handing out a key that could appoint others.
     package static let personal = MembershipRoles(rawValue: 1 << 2)
 
     package static let all: MembershipRoles = [.member, .voter]
 
     var isWellFormed: Bool { !isEmpty && isSubset(of: .all) }
-    /// What a delegation may say.
+    /// Whether these roles are valid in a delegation.
     var isDelegable: Bool { subtracting(.personal).isWellFormed }
 }
 
-/// The mesh root's word that `issuer` may issue certificates with `roles`.
+/// Authorizes `issuer` to issue certificates with `roles`. Signed with the admin key.
 ///
 ///     size  field
 ///     32    issuer, an Ed25519 public key
-///     1     roles that the issuer may grant, and whether to itself only
+///     1     roles that the issuer may grant, and whether only to itself
 ///     4     epoch
-///     64    signature of the root over the label, the mesh id and the fields above
+///     64    admin key signature over the label, the mesh ID and the fields above
 package struct IssuerDelegation: Hashable, Sendable {
     package let issuer: NodeID
     package let roles: MembershipRoles
-    /// Raised by the root to leave every earlier issuer behind.
+    /// The admin raises the epoch to invalidate all earlier issuers.
     package let epoch: UInt32
     package let rootSignature: Signature
 
@@ -94,8 +94,8 @@ package struct IssuerDelegation: Hashable, Sendable {
     }
 }
 
-/// Begins the bytes of a signature: the label of the kind of object and the mesh id, so that a
-/// signature means one thing in one mesh only.
+/// Starts the bytes to sign with the object kind and the mesh ID, so that a signature cannot be
+/// reused for another kind of object or in another mesh.
 func signedObject(_ kind: String, meshID: [UInt8]) -> ByteWriter {
     precondition(meshID.count == MeshAddressing.meshIDCount, "a mesh id has 16 bytes")
     var writer = ByteWriter()

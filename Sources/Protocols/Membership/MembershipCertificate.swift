@@ -2,46 +2,46 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Why a certificate gives no membership.
+/// The reason why a certificate is invalid.
 package enum CertificateProblem: Error, Hashable, Sendable {
     case malformed(DecodingFailure)
-    /// The root did not sign the delegation for this mesh.
+    /// The admin key did not sign the delegation for this mesh.
     case delegation
     /// The issuer did not sign the certificate for this mesh.
     case signature
-    /// The certificate names roles that the issuer may not grant.
+    /// The certificate has roles that the issuer may not grant.
     case roles
     /// The certificate and its delegation belong to different epochs.
     case epoch
-    /// The address is not the one that the node key gives.
+    /// The address is not the one derived from the node key.
     case address
-    /// Withdrawn: the node up to this serial, its issuer, or its epoch.
+    /// The node (through this serial), its issuer or its epoch was revoked.
     case revoked
-    /// The key at hand is not the delegated issuer's, or the issuer may certify only itself.
+    /// The signing key is not the delegated issuer's, or the issuer may certify only itself.
     case issuer
 }
 
 /// Binds a machine's two keys to its address and its roles.
 ///
-/// It has no expiry. That the holder owns the node key shows in the first thing that it signs (a
-/// hello, a ledger entry), that it owns the static key shows in the handshake.
+/// Certificates do not expire. The holder proves possession of the node key with the first thing
+/// that it signs (a hello or a ledger entry), and of the static key in the handshake.
 ///
 ///     size  field
 ///     1     layout version, 1
-///     32    node id, an Ed25519 public key
+///     32    node ID, an Ed25519 public key
 ///     32    static key, an X25519 public key
 ///     16    IPv6 address
 ///     1     roles
 ///     8     serial
 ///     4     epoch
 ///     101   delegation
-///     64    signature of the issuer over the label, the mesh id and everything above
+///     64    issuer signature over the label, the mesh ID and everything above
 package struct MembershipCertificate: Hashable, Sendable {
     package let nodeID: NodeID
     package let staticKey: StaticPublicKey
     package let ipv6: IPAddress
     package let roles: MembershipRoles
-    /// Tells certificates of one node apart; a revocation covers every serial up to its own.
+    /// Distinguishes the certificates of one node. A revocation covers every serial up to its own.
     package let serial: UInt64
     package let epoch: UInt32
     package let delegation: IssuerDelegation
@@ -72,8 +72,8 @@ package struct MembershipCertificate: Hashable, Sendable {
             signature: issuerKey.sign(writer.bytes))
     }
 
-    /// Checks the chain to `root`, the roles, the epoch, the address and the revocations, the
-    /// cheap checks first.
+    /// Verifies the chain to `root`, the roles, the epoch, the address and the revocations. Cheap
+    /// checks run first.
     package func verify(
         meshID: [UInt8], root: NodeID, revocations: RevocationList = RevocationList()
     ) throws(CertificateProblem) {
@@ -88,7 +88,7 @@ package struct MembershipCertificate: Hashable, Sendable {
         guard signature.isValid(for: writer.bytes, by: delegation.issuer) else { throw .signature }
     }
 
-    /// 259 bytes.
+    /// Returns the 259-byte encoding.
     package func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: Self.encodedCount)
         encodeFields(into: &writer)
@@ -96,7 +96,7 @@ package struct MembershipCertificate: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Reads the layout; nothing is verified yet.
+    /// Decodes a certificate without verifying it.
     package init(decoding bytes: [UInt8]) throws(CertificateProblem) {
         do throws(DecodingFailure) {
             var reader = ByteReader(bytes)

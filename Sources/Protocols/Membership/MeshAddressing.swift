@@ -2,9 +2,9 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// The overlay's IPv6 addresses: computed by everyone, agreed on by nobody.
+/// Derives the overlay's IPv6 addresses. Every node computes them, so they need no coordination.
 package enum MeshAddressing {
-    /// Bytes in a mesh id.
+    /// The length of a mesh ID in bytes.
     package static let meshIDCount = 16
 
     /// The mesh's /48: fd, then 40 bits of a hash of the mesh id (RFC 4193 section 3.2.2 with the
@@ -23,7 +23,7 @@ package enum MeshAddressing {
         address(labelledHash("node address", node.bytes.bytes), meshID: meshID)
     }
 
-    /// The address of a guest: the same of its public key.
+    /// The address of a guest, derived in the same way from its public key.
     package static func address(ofGuest key: Bytes32, meshID: [UInt8]) -> IPAddress {
         address(labelledHash("guest address", key.bytes), meshID: meshID)
     }

@@ -1,13 +1,13 @@
 import Cryptography
 import MeshBase
 
-/// What the mesh root has taken back. Entries only accumulate, and naming key and serial instead
-/// of a hash leaves no second spelling of the same certificate.
+/// Revocations signed with the admin key. Entries are never removed. They identify a certificate by
+/// key and serial rather than by hash, so re-encoding a certificate cannot evade them.
 package struct RevocationList: Hashable, Sendable {
-    /// Per node, the highest serial that no longer counts.
+    /// The highest revoked serial of each node.
     package private(set) var serials: [NodeID: UInt64] = [:]
     package private(set) var issuers: Set<NodeID> = []
-    /// Certificates of earlier epochs no longer count.
+    /// Certificates from earlier epochs are revoked.
     package private(set) var minimumEpoch: UInt32 = 0
 
     package init() {}
@@ -24,7 +24,7 @@ package struct RevocationList: Hashable, Sendable {
         minimumEpoch = max(minimumEpoch, epoch)
     }
 
-    /// Adds what `other` takes back.
+    /// Adds the revocations in `other`.
     package mutating func formUnion(_ other: RevocationList) {
         for (node, serial) in other.serials { revoke(node, throughSerial: serial) }
         issuers.formUnion(other.issuers)
@@ -39,19 +39,19 @@ package struct RevocationList: Hashable, Sendable {
     }
 }
 
-/// The encoding, a value of the root in the ledger:
+/// The encoding, stored as a ledger value signed with the admin key:
 ///
 ///     size    field
 ///     1       layout version, 1
 ///     2       number of nodes
-///     40      each: node id, highest serial that no longer counts; by rising id
+///     40      each: node ID, highest revoked serial; ascending by ID
 ///     2       number of issuers
-///     32      each: issuer; rising
-///     4       epoch below which certificates no longer count
+///     32      each: issuer; ascending
+///     4       epoch below which certificates are revoked
 ///
-/// More may follow: who knows only a part of what was taken back honours that part.
+/// Trailing bytes are ignored, so a node still enforces the revocations that it can parse.
 extension RevocationList {
-    /// As many as one value of the ledger holds.
+    /// The number of revocations that fit in one ledger value.
     package static let limit = 100
 
     package func encode() -> [UInt8] {

@@ -1,14 +1,14 @@
 import MeshBase
 
-/// A member's last chance: it ends sooner the more members accuse independently (Lifeguard,
-/// section IV-B of arXiv 1707.00788).
+/// The timer after which a suspect is declared dead. Independent confirmations shorten it
+/// (Lifeguard, section IV-B of arXiv 1707.00788).
 struct Suspicion: Hashable, Sendable {
     var start: BootInstant
     let minimum: Duration
     let maximum: Duration
-    /// Accusers beyond the first that bring the timeout down to `minimum`.
+    /// The number of additional accusers that reduces the timeout to `minimum`.
     let confirmationsWanted: Int
-    /// In the order of their accusation, the first included; at most `confirmationsWanted` + 1.
+    /// In order of arrival, including the first accuser. At most `confirmationsWanted` + 1.
     private(set) var accusers: [NodeID]
 
     init(
@@ -29,7 +29,7 @@ struct Suspicion: Hashable, Sendable {
                 maximum: maximum)
     }
 
-    /// Returns whether the accusation was news.
+    /// Returns whether the accusation counts as a new confirmation.
     mutating func confirm(by accuser: NodeID) -> Bool {
         guard accusers.count <= confirmationsWanted, !accusers.contains(accuser) else {
             return false
@@ -38,8 +38,8 @@ struct Suspicion: Hashable, Sendable {
         return true
     }
 
-    /// max - (max - min) * log(n + 1) / log(k + 1), in whole milliseconds. The ratio of the
-    /// logarithms comes from integers, so every machine computes the same.
+    /// max - (max - min) * log(n + 1) / log(k + 1), in whole milliseconds. Uses integer arithmetic,
+    /// so that every machine gets the same result.
     static func timeout(
         confirmations: Int, wanted: Int, minimum: Duration, maximum: Duration
     ) -> Duration {

@@ -1,7 +1,7 @@
 import MeshBase
 
 extension SwimInstance {
-    /// Moves the probe in progress on, or begins the next one.
+    /// Advances the current probe or starts the next one.
     mutating func advanceProbe(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
     ) {
@@ -25,8 +25,8 @@ extension SwimInstance {
         send(.ping(sequence: sequence), to: target, at: now, into: &actions)
     }
 
-    /// The answer came. Where answers are slow the pace is such that helpers are not asked in vain:
-    /// where everybody is slow, more questions make everybody slower.
+    /// Handles a probe response. Slow responses slow down probing to avoid needless indirect
+    /// probes, which would add load to an already slow mesh.
     mutating func probeSucceeded(at now: BootInstant) {
         if let probe { slowestAnswer = max(now - probe.sentAt, slowestAnswer * 7 / 8) }
         probe = nil
@@ -34,8 +34,8 @@ extension SwimInstance {
         localHealth = min(max(localHealth - 1, needed), SwimLimits.localHealth)
     }
 
-    /// Helpers that stayed silent altogether speak against this node's own link, not against the
-    /// target (Lifeguard, section IV-A).
+    /// Helpers that sent neither an ack nor a nack count against this node's local health, not
+    /// against the target (Lifeguard, section IV-A).
     private mutating func probeFailed(
         _ failed: Probe, at now: BootInstant, into actions: inout [SwimAction]
     ) {
@@ -66,8 +66,8 @@ extension SwimInstance {
         for helper in current.helpers { send(request, to: helper, at: now, into: &actions) }
     }
 
-    /// The next member of a shuffled round that has not been heard within an interval. Suspects
-    /// that are watched come first: a second opinion is worth more than a routine check.
+    /// Returns the next member of the shuffled round that has sent nothing for one interval.
+    /// Monitored suspects come first, because a confirmation is more useful than a routine probe.
     private mutating func nextTarget(
         at now: BootInstant, random: inout SeededGenerator
     ) -> NodeID? {
@@ -85,7 +85,7 @@ extension SwimInstance {
         return nil
     }
 
-    /// Puts a watched suspect at the front of the round.
+    /// Moves a monitored suspect to the front of the round.
     mutating func hurryProbe(of node: NodeID) {
         guard probe?.target != node, probeTargets.contains(node) else { return }
         probeRound.removeAll { $0 == node }
@@ -96,8 +96,8 @@ extension SwimInstance {
         duration * (localHealth + 1)
     }
 
-    /// Asks one silent member in ten seconds whether it is back: it learns what is said about it
-    /// and refutes, and so the halves of a healed partition find each other.
+    /// Pings one absent member every ten seconds. The member learns its state and refutes it, which
+    /// reconnects the two sides of a healed partition.
     mutating func reviveIfDue(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
     ) {
@@ -109,9 +109,9 @@ extension SwimInstance {
         send(.ping(sequence: sequence), to: node, at: now, into: &actions)
     }
 
-    // MARK: Helping others
+    // MARK: Indirect probes
 
-    /// Begins an indirect probe for `origin`; `false` when there is no room for it.
+    /// Starts an indirect probe for `origin`. Returns `false` if too many are in progress.
     mutating func beginRelay(
         origin: NodeID, originSequence: UInt32, target: NodeID, at now: BootInstant,
         into actions: inout [SwimAction]
@@ -137,7 +137,7 @@ extension SwimInstance {
         }
     }
 
-    /// Passes the target's answer on; `false` when nobody waits for it.
+    /// Forwards the target's ack to the origin. Returns `false` if no indirect probe matches.
     mutating func finishRelay(
         sequence: UInt32, target: NodeID, at now: BootInstant, into actions: inout [SwimAction]
     ) -> Bool {

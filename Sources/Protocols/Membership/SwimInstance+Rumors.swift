@@ -3,7 +3,7 @@ import MeshBase
 // MARK: - Input
 
 extension SwimInstance {
-    /// Any authenticated packet of `node`: it is alive, whatever anybody says.
+    /// Records an authenticated packet from `node`, which proves it alive regardless of rumors.
     package mutating func heard(
         from node: NodeID, at now: BootInstant, into actions: inout [SwimAction]
     ) {
@@ -19,8 +19,8 @@ extension SwimInstance {
             if let leftAt = member.leftAt, now - leftAt < SwimLimits.leaveGrace { return }
         case .unknown, .suspect, .dead: break
         }
-        // The same incarnation does not outrank what others hold; only the member itself can say
-        // more, so it has to learn what is said.
+        // "Alive" at the same incarnation does not override other nodes' state. Only the member can
+        // raise its incarnation, so send it the rumor to refute.
         tellSubject(node, at: now, into: &actions)
         let incarnation = member.incarnation ?? 0
         change(node, to: .alive, incarnation: incarnation, at: now, into: &actions)
@@ -31,7 +31,8 @@ extension SwimInstance {
         }
     }
 
-    /// A new session with `node`. Whoever left and is back is asked at once, and denies that it is gone.
+    /// Handles a new session with `node`. A member that left and returned is pinged at once, so
+    /// that it refutes its departure.
     package mutating func sessionBegan(
         with node: NodeID, at now: BootInstant, into actions: inout [SwimAction]
     ) {
@@ -40,7 +41,7 @@ extension SwimInstance {
         ask(about: farewell, into: &actions)
     }
 
-    /// A message of the membership protocol from an authenticated sender.
+    /// Handles a SWIM message from an authenticated sender.
     package mutating func receive(
         _ bytes: [UInt8], from sender: NodeID, at now: BootInstant,
         into actions: inout [SwimAction]
@@ -87,8 +88,8 @@ extension SwimInstance {
         }
     }
 
-    /// Says good-bye to everybody who watches; from now on only ``timeout(at:random:into:)`` does
-    /// anything, until ``deadline`` is `nil`.
+    /// Announces this node's departure to its probe targets. After this call only
+    /// ``timeout(at:random:into:)`` has any effect, until ``deadline`` is `nil`.
     package mutating func leave(at now: BootInstant, into actions: inout [SwimAction]) {
         guard !hasLeft else { return }
         let targets = probeTargets
@@ -105,8 +106,8 @@ extension SwimInstance {
 // MARK: - Rumors
 
 extension SwimInstance {
-    /// Believes a rumor when it outranks what is known: first by incarnation, then alive <
-    /// suspect < dead < left. The order is total, so all members end with the same belief.
+    /// Applies a rumor if it outranks the known state: first by incarnation, then alive < suspect <
+    /// dead < left. The order is total, so all members converge.
     mutating func merge(
         _ rumor: Rumor, at now: BootInstant, into actions: inout [SwimAction]
     ) {
@@ -135,7 +136,7 @@ extension SwimInstance {
                 into: &actions)
             spread(rumor, at: now)
         case .suspect, .dead:
-            // A direct answer outweighs a rumour, but the subject must get the chance to refute.
+            // Recent direct contact outweighs a rumor, but the subject needs a chance to refute it.
             if let silence, silence <= timing.probeInterval {
                 return tell(rumor, at: now, into: &actions)
             }
@@ -154,8 +155,8 @@ extension SwimInstance {
         }
     }
 
-    /// Only the member itself says good-bye. When others pass it on and it was heard a moment ago, it is
-    /// asked, and what it does not deny is believed.
+    /// Verifies a secondhand departure of a recently seen member. Pings the member and applies the
+    /// departure unless the member responds.
     private mutating func verify(
         _ farewell: Rumor, at now: BootInstant, into actions: inout [SwimAction]
     ) {
@@ -164,11 +165,11 @@ extension SwimInstance {
         reportedDepartures[farewell.subject] = ReportedDeparture(
             rumor: farewell, askedAt: now, endsAt: now + timeout)
         ask(about: farewell, into: &actions)
-        // Others ask at the same time.
+        // Let other nodes verify it in parallel.
         spread(farewell, at: now)
     }
 
-    /// Has the subject of a rumor say what it has to say to it.
+    /// Pings the subject of a rumor with that rumor, so that it can refute it.
     private mutating func ask(about rumor: Rumor, into actions: inout [SwimAction]) {
         sequence &+= 1
         var message = SwimMessage(kind: .ping(sequence: sequence), incarnation: incarnation)
@@ -192,14 +193,14 @@ extension SwimInstance {
         livingStrangers.append(node)
     }
 
-    /// Whether the member was suspected for long enough to answer a probe.
+    /// Whether the member has been suspected long enough to respond to a probe.
     private func hadItsChance(_ member: SwimMember, at now: BootInstant) -> Bool {
         member.suspicion.map { now - $0.start >= timing.probeInterval * 2 } ?? !member.isPresent
     }
 
-    /// What is said about this node: anything but "alive" is refuted by a higher incarnation.
+    /// Handles a rumor about this node. Refutes anything but "alive" with a higher incarnation.
     private mutating func answer(_ rumor: Rumor, at now: BootInstant) {
-        // What is further ahead is believed by nobody.
+        // No node accepts an incarnation that is too far ahead.
         guard let lead = incarnationLead(of: rumor.incarnation, over: incarnation), lead >= 0 else {
             return
         }
@@ -214,7 +215,7 @@ extension SwimInstance {
             at: now)
     }
 
-    /// Begins a suspicion, or adds an accuser to the one that runs.
+    /// Starts a suspicion, or adds an accuser to the current one.
     mutating func accuse(
         _ rumor: Rumor, at now: BootInstant, into actions: inout [SwimAction]
     ) {
@@ -231,13 +232,13 @@ extension SwimInstance {
             rumor.subject, to: .suspect, incarnation: rumor.incarnation, at: now, into: &actions)
         members[rumor.subject]?.suspicion = Suspicion(
             start: now, minimum: minimum, maximum: minimum * timing.suspicionCeiling,
-            // Too small a mesh for so many second opinions must not wait for them.
+            // Do not wait for more confirmations than a small mesh can provide.
             confirmationsWanted: present - 1 < wanted ? 0 : wanted, accuser: rumor.accuser)
         spread(rumor, at: now)
         if rumor.accuser != local { hurryProbe(of: rumor.subject) }
     }
 
-    /// Queues a rumor for every message that leaves; a newer one about the same node replaces it.
+    /// Queues a rumor to piggyback on outgoing messages, replacing any about the same node.
     mutating func spread(_ rumor: Rumor, at now: BootInstant) {
         queue[rumor.subject] = QueuedRumor(rumor: rumor)
         nextGossip = nextGossip ?? now
@@ -257,11 +258,11 @@ extension SwimInstance {
         for target in targets.prefix(timing.gossipFanout) where !queue.isEmpty {
             send(.gossip, to: target, at: now, into: &actions)
         }
-        // Without anybody to tell, news would keep the timer running for ever.
+        // With no targets, queued rumors would keep the timer running forever.
         if targets.isEmpty { queue = [:] }
     }
 
-    /// Tells a member what this node holds against it, if anything.
+    /// Sends a member its recorded state, unless that state is "alive".
     private mutating func tellSubject(
         _ node: NodeID, at now: BootInstant, into actions: inout [SwimAction]
     ) {
@@ -277,7 +278,7 @@ extension SwimInstance {
         actions.append(.send(to: rumor.subject, message.encode()))
     }
 
-    /// The table's row of `node` as a rumor.
+    /// Returns the table row of `node` as a rumor.
     private func row(of node: NodeID) -> Rumor? {
         guard let member = members[node], let incarnation = member.incarnation else { return nil }
         return Rumor(
@@ -289,8 +290,8 @@ extension SwimInstance {
 // MARK: - Output
 
 extension SwimInstance {
-    /// Sends a message with as many rumors as fit: first what the receiver must refute, then
-    /// news, least told first, then a few rows of the table.
+    /// Sends a message with as many rumors as fit: first the one that the receiver must refute,
+    /// then queued rumors (least transmitted first), then a few table rows.
     mutating func send(
         _ kind: SwimMessage.Kind, to target: NodeID, at now: BootInstant,
         into actions: inout [SwimAction]
@@ -340,7 +341,7 @@ extension SwimInstance {
 extension SwimMember {
     func isOutranked(by rumor: Rumor) -> Bool {
         guard let lead = incarnationLead(of: rumor.incarnation, over: incarnation ?? 0) else {
-            // Nobody but the member itself can tell that it counts from elsewhere.
+            // Only the member itself may report an incarnation that is this far off.
             return rumor.isFirstHand
         }
         guard incarnation != nil else { return true }
@@ -348,8 +349,8 @@ extension SwimMember {
     }
 }
 
-/// How far `incarnation` is ahead of `known`, as serial numbers are compared (RFC 1982): there is no
-/// highest one that could not be refuted. `nil` for more than refutations explain.
+/// Returns how far `incarnation` is ahead of `known` in serial number arithmetic (RFC 1982), which
+/// has no irrefutable maximum. Returns `nil` if refutations cannot explain the distance.
 func incarnationLead(of incarnation: UInt32, over known: UInt32) -> Int32? {
     let lead = Int32(bitPattern: incarnation &- known)
     return lead.magnitude <= SwimLimits.incarnationLead ? lead : nil

@@ -1,39 +1,40 @@
 import Cryptography
 import MeshBase
 
-/// Who is there: SWIM with Lifeguard's three refinements (arXiv 1707.00788), fed by the tunnels.
+/// The failure detector: SWIM with Lifeguard's three refinements (arXiv 1707.00788), which also
+/// uses tunnel traffic as evidence.
 ///
-/// 1. `heard(from:)`: every authenticated packet proves its sender alive, so busy peers are never
+/// 1. `heard(from:)`: any authenticated packet proves its sender alive, so busy peers are not
 ///    probed.
-/// 2. `timeout`: one probe per interval: ping, then three helpers, then suspicion. Rumors ride on
-///    every message, and on gossip of their own while there is news.
-/// 3. `receive`: answers, helps, merges rumors, and refutes what is said about this node.
-/// 4. A suspicion that runs out makes a member dead; hearing from it makes it alive again.
+/// 2. `timeout`: runs one probe per interval: a ping, three indirect pings, then suspicion.
+/// 3. `receive`: sends acks, serves indirect probes, merges rumors and refutes those about this
+///    node.
+/// 4. An expired suspicion marks a member dead. A packet from it marks it alive again.
 ///
-/// Rumors are authenticated hop by hop only: a lying member can make others look dead to those who
-/// have not heard them lately, until they are heard. That is why nothing may derive authority from a
-/// state.
+/// Rumors piggyback on every message, and are also gossiped separately while any are queued. They
+/// are authenticated only hop by hop: a malicious member can make a node look dead to peers that
+/// have had no recent packet from it. Never base authorization on a member's state.
 package struct SwimInstance: Sendable {
     package let local: NodeID
     package let timing: SwimTiming
 
     var incarnation: UInt32
     var hasLeft = false
-    /// Lifeguard's local health: 0 is well, 8 is doubtful of its own timing.
+    /// Lifeguard's local health multiplier, from 0 (healthy) to 8 (own timing is unreliable).
     package internal(set) var localHealth = 0
-    /// How long answers to probes took lately.
+    /// A decaying maximum of recent probe round-trip times.
     var slowestAnswer = Duration.zero
     var sequence: UInt32 = 0
 
     var members: [NodeID: SwimMember] = [:]
-    /// Admitted members by their place on the ring.
+    /// Admitted members, ordered by ring position.
     var ring: [RingPlace] = []
-    /// Of these, who is there: alive or suspect.
+    /// The members of `ring` that are alive or suspect.
     var present: [RingPlace] = []
     var suspects: Set<NodeID> = []
-    /// Members who left, as others say, and who were asked.
+    /// Secondhand departures that are being verified.
     var reportedDepartures: [NodeID: ReportedDeparture] = [:]
-    /// Peers with live sessions, sorted; probed besides the ring neighbours.
+    /// Peers with live sessions, sorted. They are probed in addition to the ring neighbors.
     var sessions: [NodeID] = []
 
     var probe: Probe?
@@ -44,14 +45,14 @@ package struct SwimInstance: Sendable {
     var queue: [NodeID: QueuedRumor] = [:]
     var nextGossip: BootInstant?
     var nextRevive: BootInstant
-    /// Where the filling of messages with table rows goes on.
+    /// The ring index of the last table row used to fill a message.
     var fillerCursor = 0
-    /// When a member's state changed here.
+    /// When a member's state last changed.
     var lastChange: BootInstant
-    /// Nodes that others call alive and that were not admitted, oldest first.
+    /// Nodes that are reported alive but not admitted, oldest first.
     var livingStrangers: [NodeID] = []
 
-    /// - Parameter incarnation: any start value is right; the mesh corrects one that is too low.
+    /// - Parameter incarnation: any initial value works; the mesh corrects one that is too low.
     package init(
         local: NodeID, timing: SwimTiming = SwimTiming(), incarnation: UInt32 = 0,
         at now: BootInstant
@@ -66,8 +67,7 @@ package struct SwimInstance: Sendable {
 }
 
 extension SwimInstance {
-    /// The instance of another node that knows the same members. Simulations of large meshes begin
-    /// with one table.
+    /// Creates another node's instance with the same member table, to set up large simulations.
     package init(copying other: SwimInstance, as local: NodeID, at now: BootInstant) {
         self.init(local: local, timing: other.timing, at: now)
         (members, ring) = (other.members, other.ring)
@@ -78,7 +78,7 @@ extension SwimInstance {
 
 struct SwimMember: Sendable {
     var state: MemberState
-    /// `nil` until somebody names one: anything said first is news.
+    /// `nil` until the first rumor or packet, so that any first report is accepted.
     var incarnation: UInt32?
     var lastHeard: BootInstant?
     var suspicion: Suspicion?
@@ -95,7 +95,7 @@ struct Probe: Sendable {
     let target: NodeID
     let sequence: UInt32
     let sentAt: BootInstant
-    /// When helpers are asked; `nil` once they are.
+    /// When to send indirect probes; `nil` once they are sent.
     var indirectAt: BootInstant?
     let failsAt: BootInstant
     var helpers: [NodeID] = []
@@ -108,16 +108,16 @@ struct Relay: Sendable {
     let originSequence: UInt32
     let target: NodeID
     let sequence: UInt32
-    /// When the origin is told that no answer came; `nil` once it is.
+    /// When to send the origin a nack; `nil` once it is sent.
     var nackAt: BootInstant?
     let endsAt: BootInstant
 }
 
-/// Somebody else's word that a member left.
+/// A secondhand report that a member left.
 struct ReportedDeparture: Sendable {
     let rumor: Rumor
     let askedAt: BootInstant
-    /// When it is believed.
+    /// When the report is applied if the member has not responded.
     let endsAt: BootInstant
 }
 
@@ -126,12 +126,12 @@ struct QueuedRumor: Sendable {
     var sent = 0
 }
 
-// MARK: - Membership of the table
+// MARK: - Member table
 
 extension SwimInstance {
-    /// Admits a node whose certificate was verified. Rumors about others are ignored.
+    /// Admits a node whose certificate was verified. Rumors about other nodes are ignored.
     ///
-    /// Returns `false` when the table is full.
+    /// Returns `false` if the table is full.
     @discardableResult
     package mutating func admit(_ node: NodeID) -> Bool {
         guard node != local, members[node] == nil else { return true }
@@ -142,7 +142,7 @@ extension SwimInstance {
         return true
     }
 
-    /// Names the nodes that others called alive and that were not admitted, once.
+    /// Returns and clears the nodes that were reported alive but are not admitted.
     package mutating func takeLivingStrangers() -> [NodeID] {
         defer { livingStrangers = [] }
         return livingStrangers
@@ -162,7 +162,7 @@ extension SwimInstance {
         if probe?.target == node { probe = nil }
     }
 
-    /// Names the peers with live sessions; they are probed besides the eight ring neighbours.
+    /// Sets the peers with live sessions, which are probed in addition to the eight ring neighbors.
     package mutating func setProbeTargets(_ peers: [NodeID]) {
         sessions = Array(Set(peers).sorted().prefix(SwimLimits.sessionTargets))
     }
@@ -178,14 +178,14 @@ extension SwimInstance {
         }
     }
 
-    /// The members to watch: ring neighbours and session peers that are not known to be gone.
+    /// The members to monitor: ring neighbors and session peers that are alive or suspect.
     package var probeTargets: [NodeID] {
         var targets = Set(ringNeighbours)
         for peer in sessions where members[peer]?.isPresent == true { targets.insert(peer) }
         return targets.sorted()
     }
 
-    /// Half of the neighbours before the own place and half behind it, among present members.
+    /// The nearest present members on the ring, half on each side of this node.
     private var ringNeighbours: [NodeID] {
         guard present.count > SwimLimits.ringNeighbours else { return present.map(\.node) }
         let start = ringIndex(of: ringPosition(local), in: present)
@@ -197,7 +197,7 @@ extension SwimInstance {
         sha256(Array("edgevpn-swift ring".utf8) + node.bytes.bytes)
     }
 
-    /// The first place behind `position`, by binary search.
+    /// Returns the index of the first entry after `position`, by binary search.
     private func ringIndex(of position: Bytes32, in places: [RingPlace]) -> Int {
         var (low, high) = (0, places.count)
         while low < high {
@@ -207,7 +207,7 @@ extension SwimInstance {
         return low
     }
 
-    /// Keeps the derived tables of who is there and who is suspected.
+    /// Updates `present` and `suspects` after a state change.
     private mutating func note(_ node: NodeID, was former: MemberState, is state: MemberState) {
         if state == .suspect { suspects.insert(node) } else { suspects.remove(node) }
         let wasPresent = former == .alive || former == .suspect
@@ -229,7 +229,7 @@ extension SwimMember {
 // MARK: - Time
 
 extension SwimInstance {
-    /// When ``timeout(at:random:into:)`` wants to be called next.
+    /// When to call ``timeout(at:random:into:)`` next.
     package var deadline: BootInstant? {
         guard !hasLeft else { return nextGossip }
         var next = earlier(nextGossip, nextProbe)
@@ -241,7 +241,7 @@ extension SwimInstance {
         return next
     }
 
-    /// Does everything that is due. Calling early or often does no harm.
+    /// Runs all expired timers. It is safe to call early or repeatedly.
     package mutating func timeout(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [SwimAction]
     ) {
@@ -255,8 +255,8 @@ extension SwimInstance {
         reviveIfDue(at: now, random: &random, into: &actions)
     }
 
-    /// After a stall of this node its timers say nothing about others: everybody gets a full
-    /// suspicion again.
+    /// Restarts the timers after this node stalled. Their expiry is no evidence against peers, so
+    /// every suspect gets a full timeout again.
     private mutating func restartTimers(at now: BootInstant) {
         localHealth = 0
         slowestAnswer = .zero
@@ -283,7 +283,7 @@ extension SwimInstance {
         }
     }
 
-    /// Sets a state; the only place that does, so that every change is announced once.
+    /// Sets a member's state. All changes go through here, so that each is reported once.
     mutating func change(
         _ node: NodeID, to state: MemberState, incarnation: UInt32?, at now: BootInstant,
         into actions: inout [SwimAction]

@@ -1,34 +1,34 @@
 import MeshBase
 
-/// Hard limits of the failure detector, each with its reason.
+/// Hard limits of the failure detector.
 enum SwimLimits {
-    /// Fits one small datagram under every tunnel.
+    /// Fits in one small datagram on any tunnel.
     static let messageBytes = 512
     /// Four times the largest mesh that is tested; a member costs about 200 bytes.
     static let members = 4_096
-    /// Of more in one moment the next rumors tell.
+    /// Any excess is picked up from later rumors.
     static let strangers = 64
-    /// Spreads the work; every node is watched by as many as it watches.
+    /// Spreads the load: each node monitors as many nodes as monitor it.
     static let ringNeighbours = 8
-    /// A probe round over these lasts about a minute; members heard from need no probe anyway.
+    /// A probe round over this many takes about a minute. Recently seen members are skipped.
     static let sessionTargets = 64
-    /// Indirect probes in progress for others: three helpers, some twenty suspects.
+    /// Concurrent indirect probes for other nodes: three helpers, about twenty suspects.
     static let relays = 64
     /// Lifeguard's ceiling of the local health multiplier.
     static let localHealth = 8
-    /// Table rows that fill the spare room of a message, so that a newcomer learns the table
-    /// without a transfer of its own.
+    /// Table rows that fill spare room in a message, so that a new member learns the table without
+    /// a separate transfer.
     static let fillerRumors = 4
-    /// The same when nobody came or went for ``calm``: an idle mesh stays under 1 kB/s and node.
+    /// Filler rows after no change for ``calm``. Keeps an idle mesh under 1 kB/s per node.
     static let calmFillerRumors = 1
     static let calm: Duration = .seconds(60)
-    /// Longer than the round in which the members of a small mesh probe each other: whoever was heard
-    /// since is believed to be there, whatever others say.
+    /// Longer than a probe round in a small mesh. A member seen within this time is considered
+    /// present, regardless of rumors.
     static let silence: Duration = .seconds(10)
-    /// A refutation a second for half a year.
+    /// Allows one refutation per second for half a year.
     static let incarnationLead: UInt32 = 1 << 24
-    /// Packets under way when a member leaves may arrive this much later.
+    /// Packets in flight when a member leaves may arrive this much later.
     static let leaveGrace: Duration = .seconds(5)
-    /// Longer than any scheduling delay: this node was suspended, not its peers.
+    /// Longer than any scheduling delay. A timer this late means that this node was suspended.
     static let stall: Duration = .seconds(3)
 }

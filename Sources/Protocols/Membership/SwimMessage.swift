@@ -1,15 +1,15 @@
 import MeshBase
 
-/// One claim about one member.
+/// A reported state of one member.
 package struct Rumor: Hashable, Sendable {
     /// `.alive`, `.suspect`, `.dead` or `.left`.
     package var state: MemberState
     package var subject: NodeID
     package var incarnation: UInt32
-    /// Who says so; independent accusers shorten a suspicion.
+    /// The node that reports the state. Independent accusers shorten a suspicion.
     package var accuser: NodeID
 
-    /// Whether the member says it of itself: what others say bears their name.
+    /// Whether the subject reported this itself. A forwarded rumor has its sender as the accuser.
     var isFirstHand: Bool { state != .suspect && accuser == subject }
 
     var encodedCount: Int { carriesAccuser ? 69 : 37 }
@@ -55,7 +55,7 @@ package struct SwimMessage: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         case ping(sequence: UInt32)
         case ack(sequence: UInt32)
-        /// The helper's target has not answered in time.
+        /// The target of an indirect probe did not respond in time.
         case nack(sequence: UInt32)
         case pingRequest(sequence: UInt32, target: NodeID)
         case gossip

@@ -1,21 +1,21 @@
 import MeshBase
 
-/// What this node believes about another member.
+/// This node's view of another member's liveness.
 package enum MemberState: UInt8, Sendable, CaseIterable {
-    /// Admitted, and nothing heard of it since this node started. Never announced by an action.
+    /// Admitted, but not seen or reported since this node started. Never emitted in an action.
     case unknown = 0
     case alive = 1
-    /// Probes fail; it has until the end of its suspicion to show up.
+    /// Probes fail. The member is declared dead unless it responds before the suspicion expires.
     case suspect = 2
     case dead = 3
-    /// Said good-bye.
+    /// Announced its departure.
     case left = 4
 }
 
 package enum SwimAction: Hashable, Sendable {
-    /// Deliver to `to` over a path that is known already; without one, drop it.
+    /// Send over an already known path, or drop the message if there is none.
     case send(to: NodeID, [UInt8])
-    /// A hint for names, displays and repair. It never gives or takes authority.
+    /// A hint for DNS, status output and repair. It never grants or removes authority.
     case memberChanged(NodeID, MemberState)
     case dropped(SwimDropReason)
 }
@@ -24,27 +24,27 @@ package enum SwimDropReason: Hashable, Sendable {
     /// From a node that was not admitted.
     case stranger
     case malformed(DecodingFailure)
-    /// An answer to a question that was not asked, or came too late.
+    /// An unsolicited or late response.
     case unexpected
-    /// More indirect probes at once than this node serves.
+    /// Too many concurrent indirect probes.
     case busy
 }
 
-/// The numbers of SWIM and Lifeguard (arXiv 1707.00788), with memberlist's LAN values.
+/// The parameters of SWIM and Lifeguard (arXiv 1707.00788), with memberlist's LAN values.
 package struct SwimTiming: Hashable, Sendable {
     package var probeInterval: Duration = .seconds(1)
-    /// From a direct probe to the indirect ones.
+    /// The time between a direct probe and the indirect ones.
     package var probeTimeout: Duration = .milliseconds(500)
     package var gossipInterval: Duration = .milliseconds(200)
     package var gossipFanout = 3
     package var indirectProbes = 3
-    /// Shortest suspicion in probe intervals, times log10 of the mesh size.
+    /// The minimum suspicion timeout in probe intervals, scaled by log10 of the mesh size.
     package var suspicionFactor = 4
-    /// Longest suspicion in shortest ones.
+    /// The maximum suspicion timeout as a multiple of the minimum.
     package var suspicionCeiling = 6
-    /// A rumor is sent this often, times log10 of the mesh size.
+    /// How many times a rumor is sent, scaled by log10 of the mesh size.
     package var retransmitFactor = 4
-    /// How often one silent member is asked whether it is back.
+    /// The interval between pings to a random absent member.
     package var reviveInterval: Duration = .seconds(10)
 
     package init() {}

@@ -2,12 +2,11 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// What this machine's datastore does next.
+/// Drives the local datastore.
 extension Cluster {
-    /// Gives the coordinator an input.
+    /// Passes an input to the coordinator.
     ///
-    /// - Returns: what a machine that is removed is called in the datastore, or why an operator's
-    ///   command was refused.
+    /// - Returns: the datastore name of a removed machine, or why an operator command was rejected.
     @discardableResult
     mutating func stepCoordinator(
         _ input: ClusterInput, _ context: inout StepContext
@@ -45,9 +44,9 @@ extension Cluster {
         stepCoordinator(.timeout, &context)
     }
 
-    /// Proposes that the datastore of this machine is the cluster.
+    /// Proposes this machine's datastore as the cluster.
     ///
-    /// - Parameter addressPlan: which IPv4 plan the mesh uses; 0 for the token's.
+    /// - Parameter addressPlan: the index of the mesh's address range; 0 for the token's.
     mutating func datastoreFounded(
         caHash: Bytes32, _ facts: GenesisFacts, addressPlan: Int, _ context: inout StepContext
     ) {
@@ -62,7 +61,7 @@ extension Cluster {
         if report == .asideSet { context.emit(.datastoreSetAside) }
     }
 
-    /// Begins to leave the datastore for good; the mesh goes on.
+    /// Starts leaving the datastore permanently. The node stays in the mesh.
     mutating func leave(_ context: inout StepContext) throws(ClusterLeaveProblem) {
         if case .failure(.leaving(let problem)) = stepCoordinator(.leave, &context) {
             throw problem
@@ -76,9 +75,9 @@ extension Cluster {
         }
     }
 
-    /// Orders the removal of a dead machine from the datastore.
+    /// Requests the removal of a dead machine from the datastore.
     ///
-    /// - Returns: its name there.
+    /// - Returns: the machine's name in the datastore.
     mutating func remove(
         _ machine: String, _ context: inout StepContext
     ) throws(ClusterRemoveProblem) -> String {

@@ -3,11 +3,11 @@ import Consensus
 import Ledger
 import MeshBase
 
-/// Who founds the cluster.
+/// Drives the election of the founder.
 extension Cluster {
-    /// Gives the founding registers an input.
+    /// Passes an input to the bootstrap state machine.
     ///
-    /// - Returns: why an operator's command was refused.
+    /// - Returns: why an operator command was rejected.
     @discardableResult
     mutating func stepFounding(
         _ input: FoundingInput, _ context: inout StepContext
@@ -55,9 +55,9 @@ extension Cluster {
         stepFounding(.timeout, &context)
     }
 
-    /// Sums the founding up for the coordinator.
+    /// Summarizes the bootstrap state for the coordinator.
     ///
-    /// - Returns: `nil` when nothing changed that it needs.
+    /// - Returns: `nil` if the summary has not changed.
     mutating func updateSummary() -> FoundingSummary? {
         let current = FoundingSummary(founding)
         guard current != summary else { return nil }
@@ -71,7 +71,7 @@ extension Cluster {
             isCandidate: founding.isCandidate)
     }
 
-    /// Notes what a member can do: whether its promises name the voters that it knows.
+    /// Records whether a member's promises list the voters that it knows.
     mutating func recordCapabilities(
         _ capabilities: UInt32, of node: NodeID, _ context: inout StepContext
     ) {
@@ -81,14 +81,14 @@ extension Cluster {
         stepFounding(.namesVoters(node), &context)
     }
 
-    /// The capability bit of a node whose promises name the voters that it knows.
+    /// The capability bit of a node whose promises list the voters that it knows.
     static let namesVoters: UInt32 = 8
 }
 
-/// Proofs of the founding are entries of the ledger, so that nodes learn of them which no voter
-/// talks to.
+/// Publishes bootstrap certificates in the ledger, so that they also reach nodes that are not
+/// connected to a voter.
 extension Cluster {
-    /// Sorts before the decisions, so that a start reads it first.
+    /// Sorts before the decisions, so that it is read first at startup.
     private static let choicePrefix = "choice/"
     private static let resetPrefix = "reset/"
     private static let decisionPrefix = "decision/"
@@ -117,18 +117,18 @@ extension Cluster {
             "an operator chose to keep the cluster that \(choice.founder.short) bootstrapped")
         let key = "\(Cluster.choicePrefix)\(choice.generation)"
         context.emit(.clusterFact(key: key, value: choice.encoded))
-        // One of the proofs that were refused as contradictions stands now.
+        // A certificate that was rejected as conflicting may be valid now.
         context.emit(.foundingChosen)
     }
 
-    /// Reads the proofs that others published once more.
+    /// Rereads the published decision certificates.
     mutating func readDecisions(in entries: [LedgerEntry], _ context: inout StepContext) {
         for entry in entries where entry.key.hasPrefix(Cluster.decisionPrefix) {
             context.emit(.clusterEntryChanged(entry))
         }
     }
 
-    /// Reads an entry of the bucket `cluster`: a proof of the founding, or a fact of the datastore.
+    /// Handles an entry of the `cluster` bucket: a bootstrap certificate or a datastore fact.
     mutating func entryChanged(_ entry: LedgerEntry, _ context: inout StepContext) {
         let isDecision = entry.key.hasPrefix(Cluster.decisionPrefix)
         let isOrder =
@@ -160,7 +160,7 @@ extension FoundingConfiguration {
 }
 
 extension FoundingSummary {
-    /// What the coordinator needs to know of a founding.
+    /// Extracts the bootstrap state that the coordinator needs.
     package init(_ founding: Founding) {
         let (phase, reason) = founding.standing
         self.init(

@@ -1,9 +1,9 @@
 import ClusterPlan
 import Consensus
 
-/// What waits while the node checks whether it is a copy of a running machine.
+/// The work that is deferred while the node checks whether it is a clone of a running machine.
 struct ClusterHold: Sendable {
-    /// The coordinator orders one command at a time, so holding its first one holds the datastore.
+    /// The coordinator issues one command at a time, so deferring the first pauses the datastore.
     var commands: [HostCommand] = []
     /// `nil` if the cluster exists already, so that the node has no vote to cast.
     var foundingInputs: [FoundingInput]?
@@ -23,14 +23,14 @@ extension Cluster {
 
     var holdsFounding: Bool { hold?.foundingInputs != nil }
 
-    /// Returns `false` if `input` is to be handled now.
+    /// Defers or drops `input` during a hold. Returns `false` if the caller must handle it now.
     mutating func holdBack(_ input: FoundingInput) -> Bool {
         guard holdsFounding else { return false }
         switch input {
         case .operatorInit, .operatorTakeover, .operatorReset:
             return false
         case .message, .timeout:
-            // Senders repeat their messages.
+            // Senders retransmit their messages.
             break
         case .certificate, .reset, .voterSeen, .namesVoters, .reachable, .datastoreReady,
             .datastoreFailed, .datastoreFenced, .addressable:

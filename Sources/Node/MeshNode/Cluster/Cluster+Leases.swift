@@ -2,7 +2,7 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// Leases: who votes on them follows from the founding and from the servers that are ready.
+/// Drives leases. The lease voters derive from the bootstrap result and the ready servers.
 extension Cluster {
     private func apply(_ results: [LeaseAction], _ context: inout StepContext) {
         for result in results {
@@ -46,7 +46,7 @@ extension Cluster {
         apply(results, &context)
     }
 
-    /// Names the servers of the datastore as voters: everything else depends on them already.
+    /// Proposes the datastore's servers as lease voters, since the cluster already depends on them.
     mutating func updateElectorate(
         among members: [NodeID: Member], _ context: inout StepContext
     ) {
@@ -62,7 +62,7 @@ extension Cluster {
         apply(results, &context)
     }
 
-    /// A piece of work asks for a lease, or has ended.
+    /// Requests a lease for a session, or releases it if `isOver` is set.
     mutating func lease(
         _ name: String, session: UInt64, isOver: Bool, _ context: inout StepContext
     ) -> LeaseStatus {

@@ -3,34 +3,33 @@ import Consensus
 import Cryptography
 import MeshBase
 
-/// The part of a node that founds the cluster, and everything after it.
+/// The node component that bootstraps and runs the cluster.
 ///
-///     frames, entries of the ledger, reports of the host, commands, time
+///     frames, ledger entries, host reports, commands, timers
 ///          |
-///     Founding             who founds, decided once               Cluster+Founding
+///     Founding             elects the founder, once               Cluster+Founding
 ///          |  FoundingSummary
-///     ClusterCoordinator   the next step of the datastore here    Cluster+Datastore
+///     ClusterCoordinator   drives the local datastore             Cluster+Datastore
 ///          |  its servers
-///     LeaseBoard           who holds a lease                      Cluster+Leases
+///     LeaseBoard           grants leases                          Cluster+Leases
 ///          |
-///     frames to others, entries for the ledger, commands for the host
+///     frames, ledger entries, host commands
 struct Cluster: Sendable {
     let node: NodeID
     let kind: DatastoreKind
     let role: RolePreference
-    /// How many servers the cluster shall get that this machine founds, where the token has no room
-    /// for it.
+    /// The server count to use if this machine bootstraps the cluster and the token cannot hold it.
     let wantedServers: Int?
     var founding: Founding
     var coordinator: ClusterCoordinator
     var leases: LeaseBoard
-    /// Writes down what happens to the first two, when somebody wants to know.
+    /// Records the steps of `founding` and `coordinator`, if the bootstrap log is enabled.
     let log: NodeLog?
-    /// What the coordinator was last told of the founding.
+    /// The bootstrap summary last passed to the coordinator.
     var summary: FoundingSummary?
-    /// The server to which the shared address of the Kubernetes API leads from here.
+    /// The server to which this node routes the Kubernetes API's virtual IP.
     var serviceServer: NodeID?
-    /// Set while the node checks whether it is a copy.
+    /// Set while the node checks whether it is a clone.
     var hold: ClusterHold?
 
     init(_ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant) {
@@ -62,6 +61,6 @@ struct Cluster: Sendable {
             earlier(holdsFounding ? nil : founding.deadline, leases.deadline), coordinator.deadline)
     }
 
-    /// Whether this machine may get a part in a datastore.
+    /// Whether this machine may run a datastore, as a server or an agent.
     var hasPart: Bool { kind != .none && role != .none }
 }

@@ -3,7 +3,7 @@ import Membership
 import MeshBase
 
 extension Node {
-    /// What is wrong with the cluster as this machine sees it, the worst first.
+    /// Returns the cluster problems that this machine sees, most severe first.
     package func clusterFindings(at now: BootInstant) -> [ClusterFinding] {
         var revoked = Set(membership.revoked.serials.keys)
         if membership.isRevoked { revoked.insert(id) } else { revoked.remove(id) }
@@ -17,9 +17,9 @@ extension Node {
         return evidence.findings
     }
 
-    /// People look sooner than every suspicion ends.
+    /// Operators often check the status before a suspicion has expired.
     private static let silenceLimit = Duration.seconds(5)
-    /// Who is there is met in less after a start.
+    /// Running members are discovered within this time after startup.
     private static let meetingLimit = Duration.seconds(10)
 
     private func presence(of member: Member, at now: BootInstant) -> MachinePresence {

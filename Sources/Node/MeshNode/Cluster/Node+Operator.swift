@@ -2,21 +2,21 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// What an operator says about the founding, in person.
+/// An operator's manual intervention in the bootstrap.
 package enum OperatorCommand: Hashable, Sendable {
-    /// `cluster init`: found here, without waiting for the others' turns.
+    /// `cluster init`: bootstrap on this node without waiting for its turn.
     case found
-    /// `cluster takeover`: give up on the present owner of the claim.
+    /// `cluster takeover`: abandon the current owner of the claim.
     case takeOver
-    /// `cluster reset`: an encoded ``FoundingReset`` that the mesh root signed.
+    /// `cluster reset`: an encoded ``FoundingReset`` signed with the admin key.
     case reset([UInt8])
 }
 
-/// What operators and their work ask of the cluster.
+/// Cluster and lease requests from the API.
 extension Node {
-    /// Executes an operator's command.
+    /// Executes an operator command.
     ///
-    /// - Throws: why it is refused; nothing changed then.
+    /// - Throws: the reason for a rejection, in which case nothing has changed.
     package mutating func execute(
         _ command: OperatorCommand, at now: Now, into actions: inout [NodeAction]
     ) throws(FoundingRefusal) {
@@ -32,7 +32,7 @@ extension Node {
         if let refusal { throw refusal }
     }
 
-    /// Begins to leave the datastore for good; the mesh goes on.
+    /// Starts leaving the datastore permanently. The node stays in the mesh.
     package mutating func leaveCluster(
         at now: Now, into actions: inout [NodeAction]
     ) throws(ClusterLeaveProblem) {
@@ -50,9 +50,9 @@ extension Node {
         }
     }
 
-    /// Orders the removal of a dead machine from the datastore.
+    /// Requests the removal of a dead machine from the datastore.
     ///
-    /// - Returns: its name there.
+    /// - Returns: the machine's name in the datastore.
     package mutating func removeFromCluster(
         _ machine: String, at now: Now, into actions: inout [NodeAction]
     ) throws(ClusterRemoveProblem) -> String {
@@ -61,7 +61,7 @@ extension Node {
         }
     }
 
-    /// A piece of work asks for a lease, or has ended.
+    /// Requests a lease for a session, or releases it if `isOver` is set.
     package mutating func lease(
         _ name: String, session: UInt64, isOver: Bool, at now: Now,
         into actions: inout [NodeAction]
@@ -71,7 +71,7 @@ extension Node {
         }
     }
 
-    /// What a lease's status says to a person.
+    /// Returns a human-readable description of a lease's status.
     package func text(of status: LeaseStatus, at now: BootInstant) -> String {
         status.text(at: now) { node in
             (node == id ? configuration.hostname : members[node]?.record?.hostname) ?? node.short

@@ -2,15 +2,14 @@ import ClusterPlan
 import MeshBase
 import NetAddress
 
-/// One IPv4 address for the Kubernetes API that leads to a healthy server from everywhere.
+/// A virtual IPv4 address for the Kubernetes API that every node routes to a healthy server.
 ///
-/// It is the highest host address of the mesh's plan, and no machine claims it. A ready server has it
-/// on its own device. On every other machine the forwarding table gives it to one ready server: that
-/// route admits packets to the address out and from it in, so it needs neither ARP nor an election,
-/// and machines need not agree. When that server fails, the next one gets the route; connections
-/// start anew.
+/// It is the highest host address in the mesh's address range, and no machine claims it. A ready
+/// server assigns it to its own interface. Every other node routes it to one ready server. That
+/// route allows packets both to and from the address, so it needs no ARP or election, and nodes
+/// need not agree. If the server fails, the route moves to another one and clients reconnect.
 extension Node {
-    /// `nil` for a plan without room for it.
+    /// Returns `nil` if the address range has no room for the address.
     package static func serviceAddress(in plan: IPPrefix) -> IPAddress? {
         guard case .v4(let network) = plan.address, (8...28).contains(plan.length) else {
             return nil
@@ -18,10 +17,10 @@ extension Node {
         return .v4(network | (UInt32.max >> UInt32(plan.length)) &- 1)
     }
 
-    /// Present where Kubernetes is: the API's certificates name it.
+    /// Set if the cluster runs Kubernetes, whose API certificates include this address.
     ///
-    /// A machine without `--cluster`, such as an operator's laptop, routes it too, unless a machine was
-    /// given that address.
+    /// A machine without `--cluster`, such as an operator's laptop, routes it too, unless it is
+    /// assigned to a machine.
     package var serviceAddress: IPAddress? {
         guard cluster.kind == .none else { return cluster.serviceAddress(in: ipv4Plan) }
         return Node.serviceAddress(in: ipv4Plan).flatMap { address in
@@ -29,7 +28,7 @@ extension Node {
         }
     }
 
-    /// Present while this machine itself answers at it.
+    /// Set while this machine serves the address itself.
     package var servedAddress: IPAddress? {
         cluster.serviceServer == id ? serviceAddress : nil
     }
@@ -40,7 +39,7 @@ extension Cluster {
         kind.isKubernetes ? Node.serviceAddress(in: plan) : nil
     }
 
-    /// Chooses the server anew when the servers or their health changed.
+    /// Reselects the server after the servers or their health changed.
     mutating func chooseServiceServer(in plan: IPPrefix, _ context: inout StepContext) {
         guard kind == .none || serviceAddress(in: plan) != nil else { return }
         let servers = coordinator.readyServers
@@ -54,7 +53,7 @@ extension Cluster {
             } else if servers.isEmpty {
                 nil
             } else {
-                // Machines spread over the servers by their ids.
+                // Spread nodes over the servers by node ID.
                 servers[Int(node.bytes.prefix64 % UInt64(servers.count))]
             }
         guard chosen != serviceServer else { return }

@@ -4,46 +4,46 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// A device that is no member: somebody's phone with the stock WireGuard app. A member lets it in, and
-/// any of them serves it.
+/// A device that is not a member, such as a phone with the standard WireGuard app. One member adds
+/// it, and any member can serve it.
 package struct Guest: Hashable, Sendable {
     package let key: StaticPublicKey
     /// One DNS label, lower case.
     package let name: String
-    /// As its configuration has it, for ever.
+    /// The address in the guest's configuration. It never changes.
     package let ipv4: IPAddress?
     package let ipv6: IPAddress
-    /// Who let it in.
+    /// The member that added the guest.
     package let host: NodeID
     /// Whether it may reach the Internet through the member that serves it, if that is an exit node.
     package let allowsExit: Bool
 }
 
-/// Which guests there are and which members serve them, as the ledger says.
+/// The guests and the members that serve them, according to the ledger.
 struct GuestBook: Equatable, Sendable {
     private(set) var guests: [StaticPublicKey: Guest] = [:]
-    /// The IPv4 addresses in their configurations: machines avoid these when they choose an address.
+    /// The guests' configured IPv4 addresses, which machines avoid when they choose an address.
     private(set) var ipv4s: Set<IPAddress> = []
-    /// The latest move of each guest.
+    /// Each guest's most recent move to a member.
     private var moves: [StaticPublicKey: GuestMove] = [:]
     /// The handles of removed guests.
     private(set) var removed: Set<UInt64> = []
-    /// The members that hold an entry which adds a key, also for keys that were removed.
+    /// The members with an entry that adds each key, including keys that were removed.
     private(set) var hosts: [StaticPublicKey: [NodeID]] = [:]
-    /// Tunnel keys of members that somebody let in as guests, which they are not: a key has one peer.
+    /// Member tunnel keys that were added as guests. They are ignored: a key identifies one peer.
     private(set) var memberKeys: Set<StaticPublicKey> = []
 
-    /// As many as one member can name as served in one entry.
+    /// The number of served guests that one member can list in one entry.
     static let limit = 200
-    /// Let in by one member: each is an entry of that member, which needs room for others.
+    /// The limit per adding member. Each guest uses one of that member's limited ledger entries.
     static let hostLimit = 40
 
     init() {}
 
     /// - Parameters:
-    ///   - entries: those of the bucket `guest` that are alive.
-    ///   - knownRemovals: handles that were removed earlier. A removal applies for as long as an entry
-    ///     adds its guest, even if the entry of the removal is gone.
+    ///   - entries: the live entries of the `guest` bucket.
+    ///   - knownRemovals: handles that were removed earlier. A removal applies while any entry adds
+    ///     its guest, even if the removal's own entry is gone.
     init(
         _ entries: [LedgerEntry], knownRemovals: Set<UInt64>, meshID: [UInt8],
         isMemberKey: (StaticPublicKey) -> Bool
@@ -64,7 +64,7 @@ struct GuestBook: Equatable, Sendable {
                 memberKeys.insert(key)
                 continue
             }
-            // Whoever repeats what another member wrote changes nothing.
+            // If several members add the same key, the lowest node ID wins.
             if let other = letIn[key], other.host < entry.owner { continue }
             letIn[key] = Guest(
                 key: key, name: name, ipv4: ipv4,
@@ -72,7 +72,7 @@ struct GuestBook: Equatable, Sendable {
                 host: entry.owner, allowsExit: allowsExit)
         }
         removed = GuestBook.removals(in: entries).union(knownRemovals.intersection(addedHandles))
-        // A removal wins, in whatever order the entries came.
+        // A removal wins regardless of the order in which entries arrived.
         for (key, guest) in letIn.sorted(by: { $0.key < $1.key })
         where !isRemoved(key) && guests.count < GuestBook.limit {
             guests[key] = guest
@@ -101,7 +101,7 @@ struct GuestBook: Equatable, Sendable {
 
     func isRemoved(_ key: StaticPublicKey) -> Bool { removed.contains(GuestEntry.handle(of: key)) }
 
-    /// Where the guest is, as far as the members know.
+    /// Returns the guest's most recent move recorded in the ledger.
     func latestMove(of guest: StaticPublicKey) -> GuestMove? { moves[guest] }
 }
 
@@ -112,7 +112,7 @@ extension LedgerEntry {
     }
 }
 
-/// A guest came to a member. The one with the greatest number is the latest.
+/// Records that a guest connected to a member. The highest number is the most recent move.
 struct GuestMove: Hashable, Comparable, Sendable {
     let number: UInt64
     let member: NodeID
@@ -121,7 +121,7 @@ struct GuestMove: Hashable, Comparable, Sendable {
         (first.number, first.member) < (second.number, second.member)
     }
 
-    /// The guest comes to `member` now, from where it was.
+    /// Returns the move to `member` that supersedes `former`.
     static func next(after former: GuestMove?, to member: NodeID) -> GuestMove {
         let (number, isLast) = (former?.number ?? 0).addingReportingOverflow(1)
         return GuestMove(number: isLast ? .max : number, member: member)

@@ -2,14 +2,14 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What members write about guests in the ledger, bucket `guest`. Later releases put their fields behind.
+/// The values in the ledger's `guest` bucket. Later releases append their fields.
 ///
-/// Under the guest's public key, 64 hexadecimal digits:
+/// Under the guest's public key, as 64 hex digits:
 ///
 ///     1        layout version, 1
-///     1        1: the guest is let in, and the rest follows; 2: it is removed, whoever let it in
+///     1        1: the guest is added, and the rest follows; 2: it is removed, by any member
 ///     1 + n    name
-///     1, 4     4 and the IPv4 address that its configuration has, or 0
+///     1, 4     4 and the IPv4 address in its configuration, or 0
 ///     1        flags, omitted when 0. 1: the guest may use an exit node
 ///
 /// Under `removed`, the removals that the writer took over after their own entries disappeared:
@@ -20,7 +20,7 @@ import NetAddress
 /// Under `served`, the guests that the writer serves:
 ///
 ///     1        layout version, 1
-///     each     size of the rest (1, 16); first 8 bytes of the public key; number of the move (8)
+///     each     size of the rest (1, 16); first 8 bytes of the public key; move number (8)
 enum GuestEntry: Hashable, Sendable {
     case letIn(name: String, ipv4: IPAddress?, allowsExit: Bool)
     case removed
@@ -69,9 +69,9 @@ enum GuestEntry: Hashable, Sendable {
         }
     }
 
-    // MARK: - Who serves whom
+    // MARK: - Served guests
 
-    /// Names a guest where all of its key would take too much room.
+    /// Returns a short identifier for a guest, for lists in which the full key is too large.
     static func handle(of guest: StaticPublicKey) -> UInt64 { guest.bytes.prefix64 }
 
     static func encode(served moves: [UInt64: UInt64]) -> [UInt8] {
@@ -85,7 +85,7 @@ enum GuestEntry: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The number of the move with which each guest came, by its handle.
+    /// Returns each guest's move number, keyed by handle.
     static func served(decoding bytes: [UInt8]) -> [UInt64: UInt64] {
         var reader = ByteReader(bytes)
         var moves: [UInt64: UInt64] = [:]

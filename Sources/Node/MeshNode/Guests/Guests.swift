@@ -3,31 +3,32 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// The part of a node that serves guests: devices with the stock WireGuard app, which are no members.
+/// The node component that serves guests: non-member devices with the standard WireGuard app.
 ///
-///     the ledger: who is a guest, and where each one is        GuestEntry, GuestBook
+///     the ledger lists the guests and their serving members     GuestEntry, GuestBook
 ///          |
-///     handshakes in the tunnels of Members: a guest comes      Guests
+///     a guest completes a handshake with this node              Guests
 ///          |
-///     the ledger hears it, and every member sends to this one  Node+Guests
+///     the move is published, and members route via this node    Node+Guests
 ///
-/// A guest knows one member by its key. It comes to another one when a person says so in its app.
+/// A guest is configured with one member's key. It moves only when its user selects another member
+/// in the app.
 struct Guests: Sendable {
     private let node: NodeID
     private(set) var book = GuestBook()
-    /// Those that came here and did not go to another member since.
+    /// The tunnels of guests that connected here and have not moved since.
     private(set) var tunnels: [StaticPublicKey: GuestTunnel] = [:]
-    /// Moves to this member of which the ledger does not know yet.
+    /// Moves to this member that are not in the ledger yet.
     private var arrivals: [StaticPublicKey: GuestMove] = [:]
-    /// The guests of each member that serves some.
+    /// The guests that each member serves.
     private var served: [NodeID: [StaticPublicKey]] = [:]
-    /// What each guest is reached at, IPv6 first.
+    /// Each guest's mesh addresses, IPv6 first.
     private(set) var addresses: [StaticPublicKey: [IPAddress]] = [:]
-    /// When to tell the others who is here; `nil` when they know.
+    /// When to publish the guests served here; `nil` if the ledger is up to date.
     private(set) var deadline: BootInstant?
     private var announcedAt: BootInstant?
 
-    /// One configuration on two devices would otherwise move with each of their handshakes.
+    /// Limits ledger updates when two devices share one configuration and each handshake is a move.
     private static let announcementInterval = Duration.seconds(2)
 
     init(node: NodeID) { self.node = node }
@@ -36,19 +37,20 @@ struct Guests: Sendable {
         [book.latestMove(of: guest), arrivals[guest]].compactMap { $0 }.max()
     }
 
-    /// Who has the guest's latest handshake; `nil` when it never came.
+    /// Returns the member with the guest's latest handshake, or `nil` if the guest never connected.
     func server(of guest: StaticPublicKey) -> NodeID? { latestMove(of: guest)?.member }
 
-    /// What packets to a member may have as destination, and packets from it as source, beside its own.
+    /// Returns the guest addresses routed via `member`, which are also valid source addresses from
+    /// it.
     func addresses(through member: NodeID) -> [IPAddress] {
         (served[member] ?? []).flatMap { addresses[$0] ?? [] }
     }
 
     // MARK: - The ledger
 
-    /// Takes what the ledger says now.
+    /// Replaces the guest table with the ledger's current state.
     ///
-    /// - Returns: guests that are new, and those whose tunnels here end: they are removed or elsewhere.
+    /// - Returns: new guests, and guests whose tunnels here end because they were removed or moved.
     mutating func update(_ new: GuestBook) -> (letIn: [StaticPublicKey], ended: [StaticPublicKey]) {
         let former = book
         let wereHere = tunnels.keys.filter { server(of: $0) == node }
@@ -70,7 +72,7 @@ struct Guests: Sendable {
         }
     }
 
-    /// Gives each guest those addresses of its configuration that are in the mesh and free.
+    /// Assigns each guest its configured addresses, if they are inside the mesh and unused.
     ///
     /// - Parameter reserved: the addresses that no guest may have.
     mutating func updateAddresses(besides reserved: Set<IPAddress>, in blocks: [IPPrefix]) {
@@ -83,7 +85,7 @@ struct Guests: Sendable {
         }
     }
 
-    /// What the ledger shall say of the guests here.
+    /// Returns the ledger value that lists the guests served here.
     mutating func announcement(at now: BootInstant) -> [UInt8] {
         deadline = nil
         announcedAt = now
@@ -96,7 +98,7 @@ struct Guests: Sendable {
 
     // MARK: - Sessions
 
-    /// Follows the tunnel of a guest; those of members are left alone.
+    /// Applies a change to a guest's tunnel. Ignores changes to member tunnels.
     mutating func follow(_ change: TunnelAction, _ context: inout StepContext) {
         switch change {
         case .installSession(let key, let session):
@@ -118,7 +120,7 @@ struct Guests: Sendable {
         context.act(.forwardingChanged)
     }
 
-    /// A guest has used a session with this member: it is here now.
+    /// Records that a guest has used a session with this member and is now served here.
     private mutating func come(_ guest: Guest, _ context: inout StepContext) {
         guard server(of: guest.key) != node else { return }
         context.log(.notice, "guest \(guest.name) connected")
@@ -143,9 +145,9 @@ struct Guests: Sendable {
     }
 }
 
-/// The tunnel to a guest at this member.
+/// The tunnel to a guest that this member serves.
 struct GuestTunnel: Sendable {
-    /// Where it is; it may roam.
+    /// The guest's current endpoint, which changes when it roams.
     var endpoint: SocketAddress?
     var sending: TransportSession?
     var sessions: [TransportSession] = []

@@ -3,21 +3,21 @@ import Ledger
 import MeshBase
 import NetAddress
 
-/// Why a guest is not let in or not removed.
+/// The reason why adding or removing a guest failed.
 package enum GuestProblem: Error, Hashable, Sendable {
-    /// Not one DNS label.
+    /// The name is not a single DNS label.
     case name(String)
-    /// A machine or another guest is called so.
+    /// A machine or another guest has this name.
     case taken(String)
-    /// The public key is that of somebody else, or no key at all.
+    /// The public key is already in use or invalid.
     case key
-    /// There are as many guests as the mesh takes.
+    /// The mesh has reached its guest limit.
     case full
-    /// This member let in as many as one may.
+    /// This member has added the maximum number of guests.
     case hostFull
-    /// The guest is to use an exit node, and this member is not one.
+    /// Exit access was requested, but this member is not an exit node.
     case noExit
-    /// Nobody is called so.
+    /// No guest has this name.
     case missing(String)
     case ledger(LedgerProblem)
 }
@@ -25,44 +25,44 @@ package enum GuestProblem: Error, Hashable, Sendable {
 /// A guest as this member sees it.
 package struct GuestStatus: Hashable, Sendable {
     package var guest: Guest
-    /// In the zone: that of the guest, unless somebody else has it.
+    /// The guest's DNS name, which differs from its given name after a conflict.
     package var name: String
-    /// What it is reached at; without the IPv4 address when a machine has that.
+    /// The guest's mesh addresses. Omits the IPv4 address if a machine has it.
     package var addresses: [IPAddress]
-    /// Who has its latest handshake; `nil` when it never came.
+    /// The member with the guest's latest handshake; `nil` if the guest never connected.
     package var server: NodeID?
-    /// The rest is known where the guest is.
+    /// This and the following fields are set only on the serving member.
     package var sinceHandshake: Duration?
     package var endpoint: SocketAddress?
     package var receivedBytes: UInt64?
     package var sentBytes: UInt64?
 }
 
-/// What the app of a guest has to know of a member.
+/// The settings that a guest's WireGuard app needs to connect through a member.
 package struct GuestAccess: Hashable, Sendable {
     package var member: NodeID
     package var publicKey: StaticPublicKey
-    /// Where the member may be, the address that is reached from most places first.
+    /// The member's endpoints, most widely reachable first.
     package var endpoints: [SocketAddress]
-    /// What the guest reaches through it.
+    /// The networks that the guest can reach through the member.
     package var networks: [IPPrefix]
-    /// Members whose name servers answer guests, this one first.
+    /// The members that serve DNS to guests, this member first.
     package var nameServers: [IPAddress]
-    /// Members of earlier releases that are there: they take nothing from guests.
+    /// Present members that run an earlier release and drop packets from guests.
     package var unreached: [NodeID]
     /// Whether the member is an exit node.
     package var offersExit: Bool
-    /// Exit nodes of earlier releases, which forward to the Internet for every guest that they serve.
+    /// Exit nodes of earlier releases, which forward to the Internet for all their guests.
     package var openExits: [NodeID]
 }
 
-/// What people ask about guests.
+/// Guest requests from the API.
 extension Node {
-    /// Lets a device in. Every member takes its handshakes as soon as it hears of it.
+    /// Adds a guest. Each member accepts its handshakes as soon as the entry arrives.
     ///
     /// - Parameters:
     ///   - name: one DNS label.
-    ///   - key: made by the device or for it; nobody here learns the private one.
+    ///   - key: the guest's public key. The node never sees the private key.
     ///   - allowsExit: whether the guest may use an exit node. This member must be one.
     package mutating func addGuest(
         _ name: String, key: StaticPublicKey, allowsExit: Bool = false, at now: Now,
@@ -102,7 +102,8 @@ extension Node {
         }
     }
 
-    /// Removes a guest, whoever let it in. Every member ends its sessions as soon as it hears of it.
+    /// Removes a guest that any member added. Each member closes its sessions when the entry
+    /// arrives.
     package mutating func removeGuest(
         _ name: String, at now: Now, into actions: inout [NodeAction]
     ) throws(GuestProblem) -> GuestStatus {
@@ -117,7 +118,7 @@ extension Node {
         return status
     }
 
-    /// By its name in the zone, by the one that it was given, or by its public key.
+    /// Finds a guest by DNS name, given name or public key.
     private func guest(named text: String, at now: BootInstant) -> GuestStatus? {
         let all = guestStatus(at: now)
         let name = text.lowercased()
@@ -128,7 +129,7 @@ extension Node {
         return matches.count == 1 ? matches.first : nil
     }
 
-    /// All guests by name.
+    /// Returns all guests, sorted by name.
     package func guestStatus(at now: BootInstant) -> [GuestStatus] {
         let names = records.guestNames(guests.book, besides: hostnames)
         return guests.book.guests.values.map { guest in
@@ -146,7 +147,7 @@ extension Node {
         }.sorted { ($0.name, $0.guest.key) < ($1.name, $1.guest.key) }
     }
 
-    /// What a guest's app needs to come to a member, or to this one; `nil` for one that is not known.
+    /// Returns the settings to connect via `other` (default: this node), or `nil` if it is unknown.
     package func guestAccess(via other: NodeID?) -> GuestAccess? {
         let member = other ?? id
         let record = member == id ? records.formerRecord : members[member]?.record
@@ -168,8 +169,8 @@ extension Node {
             })
     }
 
-    /// Where packets of a guest may go through a member: the mesh, and the networks that the member offers
-    /// or reaches through others.
+    /// Returns a guest's allowed destinations via `member`: the mesh, and the subnets that the
+    /// member advertises or accepts.
     private func guestNetworks(via member: NodeID) -> [IPPrefix] {
         let accepted = facts(of: member).acceptedNetworks
         let others = members.keys.filter { $0 != member && members[$0]?.isPresent == true } + [id]
@@ -177,7 +178,7 @@ extension Node {
         return meshBlocks + Set(facts(of: member).offeredNetworks + carried).sorted()
     }
 
-    /// A guest asks them in turn, so names go on when the first one is gone.
+    /// A guest tries these in order, so DNS keeps working if the first one is down.
     private func guestNameServers(via member: NodeID) -> [IPAddress] {
         let others = members.keys.sorted().filter { other in
             members[other]?.isPresent == true && facts(of: other).release >= .knowsGuests
@@ -188,12 +189,12 @@ extension Node {
         }
     }
 
-    /// As many as resolvers ask (resolv.conf(5)).
+    /// The maximum that resolvers use (resolv.conf(5)).
     private static let nameServersOfGuests = 3
 }
 
 extension IPAddress {
-    /// 0 for what is reached from everywhere by most, and more for less.
+    /// Ranks an address by reachability; 0 is the most widely reachable.
     fileprivate var distance: Int {
         (isPrivate || isShared ? 2 : 0) + (isIPv4 ? 0 : 1)
     }

@@ -4,9 +4,9 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// Guests, as the whole node sees them.
+/// Connects guests to the node's other components.
 extension Node {
-    /// Reads what the ledger says about guests, if that changed.
+    /// Reloads the guests from the ledger if their entries changed.
     mutating func updateGuests() {
         guard records.guestsAreStale else { return }
         records.guestsAreStale = false
@@ -22,7 +22,7 @@ extension Node {
     private mutating func replaceGuestBook(with book: GuestBook) {
         let changes = guests.update(book)
         for key in changes.ended { membership.endGuest(key, &context) }
-        // Those who went to another member may come back.
+        // Guests that moved to another member may come back.
         for key in changes.letIn + changes.ended where book.guests[key] != nil {
             membership.takeGuest(key)
         }
@@ -31,7 +31,7 @@ extension Node {
         context.act(.forwardingChanged)
     }
 
-    /// A member came or went, whose tunnel key may stand in a guest's entry.
+    /// Rechecks guest keys after a membership change: a guest entry may use a member's tunnel key.
     mutating func updateGuestKeys() {
         let book = guests.book
         guard
@@ -46,7 +46,7 @@ extension Node {
         membership.nodesByKey[key] != nil || key == membership.tunnels.publicKey
     }
 
-    /// Takes from guests every address that a machine or the Kubernetes API has. Any member can write any
+    /// Removes guest addresses that a machine or the Kubernetes API uses. Any member can write any
     /// address into a guest's entry, so a guest never wins a conflict.
     mutating func updateGuestAddresses() {
         guard !guests.book.guests.isEmpty || !guests.addresses.isEmpty else { return }
@@ -58,7 +58,7 @@ extension Node {
         if guests.addresses != former { context.act(.forwardingChanged) }
     }
 
-    /// Tells the others which guests are here, if that is due.
+    /// Publishes the guests served here, if that is due.
     mutating func runGuestTimer() {
         guard let due = guests.deadline, due <= context.now.boot else { return }
         records.publish(
@@ -66,7 +66,7 @@ extension Node {
             value: guests.announcement(at: context.now.boot), &context)
     }
 
-    /// An authenticated packet of a guest came from another address.
+    /// Updates a guest's endpoint after an authenticated packet from a new address.
     mutating func guestMoved(_ key: StaticPublicKey, to address: SocketAddress) {
         guard guests.tunnels[key] != nil, !address.isVirtual,
             !reachability.leadsThroughMesh(address)
@@ -75,21 +75,21 @@ extension Node {
         guests.follow(.endpointChanged(key, address), &context)
     }
 
-    /// What the packet threads need of the guests that are here.
+    /// The forwarding entries for the guests that this node serves.
     var guestForwarding: [ForwardingPeer] {
         guard !guests.tunnels.isEmpty else { return [] }
         // Routes in use, not accepted blocks: those may cover this machine's LAN or the Internet.
         let networks = meshBlocks + records.facts.offeredNetworks + carriedNetworks
         let withExit = networks + (records.facts.offeredExit?.blocks ?? [])
         return guests.tunnels.sorted { $0.key < $1.key }.map { key, tunnel in
-            // What comes before the others know that the guest moved has no right to its addresses.
+            // The guest may use its addresses here only once this node is its serving member.
             let isHere = guests.server(of: key) == id
             return ForwardingPeer(
                 key: key, endpoint: tunnel.endpoint,
                 prefixes: isHere ? (guests.addresses[key] ?? []).map { IPPrefix(host: $0) } : [],
                 sending: tunnel.endpoint == nil ? nil : tunnel.sending,
                 receiving: tunnel.sessions,
-                // Nobody can ask a stock app whether joined datagrams arrive.
+                // A standard WireGuard app cannot be probed to check that GSO works.
                 usesSegmentation: false, isGuest: true,
                 guestDestinations: guests.book.guests[key]?.allowsExit == true ? withExit : networks
             )
@@ -98,13 +98,13 @@ extension Node {
 }
 
 extension Members {
-    /// Answers handshakes of a guest from now on.
+    /// Starts accepting handshakes from a guest.
     mutating func takeGuest(_ key: StaticPublicKey) {
         guard nodesByKey[key] == nil else { return }
         tunnels.setPeer(TunnelPeerConfiguration(publicKey: key))
     }
 
-    /// Ends the sessions of a guest, and refuses its handshakes.
+    /// Closes a guest's sessions and rejects its handshakes.
     mutating func endGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
         guard nodesByKey[key] == nil else { return }
         var results: [TunnelAction] = []
@@ -112,7 +112,7 @@ extension Members {
         apply(results, &context)
     }
 
-    /// Packets wait for a guest whose session is over.
+    /// Starts a handshake with a guest whose session expired while packets are queued for it.
     mutating func callGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
         guard nodesByKey[key] == nil, tunnels.contains(peer: key) else { return }
         var results: [TunnelAction] = []

@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// Where a node's keys come from, as far as its machine can tell.
+/// The origin of a node's keys, as far as the machine can determine.
 package enum IdentityOrigin: Hashable, Sendable {
     /// Generated in this run, so no other machine has them.
     case generated
@@ -12,8 +12,8 @@ package enum IdentityOrigin: Hashable, Sendable {
     case storedOnOtherHardware
 }
 
-/// The short wait after a start in which a node with stored keys looks for a running twin, before it
-/// votes or starts a datastore.
+/// The short wait at startup in which a node with stored keys looks for a running twin (another
+/// node with the same keys) before it votes or starts a datastore.
 struct IdentityCheck: Hashable, Sendable {
     enum Phase: Hashable, Sendable {
         case checking
@@ -35,13 +35,13 @@ struct IdentityCheck: Hashable, Sendable {
     private let hasClusterData: Bool
     private let isMovedFounder: Bool
 
-    /// A twin on the LAN, or behind a member, responds in less.
+    /// A twin on the LAN, or reachable through a member, responds within this time.
     private static let ordinaryWait = Duration.milliseconds(500)
     /// Ends after the quiet time, so that members can report an existing cluster first.
     private static let cautiousWait = Duration.milliseconds(1_500)
     /// Machines that are switched on together boot within this time of each other.
     private static let movedFounderWait = Duration.seconds(15)
-    /// DHCP takes less. A machine without any network may still bootstrap a cluster.
+    /// Long enough for DHCP. A machine without any network may still bootstrap a cluster.
     private static let networkWait = Duration.seconds(10)
     /// Bounds the check, and with it the inputs that wait for its end.
     private static let longestWait = Duration.seconds(30)

@@ -2,11 +2,11 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-// What a node does about copies of its identity (docs/development/decisions/0014-copies-of-an-identity.md):
-//   1. with stored keys it starts quiet, sends claims, and holds back its votes and its datastore
-//   2. on the same hardware and address it contacts members at once; otherwise a second later
-//   3. if no twin outranks it, the check ends and the cluster part goes on
-//   4. if a twin outranks it, at any time, it concedes; the interpreter replaces the identity
+// Handles copies of an identity (docs/development/decisions/0014-copies-of-an-identity.md):
+//     1. A node with stored keys starts quiet, sends claims, and defers votes and its datastore.
+//     2. On the same hardware and address it contacts members at once, otherwise a second later.
+//     3. If no twin outranks it, the check ends and the cluster component resumes.
+//     4. If a twin ever outranks it, it concedes, and the interpreter replaces the identity.
 extension Node {
     /// The twin to which this node has given up its identity. The interpreter must then stop the
     /// datastore, move the state aside and start a node with new keys.
@@ -98,7 +98,7 @@ extension Node {
         }
     }
 
-    /// Sends no goodbye: members would take it for the twin's.
+    /// Sends no leave message, because members would attribute it to the twin.
     private mutating func concede(to twin: Twin) {
         identityCheck.phase = .conceded(to: twin)
         context.log(
@@ -113,7 +113,7 @@ extension Node {
         membership.dropAllSessions(&context)
     }
 
-    /// Forgets the paths and sessions that may lead to a member's copy, and finds the member again.
+    /// Drops the paths and sessions that may point to a member's copy, and rediscovers the member.
     private mutating func reconnect(_ member: NodeID, at addresses: [SocketAddress]) {
         guard let certificate = members[member]?.certificate else { return }
         reachability.forget(member, &context)

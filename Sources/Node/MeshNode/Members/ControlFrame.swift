@@ -12,19 +12,19 @@ import MeshBase
 ///     n     body
 ///     ...   zeros from the tunnel's padding to 16 bytes
 package struct ControlFrame: Hashable, Sendable {
-    /// A new kind gets its number, a name and a receiver here, and the part that receives it a method.
+    /// To add a kind, give it a number, a name and a receiver here, and a handler in its component.
     package enum Kind: UInt8, Sendable, CaseIterable {
         case ledger = 0
         case founding = 1
         case cluster = 2
         case ping = 3
         case pong = 4
-        /// As long as the datagram whose passage it tests; the answer repeats the request id.
+        /// Padded to the datagram size under test. The response echoes the request ID.
         case pathProbe = 5
         case pathAnswer = 6
         case lease = 8
 
-        /// For people who look for the reason of traffic.
+        /// The label in traffic statistics.
         var name: String {
             switch self {
             case .ledger: "ledger"
@@ -43,7 +43,7 @@ package struct ControlFrame: Hashable, Sendable {
     package var requestID: UInt32
     package var body: [UInt8]
 
-    /// The part of the node that handles the frame.
+    /// Returns the handler for this frame.
     func receiver(from sender: NodeID) -> Node.Hearer {
         switch kind {
         case .ledger:
@@ -69,9 +69,9 @@ package struct ControlFrame: Hashable, Sendable {
         ControlFrame(kind: kind, requestID: requestID, body: body)
     }
 
-    /// Fits the IPv6 minimum MTU together with every header around it.
+    /// Fits in the IPv6 minimum MTU with all headers.
     package static let bodyLimit = 1_200
-    /// A probe is as long as a packet of the device. The packet threads report 1,900 bytes.
+    /// A probe is as large as a packet on the interface. Packet threads pass up to 1,900 bytes.
     package static let probeBodyLimit = 1_850
     static let headerCount = 7
     private static let marker: UInt8 = 0x10
@@ -114,7 +114,7 @@ extension ControlFrame.Kind {
 }
 
 extension ControlFrame {
-    /// What an encoded frame is called.
+    /// Returns the traffic label of an encoded frame.
     static func name(of payload: [UInt8]) -> String {
         payload.first.flatMap { Kind(rawValue: $0 & 0x0F) }?.name ?? "unknown frame"
     }

@@ -7,43 +7,43 @@ import WireGuard
 package struct Member: Sendable {
     package var certificate: MembershipCertificate
     package var state: MemberState = .unknown
-    /// When it was last known to be there, or heard of first.
+    /// When the member was last known to be present, or was first learned.
     var lastPresent = BootInstant.zero
 
-    // What its machine says in the ledger
+    // From the member's ledger entries
     package var record: MachineRecord?
     package var facts = MachineFacts()
     var address: AssignedAddress?
 
-    // What it signed when it introduced itself
-    /// The packet suites that it speaks; `nil` before.
+    // From the member's signed introduction
+    /// The cipher suites that the member supports; `nil` until its introduction.
     var suites: PacketSuites?
-    /// Whether it puts together packets that come in two pieces.
+    /// Whether the member reassembles packets that are split into two fragments.
     package var joinsPieces = false
-    /// Whether it gives packets the congestion marks of the datagrams that they came in.
+    /// Whether the member copies ECN marks from outer datagrams to inner packets.
     var propagatesMarks = false
-    /// Whether its hello says that it knows routes to pods.
+    /// Whether the member's hello advertises support for pod routes.
     var routesPods = false
 
-    // Its tunnel
-    /// Where datagrams to it go.
+    // Tunnel state
+    /// The destination of datagrams to the member.
     package var endpoint: SocketAddress?
-    /// The session that packets to it use.
+    /// The session for outgoing packets.
     package var sending: TransportSession?
-    /// Every session on which it may send to us, oldest first.
+    /// All sessions that are valid for incoming packets, oldest first.
     package var sessions: [TransportSession] = []
-    /// Whether the ledger and the founding may talk to it now.
+    /// Whether the ledger and bootstrap protocols can send to the member now.
     package var isConnected = false
     package var roundTrip: Duration?
     /// Control frames that wait for a session, oldest first.
     var waiting = BoundedDeque<[UInt8]>(capacity: Member.waitingLimit)
-    /// What the path to it carries; `nil` before a session.
+    /// The path MTU search; `nil` until there is a session.
     var pathMTU: PathMTUSearch?
     var segmentation = SegmentationCheck()
-    /// Bytes of sessions that are gone.
+    /// Bytes counted on closed sessions.
     private var retiredTraffic = Traffic()
 
-    /// Enough for every core to say what it has to say at once; cores repeat what is lost.
+    /// Enough for a burst from every protocol. The protocols retransmit dropped frames.
     static let waitingLimit = 64
 
     init(certificate: MembershipCertificate, at now: BootInstant) {
@@ -51,13 +51,13 @@ package struct Member: Sendable {
         lastPresent = now
     }
 
-    /// Whether it is there, as far as the mesh knows.
+    /// Whether the member is alive or suspect.
     var isPresent: Bool { state == .alive || state == .suspect }
 
-    /// The IPv4 address that it has in the mesh after all claims are resolved.
+    /// The member's mesh IPv4 address after conflict resolution.
     package var ipv4: IPAddress? { address?.ipv4 }
 
-    /// Forgets a session but not what it carried.
+    /// Removes a session but keeps its byte counts.
     mutating func retire(sessionWithIndex index: UInt32) {
         for session in sessions where session.localIndex == index {
             retiredTraffic = retiredTraffic + Traffic(session.activity)
@@ -65,7 +65,7 @@ package struct Member: Sendable {
         sessions.removeAll { $0.localIndex == index }
     }
 
-    /// Everything that went through the tunnel since the node started.
+    /// Total tunnel traffic since the node started.
     var traffic: Traffic {
         sessions.reduce(retiredTraffic) { $0 + Traffic($1.activity) }
     }
@@ -83,7 +83,7 @@ package struct Member: Sendable {
     }
 }
 
-/// When data last went to and came from a member.
+/// When data was last sent to and received from a member.
 struct PathActivity {
     var sent: BootInstant?
     var received: BootInstant?
@@ -131,10 +131,10 @@ extension Member {
 }
 
 extension [NodeID: Member] {
-    /// Whether everybody who may read what this node writes understands `release`.
+    /// Whether every member that may read this node's entries supports `release`.
     ///
-    /// Members that are not there do not count, so the answer can become `false` again when one
-    /// returns: ask each time, and write the earlier form then.
+    /// Absent members do not count, so the result can revert to `false` when one returns. Check
+    /// before each write, and use the older format if it is `false`.
     func allUnderstand(_ release: ProtocolRelease, at now: BootInstant) -> Bool {
         values.allSatisfy { member in
             if member.facts.release >= release { return true }

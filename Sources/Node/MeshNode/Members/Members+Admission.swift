@@ -3,17 +3,17 @@ import Membership
 import MeshBase
 import WireGuard
 
-/// Who is a member: certificates, tunnel keys, and room for those who are there.
+/// Admits members: certificates, tunnel keys and table capacity.
 extension Members {
-    /// Bounds the tables of one process; a mesh of this size has other limits first.
+    /// Bounds memory use. A mesh hits other limits before it reaches this size.
     static let memberLimit = 4_096
-    /// Certificates that wait for a proof of their tunnel key. Honest machines never share one.
+    /// Bounds the certificates awaiting proof of their tunnel key. Honest machines never share one.
     private static let keyRivalLimit = 64
 
-    /// Adds the holder of a verified certificate; a member that is known keeps its sessions.
+    /// Adds the holder of a verified certificate. A known member keeps its sessions.
     ///
-    /// - Parameter isHeard: somebody heard the machine, so that it is more than a name. It gets the
-    ///   room of one that is not.
+    /// - Parameter isHeard: some node has seen the machine running. If the table is full, it evicts
+    ///   a member that has never been seen.
     mutating func admit(
         _ certificate: MembershipCertificate, isHeard: Bool, _ context: inout StepContext
     ) {
@@ -21,7 +21,7 @@ extension Members {
         guard member != node, !revoked.covers(certificate), !isKeyTaken(certificate, &context)
         else { return }
         if let present = known[member]?.certificate {
-            // A machine's keys are made once.
+            // A machine's keys never change.
             guard present != certificate, certificate.serial >= present.serial,
                 present.staticKey == certificate.staticKey
             else { return }
@@ -43,7 +43,7 @@ extension Members {
         context.act(.forwardingChanged)
     }
 
-    /// Makes room by forgetting the member of which nothing but its certificate is known for longest.
+    /// Evicts the oldest member that is known only by its certificate.
     private mutating func forgetUnheardMember(_ context: inout StepContext) -> Bool {
         let unheard = known.filter { _, member in
             member.state == .unknown && member.suites == nil && member.endpoint == nil
@@ -56,11 +56,11 @@ extension Members {
         return true
     }
 
-    /// Ends the membership of a node: sessions, paths, liveness, names.
+    /// Removes a member with its sessions, paths, liveness state and DNS names.
     private mutating func forget(_ member: NodeID, _ context: inout StepContext) {
         guard let key = known[member]?.certificate.staticKey else { return }
         disconnect(member, &context)
-        // What is left to do for its sessions is done by leaving them out of the forwarding table.
+        // Omitting the sessions from the forwarding table makes these actions unnecessary.
         var unused: [TunnelAction] = []
         tunnels.removePeer(key, into: &unused)
         swim.expel(member)
@@ -70,7 +70,7 @@ extension Members {
         context.act(.forwardingChanged)
     }
 
-    /// Gives the tunnel to a member its pre-shared key and its suite.
+    /// Sets the pre-shared key and cipher suite of a member's tunnel.
     mutating func configureTunnel(with member: NodeID) {
         guard let member = known[member] else { return }
         let key = member.certificate.staticKey
@@ -91,7 +91,7 @@ extension Members {
         return deriveKey(from: token.admissionSecret, label: "psk", context: context.bytes)
     }
 
-    /// Who has which IPv4 address was decided.
+    /// Records the IPv4 address assigned to a member.
     mutating func addressAssigned(
         _ address: AssignedAddress?, to member: NodeID, _ context: inout StepContext
     ) {
@@ -101,8 +101,8 @@ extension Members {
 
     // MARK: - Tunnel keys
 
-    /// Whether another member has the tunnel key of `certificate`. A certificate does not prove that
-    /// its owner holds the key: whoever comes first with it has it until somebody proves it.
+    /// Whether another member has the tunnel key of `certificate`. A certificate does not prove
+    /// possession, so the first claimant keeps the key until another proves that it holds it.
     private func isKeyTaken(
         _ certificate: MembershipCertificate, _ context: inout StepContext
     ) -> Bool {
@@ -119,16 +119,16 @@ extension Members {
         return true
     }
 
-    /// Waits for a proof that somebody has the tunnel key of a member that has not proven it.
+    /// Adds a certificate that contests a member's unproven tunnel key.
     ///
-    /// - Returns: who is waited for no more, since there are too many.
+    /// - Returns: the claimant that was evicted to make room, if any.
     mutating func addKeyRival(_ certificate: MembershipCertificate) -> NodeID? {
         keyRivals.append(certificate)
         return keyRivals.count > Members.keyRivalLimit ? keyRivals.removeFirst().nodeID : nil
     }
 
-    /// A message of `rival` was sealed under the key that both ends derive from their tunnel keys, so it
-    /// holds the one in its certificate. Whoever came first with that key without having it goes.
+    /// Handles a message from `rival` that was sealed under the key derived from both tunnel keys,
+    /// which proves possession. Removes the member that falsely claimed the key first.
     mutating func keyProven(by rival: NodeID, _ context: inout StepContext) {
         guard known[rival] == nil,
             let index = keyRivals.firstIndex(where: { $0.nodeID == rival })
@@ -144,7 +144,7 @@ extension Members {
 
     // MARK: - Revocation
 
-    /// Acts upon the root's word: whoever is covered is a stranger from this moment on.
+    /// Applies a revocation list and immediately removes every member that it covers.
     mutating func revoke(_ list: RevocationList, _ context: inout StepContext) {
         let former = revoked
         revoked.formUnion(list)
@@ -164,7 +164,7 @@ extension Members {
 
     // MARK: - This machine's certificate
 
-    /// Certifies this machine as a voter, with the issuer in the token, and shows it to everybody.
+    /// Issues this node a voter certificate with the token's issuer key, and publishes it.
     mutating func becomeVoter(_ context: inout StepContext) {
         let roles: MembershipRoles = [.member, .voter]
         guard !certificate.roles.contains(.voter), let issuer = token.issuer(for: roles),

@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// Control frames of all parts, inside the tunnels.
+/// Sends and receives control frames inside the tunnels for all components.
 extension Members {
     /// Sends a frame now, or as soon as a session exists.
     mutating func send(
@@ -36,7 +36,7 @@ extension Members {
         do throws(DecodingFailure) {
             frame = try ControlFrame(decoding: payload)
         } catch {
-            // The packet threads let control frames through only, so the kind is a later release's.
+            // Packet threads pass only control frames, so an unknown kind is from a later release.
             let isNew = error == .field("frame kind")
             return context.drop(isNew ? "unknown frame kind" : "malformed frame")
         }

@@ -2,7 +2,7 @@ import Membership
 import MeshBase
 import PathDiscovery
 
-/// Who is there, as the members tell each other (SWIM).
+/// Tracks member liveness with SWIM.
 extension Members {
     private mutating func apply(_ results: [SwimAction], _ context: inout StepContext) {
         for result in results {
@@ -15,7 +15,7 @@ extension Members {
                 context.drop("swim \(reason)")
             }
         }
-        // Others speak of machines that this one does not know.
+        // Peers reported nodes that this node does not know.
         for stranger in swim.takeLivingStrangers() where known[stranger] == nil && stranger != node
         {
             context.emit(.strangerAlive(stranger))
@@ -37,7 +37,7 @@ extension Members {
         apply(results, &context)
     }
 
-    /// Something authentic came from a member.
+    /// Records an authenticated packet from a member.
     mutating func heard(_ member: NodeID, _ context: inout StepContext) {
         var results: [SwimAction] = []
         swim.heard(from: member, at: context.now.boot, into: &results)
@@ -68,8 +68,8 @@ extension Members {
                 context.emit(.memberMissing(member))
             }
         case .suspect:
-            // It may have restarted without remembering us: asked where it was, it does not answer
-            // then, and gets a hello.
+            // The member may have restarted and forgotten this node. It then ignores probes at its
+            // old address and is sent a hello.
             context.emit(.memberMissing(member))
         case .dead, .left:
             disconnect(member, &context)
@@ -80,7 +80,7 @@ extension Members {
 
     // MARK: - Connections
 
-    /// The ledger and the founding may talk to a member, if it has a session.
+    /// Marks a member as connected for the ledger and bootstrap protocols, if it has a session.
     mutating func connect(_ member: NodeID, _ context: inout StepContext) {
         guard let found = known[member], !found.isConnected, found.sending != nil else { return }
         known[member]?.isConnected = true
@@ -105,7 +105,7 @@ extension Members {
         context.emit(.leaving)
     }
 
-    /// Says goodbye to everybody.
+    /// Announces this node's departure.
     mutating func sayGoodbye(_ context: inout StepContext) {
         context.act(.persist(.peerCache(peerCache)))
         var results: [SwimAction] = []

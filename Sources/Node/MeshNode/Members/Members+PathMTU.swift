@@ -2,14 +2,14 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// How large a datagram each member's path carries: the searches, and their probes inside tunnels.
+/// Discovers the path MTU to each member with probes inside the tunnel.
 extension Members {
-    /// Searches from the beginning: the path is new, or another one than before.
+    /// Restarts the search for a new or changed path.
     mutating func searchPathMTU(of member: NodeID, _ context: inout StepContext) {
         guard let found = known[member], found.sending != nil, found.joinsPieces else { return }
         let full = Int(token.mtu) + SessionHandle.overhead
-        // Larger probes would not pass the ring from the packet threads: such a mesh relies on
-        // its links.
+        // Larger probes do not fit the packet threads' ring buffer, so such a mesh trusts its
+        // links.
         guard full - SessionHandle.overhead <= ControlFrame.probeBodyLimit else { return }
         if found.pathMTU == nil { known[member]?.pathMTU = PathMTUSearch(full: full) }
         var results: [PathMTUAction] = []
@@ -17,7 +17,7 @@ extension Members {
         apply(results, to: member, &context)
     }
 
-    /// A probe of a path has arrived: of this search, or of Members+Segmentation.
+    /// Handles the response to a path MTU probe or a Members+Segmentation probe.
     mutating func receivePathAnswer(
         _ number: UInt32, from member: NodeID, _ context: inout StepContext
     ) {
@@ -62,7 +62,7 @@ extension Members {
         pathMTUDeadline = earlier(pathMTUDeadline, known[member]?.pathMTU?.deadline)
     }
 
-    /// A datagram of `size` bytes that the member answers under `number`, and where it goes.
+    /// Builds a probe of `size` bytes with request ID `number`. Returns it with its destination.
     func pathProbe(
         to member: NodeID, size: Int, number: UInt32, _ context: inout StepContext
     ) -> (datagram: [UInt8], endpoint: SocketAddress)? {

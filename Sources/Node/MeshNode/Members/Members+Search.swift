@@ -2,10 +2,10 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// Whom to look for, and with whom to keep a session.
+/// Decides which members to search for and keep sessions with.
 extension Members {
-    /// Whether this node keeps a session with `member` without being asked: with everybody in a
-    /// small mesh, along ``SessionGraph`` in a larger one.
+    /// Whether to keep a permanent session with `member`: always in a small mesh, and according to
+    /// ``SessionGraph`` in a larger one.
     func wantsSession(with member: NodeID) -> Bool {
         guard let found = known[member], !isLeaving else { return false }
         let size = known.count + 1
@@ -19,7 +19,7 @@ extension Members {
             && SessionGraph.areRingNeighbours(node, member, among: ring)
     }
 
-    /// All with whom ``wantsSession(with:)`` holds.
+    /// All members for which ``wantsSession(with:)`` is true.
     var wantedSessions: Set<NodeID> {
         guard !isLeaving else { return [] }
         let size = known.count + 1
@@ -33,9 +33,9 @@ extension Members {
             }.map(\.key))
     }
 
-    /// Voters talk to all voters until the founding is over: a quorum is more than neighbours. The
-    /// policy bounds how many they are. Where nobody votes yet and a quorum is more than a node's
-    /// neighbours, everybody talks to everybody, in a mesh of up to four times T machines.
+    /// Voters connect to all other voters until the bootstrap ends, because a quorum can exceed a
+    /// node's neighbors. The policy bounds their number. If voters are not yet chosen and the
+    /// quorum is that large, all nodes interconnect, in a mesh of up to four times the voter limit.
     private func decidesFounding(with member: Member) -> Bool {
         guard let policy = token.policy, !election.isOver else { return false }
         let votes = certificate.roles.contains(.voter)
@@ -44,7 +44,7 @@ extension Members {
             && known.count < 4 * policy.voterLimit && (votes || election.isCandidate)
     }
 
-    /// What a member's machine says about itself is new.
+    /// Stores a member's updated machine record.
     mutating func recordChanged(
         of member: NodeID, _ record: MachineRecord?, _ context: inout StepContext
     ) {
@@ -54,14 +54,14 @@ extension Members {
         }
     }
 
-    /// Every ``searchInterval``.
+    /// Triggers a search every ``searchInterval``.
     mutating func runSearchTimer(_ context: inout StepContext) {
         guard nextSearch <= context.now.boot else { return }
         nextSearch = context.now.boot + Members.searchInterval
         context.emit(.searchDue)
     }
 
-    /// Searches those without a session, and keeps the paths to others.
+    /// Searches for wanted members that have no session, and keeps the other paths alive.
     func searchMissingMembers(_ context: inout StepContext) {
         guard !isLeaving else { return }
         for member in wantedSessions.sorted() {
@@ -74,10 +74,10 @@ extension Members {
         }
     }
 
-    /// Whom the failure detector probes.
+    /// The members that the failure detector probes.
     var watched: [NodeID] { isLeaving ? [] : swim.probeTargets }
 
-    /// Members to which packets went lately.
+    /// Returns the members to which packets were recently sent.
     func inUse(at now: BootInstant) -> [NodeID: Member] {
         guard !isLeaving else { return [:] }
         return known.filter { _, found in
@@ -85,9 +85,9 @@ extension Members {
         }
     }
 
-    /// Questions on the network get rare with time, up to one an hour. A node that is alone, or
-    /// whose founding has not met all its voters, may have been cut off from the others from the
-    /// beginning; once it is not, nobody shall wait for an hour.
+    /// Whether to keep querying the LAN. Queries back off to one per hour, but a node that is alone
+    /// or is missing bootstrap voters may have started inside a partition, and must not wait an
+    /// hour after it heals.
     var missesSomebody: Bool {
         if isLeaving { return false }
         guard known.values.contains(where: \.isConnected) else { return true }
@@ -96,9 +96,9 @@ extension Members {
         return others + 1 < policy.voterLimit
     }
 
-    /// The addresses of connected members, for the next start. A link-local address means nothing
-    /// without its interface (RFC 4007 section 6), whose number a restart may change: an address
-    /// that the member announces stands in for it.
+    /// The addresses of connected members, for the next start. A link-local address needs its
+    /// interface index (RFC 4007 section 6), which a restart may change, so an address that the
+    /// member advertises is stored instead.
     var peerCache: [UInt8] {
         let reached = known.keys.sorted().compactMap { known[$0] }.filter { $0.endpoint != nil }
         let addresses = reached.compactMap { member in
@@ -110,7 +110,7 @@ extension Members {
 }
 
 extension Member {
-    /// Where it may be: as its machine says, and where it was last.
+    /// The member's advertised endpoints and its last known one.
     var candidates: [SocketAddress] {
         var addresses = record?.endpoints ?? []
         if let endpoint, !endpoint.isVirtual, !addresses.contains(endpoint) {

@@ -3,10 +3,10 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// Whether datagrams to each member may leave in one send: the checks, and their probes inside
-/// tunnels. Probes are those of Members+PathMTU, which every release answers.
+/// Checks whether UDP GSO works on the path to each member. Uses the probes of Members+PathMTU, to
+/// which every release responds.
 extension Members {
-    /// Packets for a member leave in long runs.
+    /// Handles a report of bulk traffic to a member.
     mutating func bulkSent(to key: StaticPublicKey, _ context: inout StepContext) {
         guard let member = nodesByKey[key], let found = known[member], found.sending != nil,
             found.joinsPieces
@@ -41,7 +41,7 @@ extension Members {
         }
     }
 
-    /// Packets leave this machine by another default route: what is known of paths is void.
+    /// Discards the GSO check results after the default route changed.
     mutating func defaultRouteChanged() {
         for member in known.keys { known[member]?.segmentation.pathChanged() }
     }

@@ -5,18 +5,18 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
-// The life of a session:
-//   1. packets or frames wait for one, or the node wants one (Members+Search)
-//   2. without a path the member is searched; with one a handshake begins
-//   3. what comes of it changes the sessions that packet threads use, one result after the other
-//   4. a usable session connects the member with the ledger and the founding (Members+Liveness)
+// The session lifecycle:
+//     1. Packets or frames are queued, or the node wants a permanent session (Members+Search).
+//     2. Without a path, the node searches for the member. With one, it starts a handshake.
+//     3. The handshake results update the packet threads' sessions, one at a time.
+//     4. A usable session connects the member for the ledger and bootstrap (Members+Liveness).
 extension Members {
-    /// Packets wait for a session.
+    /// Requests a session for queued packets.
     func requestSession(withKey key: StaticPublicKey, _ context: inout StepContext) {
         if let member = nodesByKey[key] { requestSession(with: member, &context) }
     }
 
-    /// Makes sure that a session with a member exists or is being made.
+    /// Starts a handshake with a member, or a search if its endpoint is unknown.
     func requestSession(with member: NodeID, _ context: inout StepContext) {
         guard let found = known[member] else { return }
         if found.endpoint == nil {
@@ -26,7 +26,7 @@ extension Members {
         }
     }
 
-    /// - Parameter isPathConfirmed: something else was answered over the path a moment ago.
+    /// - Parameter isPathConfirmed: a response arrived over the path a moment ago.
     mutating func beginHandshake(
         with member: NodeID, isPathConfirmed: Bool, _ context: inout StepContext
     ) {
@@ -47,7 +47,7 @@ extension Members {
         apply(results, &context)
     }
 
-    /// The first authenticated packet came in on a session.
+    /// Handles the first authenticated packet on a session.
     mutating func sessionConfirmed(_ localIndex: UInt32, _ context: inout StepContext) {
         var results: [TunnelAction] = []
         tunnels.sessionConfirmed(
@@ -78,7 +78,7 @@ extension Members {
         }
     }
 
-    /// For people who look for the reason of traffic.
+    /// Returns the label for traffic statistics.
     private static func name(ofTunnelDatagram datagram: [UInt8]) -> String {
         switch datagram.first {
         case 1, 5: "handshake"
@@ -88,8 +88,8 @@ extension Members {
         }
     }
 
-    /// Each change is followed after everything that came of the one before: frames leave by the path
-    /// that the handshake came from.
+    /// Applies a tunnel change. Each runs after all effects of the previous one, so that frames use
+    /// the path on which the handshake arrived.
     mutating func follow(_ change: TunnelAction, _ context: inout StepContext) {
         switch change {
         case .installSession(let key, let session):
@@ -146,7 +146,7 @@ extension Members {
 
     // MARK: - Paths
 
-    /// An authenticated tunnel packet came from `address`.
+    /// Handles an authenticated tunnel packet from `address`.
     func tunnelHeard(
         _ key: StaticPublicKey, from address: SocketAddress, _ context: inout StepContext
     ) {
@@ -154,7 +154,7 @@ extension Members {
         context.emit(.tunnelHeard(member, from: address))
     }
 
-    /// The tunnel has followed its member by itself; what the paths say counts.
+    /// Resets the endpoint to the selected path, overriding the tunnel's own roaming.
     mutating func updateEndpoint(
         of member: NodeID, to path: SelectedPath?, _ context: inout StepContext
     ) {
@@ -165,7 +165,7 @@ extension Members {
         context.act(.forwardingChanged)
     }
 
-    /// Packets to a member take another path from now on.
+    /// Switches a member's traffic to a newly selected path.
     mutating func pathSelected(
         _ path: SelectedPath, for member: NodeID, _ context: inout StepContext
     ) {
@@ -176,7 +176,7 @@ extension Members {
                 address.isRelayed
                 ? "through a relay"
                 : (address.isStream ? "over TCP at " : "at ") + "\(path.remote)"
-            // Which of its addresses answers soonest changes often, and says nothing.
+            // The fastest address changes often, so only a change of transport is logged as info.
             let former = found.endpoint
             let isNews =
                 address.isRelayed != (former?.isRelayed ?? false)
@@ -193,14 +193,14 @@ extension Members {
         }
     }
 
-    /// The path to a member is gone, and no other one is known yet.
+    /// Handles the loss of the last known path to a member.
     mutating func pathLost(to member: NodeID, _ context: inout StepContext) {
         known[member]?.endpoint = nil
         context.act(.forwardingChanged)
         context.emit(.memberMissing(member))
     }
 
-    /// Each packet thread reports a move once, and a search for that path may run already.
+    /// Ignores duplicates: every packet thread reports a move, and an MTU search may be running.
     private mutating func moveEndpoint(
         of member: NodeID, to address: SocketAddress, _ context: inout StepContext
     ) {
@@ -212,7 +212,7 @@ extension Members {
 
     // MARK: - Introductions
 
-    /// Reads the certificate that somebody showed.
+    /// Admits the certificate in an introduction.
     mutating func introduced(
         _ introduction: PeerIntroduction, _ context: inout StepContext
     ) {
@@ -221,9 +221,9 @@ extension Members {
         admit(certificate, isHeard: true, &context)
     }
 
-    /// Records what a member signed when it introduced itself.
+    /// Records the signed contents of a member's introduction.
     ///
-    /// - Parameter path: the one that is selected now.
+    /// - Parameter path: the currently selected path.
     mutating func recordIntroduction(
         _ introduction: PeerIntroduction, path: SelectedPath?, _ context: inout StepContext
     ) {
@@ -238,8 +238,8 @@ extension Members {
         if wantsSession(with: member) { requestSession(with: member, &context) }
     }
 
-    /// Whether an introduction says what the member can do now. A hello may be a replay from before it
-    /// changed, so only an answer to a question of ours replaces what is known.
+    /// Whether an introduction reflects the member's current capabilities. A hello may be a replay,
+    /// so only a response to this node's own request replaces known values.
     func isNews(_ introduction: PeerIntroduction) -> Bool {
         guard let member = known[introduction.peer.node] else { return false }
         return member.suites == nil || introduction.isProven
@@ -261,7 +261,7 @@ extension Members {
         configureTunnel(with: member)
     }
 
-    /// Bits that this release does not know mean nothing.
+    /// Ignores unknown bits.
     private mutating func recordCapabilities(
         _ capabilities: UInt32, of member: NodeID, _ context: inout StepContext
     ) {
@@ -283,11 +283,11 @@ extension Members {
         searchPathMTU(of: member, &context)
     }
 
-    /// The capability bit of a node that joins pieces of packets and answers probes of paths.
+    /// The capability bit of a node that reassembles fragments and responds to path probes.
     static let joinsPieces: UInt32 = 1
-    /// That of a node that gives packets the congestion marks of their datagrams (RFC 6040).
+    /// The capability bit of a node that propagates ECN marks to inner packets (RFC 6040).
     static let propagatesMarks: UInt32 = 16
-    /// That of a node that knows routes to pods. Its facts say so, too, but a founding may be decided
-    /// before they arrive.
+    /// The capability bit of a node that supports pod routes. Its facts also report this, but the
+    /// bootstrap may be decided before they arrive.
     static let routesPods: UInt32 = 32
 }

@@ -4,47 +4,48 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// The part of a node that knows the members, watches who is there, and keeps sessions with them.
+/// The node component that tracks members, their liveness and their sessions.
 ///
-///     certificates            ->  who is a member, and with which key     Members+Admission
-///     messages among members  ->  who is there (SWIM)                     Members+Liveness
+///     certificates     ->  members and their keys                Members+Admission
+///     SWIM messages    ->  liveness                              Members+Liveness
 ///          |
-///     whom to look for, and with whom to keep a session                   Members+Search
+///     which members to search for and keep sessions with         Members+Search
 ///          |  paths that Reachability selects
-///     handshakes              ->  sessions for the packet threads         Members+Sessions
+///     handshakes       ->  sessions for the packet threads       Members+Sessions
 ///          |
-///     control frames of all parts, in both directions                     Members+Frames
-///     how large and how joined datagrams may be                           Members+PathMTU, +Segmentation
+///     control frames for all components, in both directions      Members+Frames
+///     path MTU and UDP GSO checks                                Members+PathMTU, +Segmentation
 struct Members: Sendable {
     let node: NodeID
     let token: NetworkToken
     let identity: NodeIdentity
     let suites: PacketSuites
-    /// This machine's own.
+    /// This node's certificate.
     var certificate: MembershipCertificate
-    /// Everybody with a verified certificate, this node excluded.
+    /// All other nodes with a verified certificate.
     var known: [NodeID: Member] = [:]
     var nodesByKey: [StaticPublicKey: NodeID] = [:]
-    /// Certificates with the tunnel key of a member that has not proven to have it, oldest first.
+    /// Certificates that contest a member's unproven tunnel key, oldest first.
     var keyRivals: [MembershipCertificate] = []
-    /// What the mesh's root took back.
+    /// All known revocations.
     var revoked = RevocationList()
     var tunnels: TunnelDevice
     var swim: SwimInstance
     var election = ElectionState()
     var pings: [UInt32: PendingPing] = [:]
-    /// When members without a path are searched again.
+    /// When to search again for members without a path.
     var nextSearch: BootInstant
-    /// No later than the earliest deadline of the members' path searches.
+    /// A lower bound on the deadlines of the members' path MTU searches.
     var pathMTUDeadline: BootInstant?
-    /// The same of their checks whether joined datagrams arrive.
+    /// A lower bound on the deadlines of the members' GSO checks.
     var segmentationDeadline: BootInstant?
     var isLeaving = false
 
-    /// How often members without a path are searched again: long enough to cost nothing, short
-    /// enough to heal a partition before people look.
+    /// The interval between searches for members without a path. Long enough to be cheap, and short
+    /// enough to heal a partition before users notice.
     static let searchInterval = Duration.seconds(20)
-    /// Whoever is there was met by then: the ledger also names machines that were wiped long ago.
+    /// Every running member is discovered within this time. The ledger also lists machines that
+    /// were wiped long ago.
     static let meetingTime = searchInterval * 15
 
     init(_ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant) {
@@ -65,7 +66,7 @@ struct Members: Sendable {
         return earlier(result, pings.values.map(\.deadline).min())
     }
 
-    /// A member as the log calls it.
+    /// Returns a member's name for log messages.
     func label(of member: NodeID) -> String {
         known[member]?.record.map { "\($0.hostname) (\(member.short))" } ?? member.short
     }
@@ -74,19 +75,19 @@ struct Members: Sendable {
         tunnels.peer(ofIndex: localIndex).flatMap { nodesByKey[$0] }
     }
 
-    /// Everybody with a session, sorted.
+    /// All connected members, sorted.
     var connected: [NodeID] { known.keys.sorted().filter { known[$0]?.isConnected == true } }
 
-    /// Whether the root took this machine's own certificate back.
+    /// Whether this node's own certificate was revoked.
     var isRevoked: Bool { revoked.covers(certificate) }
 }
 
-/// What the founding means for sessions.
+/// The bootstrap state that determines which sessions to keep.
 struct ElectionState: Hashable, Sendable {
-    /// Voters need no sessions for it any more.
+    /// Voters no longer need sessions for the election.
     var isOver = false
-    /// The cluster is proven to exist.
+    /// A certificate proves that the cluster exists.
     var isProven = false
-    /// This machine could vote and does not yet.
+    /// This machine is eligible to vote but is not a voter yet.
     var isCandidate = false
 }

@@ -1,16 +1,16 @@
 import Cryptography
 import MeshBase
 
-/// KRPC among members, sealed so that strangers neither read nor get an answer.
+/// Encrypts KRPC between members, so that non-members can neither read it nor get a response.
 ///
 ///     offset  size  field
 ///     0       4     EB 56, version 1, kind 0x44
 ///     4       24    nonce, random
-///     28            XChaCha20-Poly1305 under a key that every holder of the token derives; the
-///                   bytes before it are associated data. Inside:
+///     28            XChaCha20-Poly1305 under a key derived from the token, with the
+///                   preceding bytes as associated data. Plaintext:
 ///                   2 bytes length, the KRPC message, zeros
 ///
-/// The zeros let a question make room for its answer: no node answers with more than it was sent.
+/// A query is padded with zeros because no response may be larger than its query.
 package struct DHTEnvelope: Sendable {
     private let key: SecretBytes
 
@@ -35,7 +35,7 @@ package struct DHTEnvelope: Sendable {
                 writer.bytes, key: key, nonce: nonce, associatedData: header)
     }
 
-    /// The message, and how long an answer may be.
+    /// Returns the message and the maximum size of a response.
     package func open(_ datagram: [UInt8]) -> (message: [UInt8], room: Int)? {
         let start = Self.header.count + XChaCha20Poly1305.nonceCount
         guard Self.matches(datagram), datagram.count >= start + XChaCha20Poly1305.tagCount,

@@ -24,7 +24,7 @@ package enum PeerCache {
         return addresses
     }
 
-    /// Returns `cache` with `address` in front, if that address means anything in another run.
+    /// Returns `cache` with `address` in front, if that address stays valid across restarts.
     package static func adding(_ address: SocketAddress, to cache: [UInt8]?) -> [UInt8] {
         let isLasting = !address.isVirtual && !address.ip.isLinkLocal
         return encode((isLasting ? [address] : []) + decode(cache ?? []).filter { $0 != address })

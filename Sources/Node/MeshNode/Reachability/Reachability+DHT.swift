@@ -4,12 +4,12 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// What a node is told about the DHT.
+/// A node's DHT settings.
 package struct DHTChoice: Hashable, Sendable {
     package var mode: DHTMode
-    /// Serves KRPC as it is to other programs, in a private network.
+    /// Whether a private DHT serves unencrypted KRPC to other clients.
     package var isPlain: Bool
-    /// Announces itself as BitTorrent's peers do, where strangers can see it.
+    /// Whether the node announces itself like a BitTorrent peer, which is publicly visible.
     package var announces: Bool
 
     package init(mode: DHTMode, isPlain: Bool = false, announces: Bool = false) {
@@ -21,16 +21,16 @@ package struct DHTChoice: Hashable, Sendable {
     package static let off = DHTChoice(mode: .off)
 }
 
-/// The node's part in a DHT: of strangers in the open, or of members inside the envelope.
+/// The node's participation in a DHT: the public one, or an encrypted one among members.
 struct DHTPresence: Sendable {
     let mode: DHTMode
     var agent: DHTAgent
-    /// `nil` where KRPC goes as it is.
+    /// `nil` if KRPC is unencrypted.
     let envelope: DHTEnvelope?
-    /// When the contacts are written for the next start.
+    /// When to save the contacts for the next start.
     var saveAt: BootInstant
 
-    /// Contacts grow old slowly; a write costs a block.
+    /// Contacts go stale slowly, and each save writes a disk block.
     static let saveInterval = Duration.seconds(600)
 
     init?(_ configuration: NodeConfiguration, at now: BootInstant, random: inout SeededGenerator) {
@@ -55,9 +55,9 @@ struct DHTPresence: Sendable {
     var deadline: BootInstant? { earlier(agent.deadline, saveAt) }
 }
 
-/// Members that find each other by the DHT.
+/// Discovers members through the DHT.
 extension Reachability {
-    /// Handles a datagram that may be KRPC; `false` when it is something else.
+    /// Handles a datagram that may be KRPC. Returns `false` if it is not.
     mutating func receiveDHT(
         _ bytes: [UInt8], from source: SocketAddress, _ context: inout StepContext
     ) -> Bool {
@@ -99,17 +99,17 @@ extension Reachability {
         context.act(.persist(.dhtContacts(agent.node.snapshot)))
     }
 
-    /// Adds addresses where nodes of the DHT may be.
+    /// Adds the addresses of DHT bootstrap nodes.
     mutating func addDHTBootstrap(_ addresses: [SocketAddress], at now: BootInstant) {
         dht?.agent.addBootstrap(addresses, at: now)
     }
 
-    /// Among members every member's address is one of a DHT node; strangers learn none of them.
+    /// Adds member addresses as bootstrap nodes, but only to an encrypted DHT, so that none leak.
     mutating func addMemberNodes(_ addresses: [SocketAddress], at now: BootInstant) {
         if dht?.envelope != nil { addDHTBootstrap(addresses, at: now) }
     }
 
-    /// Adds the address from which a member answered a question.
+    /// Adds the address from which a member responded to a request.
     mutating func addMemberNode(_ introduction: PeerIntroduction, at now: BootInstant) {
         guard introduction.isProven, members.contains(introduction.peer.node),
             !introduction.address.isVirtual
@@ -117,12 +117,12 @@ extension Reachability {
         addMemberNodes([introduction.address], at: now)
     }
 
-    /// The DHT is asked more often while this node has no session with anybody.
+    /// Queries the DHT more often while this node has no sessions.
     mutating func updateSearchPace(at now: BootInstant) {
         dht?.agent.setAlone(connected.isEmpty, at: now)
     }
 
-    /// Publishes in the DHT where this machine is.
+    /// Publishes this machine's endpoints in the DHT.
     mutating func updateRendezvous(at now: BootInstant) {
         guard dht != nil else { return }
         let local = interfaces.flatMap(\.addresses).filter { !$0.isLinkLocal && !$0.isLoopback }
@@ -139,7 +139,7 @@ extension Reachability {
         dht?.agent.setEndpoints(endpoints, at: now)
     }
 
-    /// Our own addresses as other nodes of the DHT see them (BEP 42).
+    /// This node's addresses as other DHT nodes see them (BEP 42).
     var observedAddresses: [SocketAddress] {
         [AddressFamily.v4, .v6].compactMap { dht?.agent.node.observedAddress($0) }
     }
@@ -161,7 +161,7 @@ extension Reachability {
             case .found(let records):
                 hasCandidates = addCandidates(of: records, at: now) || hasCandidates
             case .foundPeers(let addresses):
-                // Whoever says so may be a stranger: a sealed hello finds out.
+                // These addresses are unauthenticated. A sealed hello verifies them.
                 for address in addresses where !isOwn(address) {
                     paths.addCandidate(address, source: .member, at: now)
                     hasCandidates = true
@@ -185,7 +185,7 @@ extension Reachability {
                 && interfaces.contains { $0.addresses.contains(address.ip) }
     }
 
-    /// Tries the addresses that members published, unless these are connected already.
+    /// Adds the published addresses of members that are not connected yet.
     private mutating func addCandidates(
         of records: [RendezvousRecord], at now: BootInstant
     ) -> Bool {
@@ -199,8 +199,8 @@ extension Reachability {
         return !strangers.isEmpty
     }
 
-    /// Who answers inside the envelope is a member. The first few are worth a hello; they know the
-    /// others.
+    /// Any node that responds inside the envelope is a member. Only the first few get a hello,
+    /// because they know the others.
     private mutating func addCandidate(_ contact: NodeContact, at now: BootInstant) -> Bool {
         guard dht?.envelope != nil, members.count < SessionGraph.completeUpTo else { return false }
         paths.addCandidate(contact.address, source: .member, at: now)

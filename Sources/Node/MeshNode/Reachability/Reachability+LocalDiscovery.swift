@@ -4,7 +4,7 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// Members on the same links, by multicast DNS.
+/// Discovers members on the local links with multicast DNS.
 extension Reachability {
     mutating func receiveMulticast(
         _ bytes: [UInt8], from source: SocketAddress, interface: UInt32, toGroup: Bool,
@@ -25,7 +25,7 @@ extension Reachability {
         apply(results, &context)
     }
 
-    /// The networks of this machine changed, or it starts.
+    /// Handles this machine's networks, at startup and after every change.
     mutating func networksChanged(_ networks: LocalNetworks, _ context: inout StepContext) {
         let now = context.now.boot
         interfaces = networks.interfaces
@@ -36,7 +36,7 @@ extension Reachability {
         context.emit(.interfacesChanged)
     }
 
-    /// Goes on with local discovery on the present interfaces.
+    /// Passes the current interfaces to local discovery.
     mutating func updateLocalDiscovery(_ context: inout StepContext) {
         let links = interfaces.filter(\.isMulticast).map {
             DiscoveryInterface(index: $0.index, addresses: $0.addresses, prefixes: $0.prefixes)
@@ -47,7 +47,7 @@ extension Reachability {
         apply(results, &context)
     }
 
-    /// The addresses by which others on its networks may know this machine.
+    /// The local addresses that this machine advertises to peers.
     var announcedAddresses: [IPAddress] {
         interfaces.filter(\.isAnnounced).flatMap(\.addresses)
             .filter { !$0.isLoopback && !$0.isLinkLocal }
@@ -71,7 +71,7 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Tries the addresses of a service whose mark only holders of the token can make.
+    /// Adds a service's addresses if its MAC proves that the sender holds the token.
     private mutating func addCandidates(of service: LocalService, at now: BootInstant) {
         let texts = service.texts.map { String(decoding: $0, as: UTF8.self) }
         guard let nonceText = texts.first(where: { $0.hasPrefix("n=") })?.dropFirst(2),
@@ -90,12 +90,12 @@ extension Reachability {
         for address in service.addresses { paths.addCandidate(address, source: .lan, at: now) }
     }
 
-    /// Asks all links once more, out of turn.
+    /// Sends an extra query on all links.
     mutating func askLinks(_ context: inout StepContext) {
         localDiscovery?.askAgain(at: context.now.boot)
     }
 
-    /// Says goodbye on all links.
+    /// Sends an mDNS goodbye on all links.
     mutating func leaveLinks(_ context: inout StepContext) {
         var results: [LocalDiscoveryAction] = []
         localDiscovery?.shutDown(into: &results)
@@ -104,8 +104,8 @@ extension Reachability {
 }
 
 extension LocalDiscovery {
-    /// TXT: `n` = a nonce per boot, `h` = its MAC under a key of the token, so that members tell
-    /// members from strangers and nothing rotates by date.
+    /// In the TXT record, `n` is a per-run nonce and `h` is its MAC under a key from the token.
+    /// This lets members recognize each other without time-based rotation.
     init?(_ token: NetworkToken, port: UInt16, random: inout SeededGenerator) {
         guard let type = DNSName("_edgevpn._udp.local") else { return nil }
         let nonce = random.bytes(8)

@@ -5,13 +5,13 @@ import PathDiscovery
 
 /// The path that packets to a member take.
 struct SelectedPath: Sendable {
-    /// Of a network, or one that stands for a relay, a stream or another port.
+    /// A real address, or a virtual one that represents a relay, a stream or an extra port.
     let address: SocketAddress
-    /// Where that leads.
+    /// The real address that `address` resolves to.
     let remote: SocketAddress
 }
 
-/// Paths to members: what is known of addresses goes in, what packets should do comes out.
+/// Feeds addresses to the path finder and applies its results.
 extension Reachability {
     func apply(_ results: [PathAction], _ context: inout StepContext) {
         for result in results {
@@ -43,12 +43,12 @@ extension Reachability {
 
     // MARK: - Time
 
-    /// Runs the timers of paths if they are due.
+    /// Emits `pathTimersDue` if a path timer has expired.
     func checkPathTimers(_ context: inout StepContext) {
         if let due = paths.deadline, due <= context.now.boot { context.emit(.pathTimersDue) }
     }
 
-    /// Decides about every path that is due, by the traffic on it.
+    /// Updates every path that is due, based on its recent traffic.
     mutating func runPathTimers(
         among members: [NodeID: Member], _ context: inout StepContext
     ) {
@@ -68,9 +68,9 @@ extension Reachability {
 
     // MARK: - Members
 
-    /// Looks for a member wherever it may be.
+    /// Searches for a member at all candidate addresses.
     ///
-    /// - Parameter isForced: has it introduce itself again, also where it answers.
+    /// - Parameter isForced: requests a new introduction even where the member responds.
     mutating func search(
         for member: NodeID, at addresses: [SocketAddress], isForced: Bool,
         _ context: inout StepContext
@@ -81,14 +81,14 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Keeps the paths to a member working for a while.
+    /// Keeps the paths to a member alive for a while.
     mutating func maintainPath(
         to member: NodeID, candidates: [SocketAddress] = [], at now: BootInstant
     ) {
         paths.keepAlive(member, candidates: candidates, at: now)
     }
 
-    /// An authenticated tunnel packet of a member came from `address`.
+    /// Handles an authenticated tunnel packet from a member at `address`.
     mutating func tunnelHeard(
         _ member: NodeID, from address: SocketAddress, _ activity: PathActivity?,
         _ context: inout StepContext
@@ -102,26 +102,26 @@ extension Reachability {
         apply(results, &context)
     }
 
-    /// Whether the path in use answered a moment ago, and has answered everything since.
+    /// Whether the current path responded a moment ago and has lost no probe since.
     func isPathConfirmed(to member: NodeID, at now: BootInstant) -> Bool {
         paths.isConfirmed(member, at: now)
     }
 
-    /// Whether packets to the address would leave by the mesh.
+    /// Whether packets to the address would be routed into the mesh.
     func leadsThroughMesh(_ address: SocketAddress) -> Bool { paths.leadsThroughMesh(address) }
 
-    /// The path that is in use to a member now.
+    /// Returns the current path to a member.
     func selectedPath(to member: NodeID) -> SelectedPath? {
         paths.address(of: member).map {
             SelectedPath(address: $0, remote: paths.remote(of: $0))
         }
     }
 
-    /// Keeps the paths on which members probe each other and send packets.
+    /// Keeps alive the paths that carry probes or traffic.
     ///
     /// - Parameters:
-    ///   - watched: whom the failure detector probes.
-    ///   - inUse: to whom packets went lately.
+    ///   - watched: the members that the failure detector probes.
+    ///   - inUse: the members to which packets were recently sent.
     mutating func maintainPaths(
         watched: [NodeID], inUse: [NodeID: Member], at now: BootInstant
     ) {
@@ -147,22 +147,22 @@ extension Reachability {
         openMessages(of: certificate)
     }
 
-    /// Takes messages of a certificate's holder, who may be no member.
+    /// Accepts messages from a certificate's holder, which need not be a member.
     mutating func openMessages(of certificate: MembershipCertificate) {
         paths.admit(PeerCredential(certificate))
     }
 
-    /// Whether a member has shown that it has the tunnel key in its certificate.
+    /// Whether a member has proven possession of the tunnel key in its certificate.
     func provesKey(_ member: NodeID) -> Bool { paths.provesKey(member) }
 
-    /// Refuses these certificates from now on.
+    /// Rejects the revoked certificates from now on.
     mutating func revoke(_ revoked: RevocationList, _ context: inout StepContext) {
         var results: [PathAction] = []
         paths.forget(node, verifyingWith: token.credentialVerifier(revoked), into: &results)
         apply(results, &context)
     }
 
-    /// Shows another certificate of this machine from now on.
+    /// Sets the certificate that this node presents in introductions.
     mutating func introduceWith(_ certificate: MembershipCertificate) {
         paths.setCredential(certificate.encode())
     }
@@ -177,7 +177,7 @@ extension Reachability {
 
     // MARK: - Networks
 
-    /// The addresses of this machine's own networks changed.
+    /// Handles a change of this machine's local addresses.
     mutating func localEndpointsChanged(
         _ endpoints: [SocketAddress], _ context: inout StepContext
     ) {
@@ -187,7 +187,8 @@ extension Reachability {
         apply(results, &context)
     }
 
-    /// Others see this machine elsewhere, and what led to them may lead nowhere now.
+    /// Handles a new default route, which may change this node's public address and break its
+    /// paths.
     mutating func defaultRouteChanged(_ context: inout StepContext) {
         context.log(.info, "this machine's outbound network path changed")
         context.emit(.defaultRouteChanged)
@@ -204,7 +205,7 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Tries addresses that the user named.
+    /// Adds the peer addresses that the user configured.
     mutating func addConfigured(_ addresses: [SocketAddress], _ context: inout StepContext) {
         for address in addresses {
             paths.addCandidate(address, source: .configured, at: context.now.boot)
@@ -213,7 +214,7 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Tries the addresses that an earlier run remembered; see ``Members/peerCache``.
+    /// Adds the addresses that a previous run cached; see ``Members/peerCache``.
     mutating func addCached(_ bytes: [UInt8], at now: BootInstant) {
         for address in PeerCache.decode(bytes) {
             paths.addCandidate(address, source: .cache, at: now)

@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// The gateway in front of this machine.
+/// This machine's default gateway.
 package struct GatewayLink: Hashable, Sendable {
     package var gateway: IPAddress
     /// This machine's address on the gateway's link.
@@ -16,17 +16,17 @@ package struct GatewayLink: Hashable, Sendable {
     }
 }
 
-/// What a gateway said.
+/// A message from the gateway.
 package enum GatewayReport: Sendable {
-    /// To the port from which it was asked, or to the group of announcements.
+    /// A datagram sent to the request's source port or to the announcement multicast group.
     case datagram([UInt8], from: SocketAddress)
     case exchanged(UInt32, answer: [UInt8]?)
 }
 
-/// A port of the gateway that leads to this machine.
+/// Maps a port on the gateway to this machine.
 extension Reachability {
     mutating func gatewayChanged(_ link: GatewayLink?, _ context: inout StepContext) {
-        // Whoever has a public address needs no gateway's help.
+        // A machine with a public address needs no port mapping.
         let link = link.flatMap { $0.client.isPrivate || $0.client.isShared ? $0 : nil }
         var results: [PortMappingAction] = []
         portMapper?.setGateway(
@@ -80,7 +80,7 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Ends what the gateway and the DHT do for this machine.
+    /// Releases the port mapping, and saves and stops the DHT.
     mutating func leaveOutside(_ context: inout StepContext) {
         saveDHT(&context)
         var results: [PortMappingAction] = []

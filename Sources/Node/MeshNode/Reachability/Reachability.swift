@@ -6,14 +6,14 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// The part of a node that finds out where members are, and moves datagrams there.
+/// The node component that discovers members and sends datagrams to them.
 ///
-///     datagrams            ->  the DHT, first contact and probes, or a handshake for the members
-///     multicast, gateways  ->  addresses where members may be, and where they find this machine
+///     datagrams            ->  the DHT, first contact and probes, or handshakes for Members
+///     multicast, gateways  ->  candidate addresses of members, and this machine's endpoints
 ///          |
-///     PathFinder               which address reaches a member     Reachability+Paths
+///     PathFinder               selects the path to each member    Reachability+Paths
 ///          |  PathAction
-///     members and sessions hear of paths; datagrams to a member leave by the selected one
+///     Members is notified of paths; datagrams to a member use the selected one
 struct Reachability {
     let node: NodeID
     let listenPort: UInt16
@@ -23,13 +23,13 @@ struct Reachability {
     var dht: DHTPresence?
     var portMapper: PortMapper?
     var interfaces: [LocalInterface] = []
-    /// Everybody whose certificate the node keeps, and those with a session.
+    /// All admitted members. `connected` is the subset with a session.
     var members: Set<NodeID> = []
     var connected: Set<NodeID> = []
-    /// A machine on the same link that is in another mesh, the last one that was found.
+    /// The most recently discovered on-link machine that belongs to another mesh.
     var stranger: IPAddress?
 
-    /// Draws the nonce of this boot, then what each service draws.
+    /// Draws this run's nonce from `random` first, then the values for each service.
     init(
         _ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant,
         random: inout SeededGenerator
@@ -58,17 +58,17 @@ struct Reachability {
 
     // MARK: - Datagrams
 
-    /// Gives a datagram to whom it is for. The first byte tells: WireGuard's handshakes have 1...3,
-    /// those of the AES suite 5 and 6, our envelope 0xEB, those of a DHT in the open `d`.
+    /// Demultiplexes a datagram by its first byte: 1...3 for WireGuard handshakes, 5 and 6 for AES
+    /// suite handshakes, 0xEB for envelopes, and `d` for unencrypted KRPC.
     mutating func receive(
         _ bytes: [UInt8], from source: SocketAddress, _ context: inout StepContext
     ) {
-        // Also an answer would lead into the mesh, and its sender take that for a path.
+        // A response would also go through the mesh, and the peer would mistake that for a path.
         guard !paths.leadsThroughMesh(source) else {
             context.drop("through the mesh itself")
             return
         }
-        // Streams and relays carry what members say to each other, nothing else.
+        // Streams and relays never carry DHT traffic.
         if !source.isVirtual, receiveDHT(bytes, from: source, &context) { return }
         switch bytes.first {
         case 1, 2, 3, 5, 6:
@@ -93,7 +93,7 @@ struct Reachability {
         apply(results, &context)
     }
 
-    /// Forwards a datagram on a channel of others, and decapsulates one of ours.
+    /// Forwards a datagram on a channel that this node relays, or decapsulates one addressed to it.
     private mutating func receiveRelayed(
         _ bytes: [UInt8], from source: SocketAddress, _ context: inout StepContext
     ) {
@@ -112,9 +112,10 @@ struct Reachability {
         }
     }
 
-    /// Where a datagram to this address goes first, and as what: an address may stand for a relay.
+    /// Returns the next hop for `address` and the datagram, encapsulated if the next hop is a
+    /// relay.
     ///
-    /// - Returns: `nil` for an address that leads nowhere.
+    /// - Returns: `nil` if the address is unroutable.
     private func route(
         _ datagram: [UInt8], to address: SocketAddress, _ context: inout StepContext
     ) -> (datagram: [UInt8], target: SocketAddress)? {
@@ -134,7 +135,7 @@ struct Reachability {
         context.act(.send(bytes, to: target))
     }
 
-    /// Sends a datagram that nobody on the path may cut.
+    /// Sends a datagram with fragmentation disabled.
     func sendUnfragmented(
         _ datagram: [UInt8], to address: SocketAddress, _ context: inout StepContext
     ) {
@@ -142,7 +143,7 @@ struct Reachability {
         context.act(.sendUnfragmented(bytes, to: target))
     }
 
-    /// Sends datagrams of one size in one call, which the kernel cuts.
+    /// Sends equal-sized datagrams in one call with UDP GSO.
     func sendJoined(
         _ datagrams: [[UInt8]], to address: SocketAddress, _ context: inout StepContext
     ) {

@@ -2,12 +2,12 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// A network that this machine reaches without the mesh, or an address that it has itself.
+/// A network that this machine reaches without the mesh, or one of its own addresses.
 package struct OutsideNetwork: Hashable, Sendable {
     package var block: IPPrefix
-    /// The device that leads there; empty when several do.
+    /// The outgoing interface; empty if there are several.
     package var interface: String
-    /// Whether that device has a link: a cable that is pulled out takes no address with it.
+    /// Whether the interface has a carrier. An unplugged interface keeps its addresses.
     package var isLinked: Bool
 
     package init(_ block: IPPrefix, interface: String, isLinked: Bool = true) {
@@ -16,8 +16,8 @@ package struct OutsideNetwork: Hashable, Sendable {
         self.isLinked = isLinked
     }
 
-    /// Whether both want the same addresses. Beside a less specific route the mesh's wins, and
-    /// everything else behind that route stays reachable.
+    /// Whether this network lies within `plan`. A less specific route is no conflict: the mesh's
+    /// route wins, and the rest of that network stays reachable.
     package func conflicts(with plan: IPPrefix) -> Bool {
         block.length >= plan.length && plan.contains(block.address)
     }
@@ -29,21 +29,21 @@ extension OutsideNetwork: CustomStringConvertible {
     }
 }
 
-/// The IPv4 plans that a mesh may use, and the one that it does.
+/// The candidate IPv4 address ranges of a mesh, and the one in use.
 package struct AddressPlans: Sendable {
-    /// The token's, then others in an order that every machine computes from the mesh id.
+    /// The token's range, then fallbacks in an order that every node derives from the mesh ID.
     package let candidates: [IPPrefix]
-    /// Which candidate the mesh uses.
+    /// The index of the candidate in use.
     package var index = 0
-    /// What is in the way of any candidate here.
+    /// The local networks that conflict with any candidate.
     package private(set) var outside: [OutsideNetwork] = []
 
-    /// One byte says which of them a machine cannot use.
+    /// A machine reports its unusable candidates as a one-byte mask.
     private static let limit = 8
 
     package init(_ token: NetworkToken, outside: [OutsideNetwork] = []) {
         let plan = token.ipv4Plan
-        // The device's prefix length never changes, and the others have no room for a wider one.
+        // The interface's prefix length never changes, and the fallbacks are only /16.
         let others =
             plan.length < 16
             ? [] : AddressPlans.rarelyUsed.filter { !$0.overlaps(plan) }
@@ -54,9 +54,9 @@ package struct AddressPlans: Sendable {
         _ = update(outside)
     }
 
-    /// Looks at the machine's networks anew.
+    /// Updates the conflicting local networks.
     ///
-    /// - Returns: whether any candidate is concerned.
+    /// - Returns: whether they changed.
     mutating func update(_ networks: [OutsideNetwork]) -> Bool {
         let former = outside
         outside = networks.filter { network in
@@ -75,14 +75,14 @@ package struct AddressPlans: Sendable {
 
     package var current: IPPrefix { candidates[index] }
 
-    /// What is in the way of the current plan here, the widest first.
+    /// The local networks that conflict with the current range, widest first.
     package var conflicts: [OutsideNetwork] {
         outside.filter { $0.conflicts(with: current) }.sorted { $0.block.length < $1.block.length }
     }
 
-    /// The candidates that this machine cannot use, one bit for each.
+    /// Returns a bit mask of the candidates that this machine cannot use.
     ///
-    /// - Parameter fixed: the address that it insists on.
+    /// - Parameter fixed: the machine's static address, if any.
     package func unusable(fixed: IPAddress? = nil) -> UInt8 {
         candidates.enumerated().reduce(0) { bits, candidate in
             let isUsable =
@@ -92,13 +92,13 @@ package struct AddressPlans: Sendable {
         }
     }
 
-    /// The plan that suits every machine, preferably the present one.
+    /// Returns the index of a range that suits every machine, preferring the current one.
     ///
     /// - Parameters:
-    ///   - own: what this machine cannot use, one bit for each candidate.
-    ///   - others: what the others cannot use.
-    ///   - canMove: whether all of them would follow to another plan.
-    /// - Returns: `nil` when this machine would have no address in any.
+    ///   - own: the mask of candidates that this machine cannot use.
+    ///   - others: the mask of candidates that other machines cannot use.
+    ///   - canMove: whether all machines support switching to another range.
+    /// - Returns: `nil` if this machine cannot use any range.
     package func choice(own: UInt8, others: UInt8, canMove: Bool) -> Int? {
         let isFree = { (index: Int, bits: UInt8) in bits & 1 << UInt8(index) == 0 }
         let order = canMove ? [index] + candidates.indices : [index]
@@ -107,10 +107,10 @@ package struct AddressPlans: Sendable {
 }
 
 extension AddressPlans {
-    /// What few networks use. Homes and offices number from 10.0 upwards and like round numbers;
-    /// K3s has 10.42 and 10.43, VPN services 10.64, WireGuard's guides 10.66, Podman 10.88 to 10.95,
-    /// kubeadm 10.96 to 10.111, clouds and OpenShift everything from 10.128. Part of the protocol:
-    /// every machine of a mesh must have the same list.
+    /// Ranges that few networks use. Homes and offices number from 10.0 upward and prefer round
+    /// numbers. K3s uses 10.42 and 10.43, VPN services 10.64, WireGuard guides 10.66, Podman 10.88
+    /// to 10.95, kubeadm 10.96 to 10.111, and clouds and OpenShift everything from 10.128. This
+    /// list is part of the protocol and must be the same on every node.
     package static let rarelyUsed: [IPPrefix] = {
         let taken: Set<UInt32> = [55, 64, 66, 77]
         return (UInt32(49)..<128).filter { octet in
@@ -118,7 +118,8 @@ extension AddressPlans {
         }.compactMap { IPPrefix(.v4(10 << 24 | $0 << 16), length: 16) }
     }()
 
-    /// The plan of a new mesh: one that few networks use, and that is free where the token is made.
+    /// Picks a rarely used range for a new mesh, avoiding the networks of the machine that creates
+    /// the token.
     package static func draw(
         besides outside: [OutsideNetwork], random: inout some RandomNumberGenerator
     ) -> IPPrefix? {

@@ -2,14 +2,14 @@ import Cryptography
 import Membership
 import MeshBase
 
-/// Which machine has which name in the zone.
+/// Assigns unique hostnames in the zone.
 extension Records {
-    /// The name of the control plane's servers in the zone; no machine is called so.
+    /// The DNS name of the control plane. No machine can have it.
     static let controlPlaneName = "api"
 
-    /// Of machines with one hostname one has it: one that is heard before one that is not, and that
-    /// before one that is gone; then the smaller id. The others get the first digits of their ids
-    /// appended, on every node alike.
+    /// Resolves duplicate hostnames. A present machine wins over one not yet seen, which wins over
+    /// an absent one; ties go to the smaller ID. The losers get a prefix of their ID appended.
+    /// Every node applies the same rule.
     func hostnames(among members: [NodeID: Member]) -> [NodeID: String] {
         var all = [(absence: 0, node: node, name: hostname)]
         for (id, member) in members {
@@ -24,7 +24,7 @@ extension Records {
         return result
     }
 
-    /// The same for guests, whose names come after all of machines.
+    /// Resolves duplicate guest names. Machine names take precedence.
     func guestNames(
         _ book: GuestBook, besides hostnames: [NodeID: String]
     ) -> [StaticPublicKey: String] {
@@ -49,8 +49,8 @@ extension Records {
         return candidate
     }
 
-    /// The name of a machine whose former ones are taken, with more and more digits of its id. Members
-    /// may have claimed all of these, too; then a number is appended.
+    /// Returns a fallback name with more ID digits on each attempt. If members have claimed all of
+    /// those too, appends the attempt number.
     private static func furtherName(_ hostname: String, of node: NodeID, attempt: Int) -> String {
         let digits = 6 * attempt
         guard digits <= 60 else { return "\(node.description.prefix(50))-\(attempt)" }
@@ -59,7 +59,7 @@ extension Records {
 }
 
 extension Member {
-    /// 0 for a member that is heard, 1 for one that was not heard yet, 2 for one that is gone.
+    /// 0 for a present member, 1 for one not yet seen, 2 for one that is dead or has left.
     var absence: Int {
         switch state {
         case .alive, .suspect: 0
@@ -68,6 +68,6 @@ extension Member {
         }
     }
 
-    /// Whether its names lead to it.
+    /// Whether the member's DNS names resolve.
     var isInZone: Bool { absence < 2 }
 }

@@ -1,41 +1,41 @@
 import Ledger
 import MeshBase
 
-/// What a machine says about itself beside its ``MachineRecord``: ledger bucket `machines`, key
-/// `facts`. Releases that do not know the key pass the entry on and read nothing in it.
+/// Extensible attributes that a machine publishes in addition to its ``MachineRecord``, in ledger
+/// bucket `machines` under key `facts`. Releases that do not know the key replicate the entry
+/// without reading it.
 ///
 ///     each    tag (1), length (2), value; each tag once, ascending
 ///
-/// A new fact needs a ``Tag``, and whoever reads it says what its absence means. The rules are in
+/// A new fact needs a ``Tag`` and a defined meaning for its absence. See
 /// docs/development/protocols/evolution.md.
 package struct MachineFacts: Hashable, Sendable {
     package enum Tag: UInt8, Sendable, CaseIterable {
         /// A ``ProtocolRelease``, in two bytes.
         case release = 1
-        /// IPv4 plans that the machine cannot use; see ``AddressPlans``. Without it: none.
+        /// The address ranges that the machine cannot use; see ``AddressPlans``. Default: none.
         case unusablePlans = 2
-        /// An ``AddressPlanChoice``. Without it the plan stays as it is.
+        /// An ``AddressPlanChoice``. If absent, the address range does not change.
         case addressPlan = 3
-        /// Networks behind the machine, for the others. Without it: none.
+        /// The subnet routes that the machine advertises. Default: none.
         case offeredNetworks = 4
-        /// Blocks in which the machine takes the networks of others. Without it: none.
+        /// The prefixes within which the machine accepts subnet routes. Default: none.
         case acceptedNetworks = 5
-        /// In which families the machine is an exit node. Without it: it is none.
+        /// The address families for which the machine is an exit node. Default: none.
         case offeredExit = 6
-        /// Networks of the machine's pods. Without it the machine drops packets of pods that come
-        /// as they are.
+        /// The machine's pod CIDRs. If absent, the machine drops unencapsulated pod packets.
         case podNetworks = 7
-        /// Name servers on the networks behind the machine. Without it: none.
+        /// DNS servers on the machine's advertised subnets. Default: none.
         case networkResolvers = 8
     }
 
     private var values: [UInt8: [UInt8]] = [:]
-    /// Facts of later releases, as they came: one by one they would take twenty times their bytes.
+    /// Facts from later releases, kept encoded: decoded, they would use twenty times the memory.
     private var unknown: [UInt8] = []
 
     package static let bucket = "machines"
     package static let key = "facts"
-    /// Bytes of the encoding: what the bucket allows.
+    /// The bucket's limit on the encoded size, in bytes.
     package static let encodedLimit = 1_024
 
     package init() {}
@@ -45,7 +45,7 @@ package struct MachineFacts: Hashable, Sendable {
         set { values[tag.rawValue] = newValue }
     }
 
-    /// What the machine understands; ``ProtocolRelease/unnumbered`` when it does not say.
+    /// The machine's protocol version; ``ProtocolRelease/unnumbered`` if it publishes none.
     package var release: ProtocolRelease {
         get {
             var reader = ByteReader(self[.release] ?? [])
@@ -67,7 +67,7 @@ package struct MachineFacts: Hashable, Sendable {
         return writer.bytes + unknown
     }
 
-    /// Reads every whole fact; a torn one at the end is left out.
+    /// Decodes all complete facts and ignores a truncated one at the end.
     package init(decoding bytes: [UInt8]) {
         var reader = ByteReader(bytes)
         var later = ByteWriter(capacity: 0)
@@ -83,10 +83,10 @@ package struct MachineFacts: Hashable, Sendable {
     }
 }
 
-/// What a machine understands of the protocols, as a number that only grows.
+/// The protocol version that a machine supports. It only increases.
 ///
-/// It rises when others must know of a change before they use it; a fact that its readers can do
-/// without needs no new number.
+/// Increase it when peers must support a change before a node can use it. An optional fact needs no
+/// new version.
 package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: UInt16
 
@@ -94,17 +94,17 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
         self.rawValue = rawValue
     }
 
-    /// Refuses records with fields that it does not know.
+    /// Rejects records with unknown fields.
     package static let unnumbered = ProtocolRelease(rawValue: 0)
-    /// Skips what it does not know and passes it on.
+    /// Skips unknown fields and replicates them.
     package static let skipsUnknown = ProtocolRelease(rawValue: 1)
-    /// Follows the founder of the cluster to another IPv4 plan.
+    /// Follows the founder to another IPv4 address range.
     package static let movesAddresses = ProtocolRelease(rawValue: 2)
     /// Sends to guests through the member that serves them.
     package static let knowsGuests = ProtocolRelease(rawValue: 3)
     /// Restricts where guests may send, and reads lists of removed guests.
     package static let confinesGuests = ProtocolRelease(rawValue: 4)
-    /// What this program speaks.
+    /// The version of this build.
     package static let current = confinesGuests
 
     package static func < (first: ProtocolRelease, second: ProtocolRelease) -> Bool {

@@ -1,10 +1,10 @@
 import MeshBase
 import NetAddress
 
-/// What hangs on a claimed IPv4 address. The stronger of two claims wins, and only between equals
-/// does the order of hashes decide: an address in a datastore's certificates never changes.
+/// How much depends on a claimed IPv4 address. The higher priority wins, and hash order only breaks
+/// ties, because an address in a datastore's certificates cannot change.
 package enum ClaimPriority: UInt8, Comparable, Sendable {
-    /// Nothing yet.
+    /// Nothing depends on the address yet.
     case requested = 1
     /// A server was asked to admit the machine under this address.
     case promised = 2
@@ -16,7 +16,7 @@ package enum ClaimPriority: UInt8, Comparable, Sendable {
     }
 }
 
-/// What a machine says about itself in the ledger: bucket `machines`, key `self`.
+/// The record that a machine publishes about itself, in ledger bucket `machines` under key `self`.
 ///
 ///     size   field
 ///     1      layout version, 1
@@ -26,11 +26,11 @@ package enum ClaimPriority: UInt8, Comparable, Sendable {
 ///     1      count of addresses, at most 8
 ///     7, 19  each address and port at which the machine may be reached
 ///
-/// What a later release puts behind is skipped; what this one adds goes into ``MachineFacts``.
+/// Trailing fields from later releases are skipped. New fields belong in ``MachineFacts``.
 package struct MachineRecord: Hashable, Sendable {
     package var hostname: String
     package var ipv4: IPAddress?
-    /// What hangs on the address; without one it means nothing.
+    /// The priority of the claim. Meaningless if `ipv4` is `nil`.
     package var priority: ClaimPriority
     package var endpoints: [SocketAddress]
 
@@ -62,13 +62,13 @@ package struct MachineRecord: Hashable, Sendable {
 
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
-        // Later layouts begin like this one.
+        // Later layouts only append fields.
         guard try reader.readByte() >= Self.layoutVersion else { throw .field("layout version") }
         hostname = try reader.readShortText()
         guard Self.isValidHostname(hostname) else { throw .field("hostname") }
         let claim = try reader.readByte()
         ipv4 = claim == 0 ? nil : IPAddress(bytes: try reader.readBytes(4))
-        // What a later release hangs on an address is at least what this one can.
+        // Treat an unknown priority from a later release as the highest known one.
         priority = claim == 0 ? .requested : ClaimPriority(rawValue: claim) ?? .used
         let count = min(Int(try reader.readByte()), Self.endpointLimit)
         endpoints = []
@@ -78,7 +78,7 @@ package struct MachineRecord: Hashable, Sendable {
             } catch .truncated {
                 throw .truncated
             } catch {
-                // A family of a later release: nobody knows where the next address begins.
+                // An unknown address family has an unknown length, so stop parsing.
                 break
             }
         }

@@ -2,25 +2,25 @@ import DNS
 import Ledger
 import MeshBase
 
-/// What members publish in the zone, as far as there is room for it.
+/// The DNS records that members publish, within a memory budget.
 ///
-/// A record takes up to a hundred times the bytes of its line in the ledger, so only those of authors
-/// with room are kept decoded.
+/// A decoded record takes up to 100 times its size in the ledger, so only the records of authors
+/// that fit the budget are kept decoded.
 struct PublishedNames: Sendable {
-    /// Memory for the records of machines that are alive: some 14,000 records.
+    /// The budget for machines that are alive: about 14,000 records.
     static let presentBytes = 8 << 20
-    /// The same for all others; a token makes up any number of them.
+    /// The budget for all other machines. A token holder can create any number of them.
     static let absentBytes = 2 << 20
 
-    /// Authors for whose records there was no room at the last ``allot``.
+    /// The authors whose records did not fit at the last ``allot``.
     private(set) var leftOut: Set<NodeID> = []
-    /// Of every readable entry, by author and key.
+    /// The decoded size of every valid entry, by author and key.
     private var footprints: [NodeID: [String: Int]] = [:]
     private var decoded: [NodeID: [String: PublishedName]] = [:]
 
-    /// Notes what stands under a key now; `nil` for nothing.
+    /// Records the current content of a key, or `nil` if it was deleted.
     ///
-    /// - Returns: whether that may be a change.
+    /// - Returns: whether the content may have changed.
     mutating func note(_ content: PublishedName?, at id: LedgerKey) -> Bool {
         let wasKnown = footprints[id.owner]?[id.key] != nil
         footprints[id.owner, default: [:]][id.key] = content?.footprint
@@ -30,7 +30,7 @@ struct PublishedNames: Sendable {
         return true
     }
 
-    /// Gives room to the authors that need least, and decodes what they publish.
+    /// Allocates the budget to the smallest authors first, and decodes their records.
     mutating func allot(from ledger: LedgerState, zone: DNSName, isPresent: (NodeID) -> Bool) {
         let needs = footprints.map { (bytes: $0.value.values.reduce(0, +), author: $0.key) }
         var (present, absent) = (0, 0)
@@ -50,10 +50,10 @@ struct PublishedNames: Sendable {
 
     var authors: [NodeID] { footprints.keys.sorted() }
 
-    /// What had room at the last ``allot`` and is unchanged since, by key.
+    /// The author's records that fit at the last ``allot`` and have not changed since, by key.
     subscript(author: NodeID) -> [String: PublishedName] { decoded[author] ?? [:] }
 
-    /// All that `author` publishes, with room or without, by key.
+    /// Returns all records of `author` by key, regardless of the budget.
     func content(of author: NodeID, in ledger: LedgerState, zone: DNSName)
         -> [String: PublishedName]
     {

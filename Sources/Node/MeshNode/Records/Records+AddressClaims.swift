@@ -3,38 +3,38 @@ import Ledger
 import MeshBase
 import NetAddress
 
-/// This machine's IPv4 address in the mesh, and what rests on it.
+/// This machine's mesh IPv4 address and the state of its claim.
 struct OwnAddress: Sendable {
-    /// `nil` while no candidate is free, or a network of this machine is in the way.
+    /// `nil` while no candidate is free or a local network conflicts with the address range.
     var ipv4: IPAddress?
-    /// Whether it was looked for at all.
+    /// Whether the initial address selection has run.
     var isChosen = false
-    /// Which of this machine's candidates `ipv4` is.
+    /// The index of `ipv4` among this machine's candidates.
     var candidate = 0
     var priority = ClaimPriority.requested
-    /// From when on no newcomer takes it; `nil` before this node met anybody.
+    /// When the claim starts to outrank new ones; `nil` until this node has met a peer.
     var provenAt: BootInstant?
-    /// Whether the trial of `ipv4` is over.
+    /// Whether the probation period of `ipv4` is over.
     var isSettled = false
 }
 
 /// The IPv4 address of a member, after all claims on it are resolved.
 package struct AssignedAddress: Hashable, Sendable {
     package let ipv4: IPAddress
-    /// From when on no newcomer takes it.
+    /// When the claim starts to outrank new ones.
     var provenAt: BootInstant
 }
 
-/// Why a claim on an IPv4 address wins over others, the best reason first. What a claimant says of
-/// itself comes last: anybody can say it.
+/// Ranks competing claims on an IPv4 address, strongest criterion first. The claimant's own
+/// statement ranks last because it cannot be verified.
 private struct ClaimRank: Comparable {
-    /// The datastore lists the claimant as its member at the address, which never changes there.
+    /// The datastore lists the claimant as a member at this address, which cannot change there.
     var isListed = false
-    /// It is there: a machine that was installed anew gets the address of its former self.
+    /// The claimant is present. This lets a reinstalled machine reclaim its previous address.
     var isPresent = false
-    /// It had the address before the others came.
+    /// The claimant had the address before the others claimed it.
     var isProven = false
-    /// It says that it asked a server to admit it under the address, or uses it in a datastore.
+    /// The claimant reports that it asked to join a datastore with the address, or already uses it.
     var isPromised = false
 
     static func < (first: ClaimRank, second: ClaimRank) -> Bool {
@@ -46,22 +46,22 @@ private struct ClaimRank: Comparable {
     }
 }
 
-/// The IPv4 addresses of the mesh: who claims one, and who has it.
+/// Claims IPv4 addresses and resolves conflicts.
 extension Records {
-    /// Machines that start together, or whose network was cut for a moment, resolve their claims in
-    /// less; whoever has an address for longer keeps it.
+    /// The probation period of a claim. Machines that start together or are briefly partitioned
+    /// resolve conflicts within it. A machine that holds an address longer keeps it.
     static let addressTrial = Duration.seconds(120)
-    /// A plan so full that this many candidates are taken has no room.
+    /// The address range counts as full if this many candidates are taken.
     private static let candidateLimit = 4_096
 
-    /// The owner of every claimed address: among the best claims the lowest hash.
+    /// Returns the owner of each claimed address: the lowest hash among the highest-ranked claims.
     private func addressOwners(
         _ mesh: MeshView, at now: BootInstant
     ) -> [IPAddress: NodeID] {
         let shared = mesh.cluster.serviceAddress(in: plans.current)
         var claims: [IPAddress: [NodeID]] = [:]
         for (member, facts) in mesh.members {
-            // What is outside the plan leads nowhere from here.
+            // Addresses outside the range are not routable from here.
             guard let claimed = facts.record?.ipv4, claimed != shared,
                 plans.current.contains(claimed)
             else { continue }
@@ -96,7 +96,7 @@ extension Records {
             isProven: provenAt.map { $0 <= now } ?? false, isPromised: priority > .requested)
     }
 
-    /// Gives every address to one claimant; moves on when ours is another's.
+    /// Assigns each address to one claimant, and picks a new address if this node lost its own.
     mutating func resolveClaims(_ mesh: MeshView, _ context: inout StepContext) {
         let now = context.now.boot
         let owners = addressOwners(mesh, at: now)
@@ -118,7 +118,7 @@ extension Records {
         }
     }
 
-    /// Claims that an earlier life of this node knew are older than those that come now.
+    /// Ends probation for the claims restored from a previous run, which predate any new claim.
     func trustRestoredAddresses(
         of members: [NodeID: Member], _ context: inout StepContext
     ) {
@@ -131,7 +131,7 @@ extension Records {
 
     // MARK: - This machine's address
 
-    /// Goes on with the address of an earlier life, or claims one.
+    /// Keeps the address from the previous run, or claims a new one.
     mutating func chooseAddress(_ mesh: MeshView, _ context: inout StepContext) {
         address.isChosen = true
         let former = formerRecord
@@ -140,7 +140,7 @@ extension Records {
             return claimAddress(mesh, &context)
         }
         address.ipv4 = kept
-        // Alone it had nobody to resolve the claim with.
+        // A node that knew no members has not checked its claim for conflicts.
         if !mesh.members.isEmpty {
             address.provenAt = context.now.boot
             address.isSettled = true
@@ -148,13 +148,13 @@ extension Records {
         publishRecord(&context)
     }
 
-    /// The address of a datastore never changes, so it stays beside other networks.
+    /// A datastore's address cannot change, so it is kept even if a local network conflicts.
     private func isUsable(_ ipv4: IPAddress) -> Bool {
         plans.current.contains(ipv4) && (plans.conflicts.isEmpty || address.priority > .requested)
     }
 
-    /// Claims the address that the user insists on, else the first candidate that nobody else claims;
-    /// none while a network of this machine is in the way.
+    /// Claims the static address, or else the first unclaimed candidate. Claims nothing while a
+    /// local network conflicts with the address range.
     private mutating func claimAddress(_ mesh: MeshView, _ context: inout StepContext) {
         if let fixedIPv4 {
             address.ipv4 = isUsable(fixedIPv4) ? fixedIPv4 : nil
@@ -168,26 +168,26 @@ extension Records {
         publishRecord(&context)
     }
 
-    /// The next own candidate, from the present one on, that nobody else claims.
+    /// Returns this node's first unclaimed candidate, starting at the current one.
     private mutating func nextCandidate(_ mesh: MeshView, at now: BootInstant) -> IPAddress? {
         let found = freeCandidate(of: node, from: address.candidate, mesh, at: now)
         address.candidate = found?.index ?? 0
         return found?.address
     }
 
-    /// Whether this machine has no address because others had taken all.
+    /// Whether this machine has no address because the range is full.
     var lacksFreeAddress: Bool {
         address.isChosen && address.ipv4 == nil && fixedIPv4 == nil && plans.conflicts.isEmpty
     }
 
-    /// The first candidate of a guest that neither a machine nor another guest has.
+    /// Returns the first candidate for a guest that no machine or other guest has.
     func freeAddress(forGuest key: NodeID, _ mesh: MeshView, at now: BootInstant) -> IPAddress? {
         let found = freeCandidate(of: key, from: 0, mesh, at: now)?.address
         return found.flatMap { mesh.guests.book.ipv4s.contains($0) ? nil : $0 }
     }
 
-    /// The first candidate that no machine claims. It is a guest's address only if no other is left:
-    /// guests must not keep a machine out.
+    /// Returns the first candidate that no machine claims. Falls back to a guest's address if no
+    /// other is left, because guests must not lock a machine out.
     private func freeCandidate(
         of node: NodeID, from first: Int, _ mesh: MeshView, at now: BootInstant
     ) -> (index: Int, address: IPAddress)? {
@@ -204,7 +204,7 @@ extension Records {
         return lastResort
     }
 
-    /// Claims an address anew.
+    /// Releases the current address and claims one again.
     mutating func renewAddress(_ mesh: MeshView, _ context: inout StepContext) {
         let former = address.ipv4
         address.ipv4 = nil
@@ -222,13 +222,13 @@ extension Records {
         context.emit(.machinesChanged)
     }
 
-    /// Takes an address once nothing is in the way any more, and gives it up to a network that came.
+    /// Claims an address when a network conflict clears, and releases it when one appears.
     mutating func reconsiderAddress(_ mesh: MeshView, _ context: inout StepContext) {
         let isDue = address.ipv4.map { !isUsable($0) } ?? plans.conflicts.isEmpty
         if isDue { renewAddress(mesh, &context) }
     }
 
-    /// Takes the next free candidate in the place of an address that is another member's.
+    /// Moves to the next free candidate after losing the address to another member.
     private mutating func leaveAddress(_ mesh: MeshView, _ context: inout StepContext) {
         guard let own = address.ipv4, fixedIPv4 == nil else { return }
         context.log(.notice, "address \(own) belongs to another node; choosing a new one")
@@ -237,13 +237,13 @@ extension Records {
         renewAddress(mesh, &context)
     }
 
-    /// Somebody else is there to resolve the claim with.
+    /// Starts the probation period, now that there is a peer to detect conflicts with.
     mutating func beginAddressTrial(at now: BootInstant) {
         address.provenAt = address.provenAt ?? now + Records.addressTrial
     }
 
-    /// Whoever came with an address that another member still claims after the trial is the newcomer:
-    /// the other one has had it for longer.
+    /// Ends the probation period. If another member still claims the address, that member has held
+    /// it longer, so this node moves.
     mutating func endAddressTrial(_ mesh: MeshView, _ context: inout StepContext) {
         guard !address.isSettled, let provenAt = address.provenAt, provenAt <= context.now.boot
         else { return }
@@ -254,17 +254,17 @@ extension Records {
         leaveAddress(mesh, &context)
     }
 
-    /// Another member that claims this machine's address, and both have had it for long: they resolved
-    /// the claims apart.
+    /// Returns a present member that also claims this machine's address, as happens when both
+    /// claims passed probation on opposite sides of a partition.
     func addressRival(in members: [NodeID: Member]) -> NodeID? {
         guard let ipv4 = address.ipv4 else { return nil }
         return members.filter { $0.value.isPresent && $0.value.record?.ipv4 == ipv4 }.keys.min()
     }
 
-    // MARK: - What rests on it
+    // MARK: - Claim priority
 
-    /// It grows until the datastore's data is moved away, also while a datastore that was just found on
-    /// the disk is looked at.
+    /// Raises the priority to match the datastore's state. It never drops until the data is moved
+    /// to a backup, not even while a datastore found on disk is being inspected.
     mutating func raiseClaimPriority(_ cluster: Cluster, _ context: inout StepContext) {
         let view = cluster.coordinator.view
         let present: ClaimPriority =
@@ -274,7 +274,7 @@ extension Records {
         publishRecord(&context)
     }
 
-    /// Nothing rests on the address any more.
+    /// Resets the priority because nothing depends on the address anymore.
     mutating func weakenClaim(_ context: inout StepContext) {
         address.priority = .requested
         publishRecord(&context)

@@ -3,17 +3,18 @@ import Consensus
 import MeshBase
 import NetAddress
 
-/// Which IPv4 plan the mesh uses: the token's or, where that is in use at a machine that has a part in
-/// the cluster, another one.
+/// Selects the mesh's IPv4 address range: the token's, or a fallback if that conflicts with a
+/// cluster machine's networks.
 ///
-/// 1. Every such machine says which plans it cannot use, in its ``MachineFacts``.
-/// 2. Who has the claim to found chooses, says which, and takes its address there before it starts
-///    the datastore. There is one such machine in a generation, so nobody has to agree.
-/// 3. READY certifies the choice for ever, in its ``GenesisFacts``.
+/// 1. Each cluster machine publishes the ranges that it cannot use in its ``MachineFacts``.
+/// 2. The owner of the bootstrap claim selects a range, publishes it, and moves to it before it
+///    starts the datastore. A generation has only one owner, so this needs no agreement.
+/// 3. The READY certificate makes the choice permanent, in its ``GenesisFacts``.
 ///
-/// Earlier releases know the token's plan alone, so nothing moves while one of them is here.
+/// Earlier releases support only the token's range, so the range does not change while one of them
+/// is present.
 extension Records {
-    /// What the founding says about the plan; `nil` while it says nothing.
+    /// Returns the index of the range that the bootstrap selected, or `nil` if there is none yet.
     private func agreedPlan(_ mesh: MeshView) -> Int? {
         let founding = mesh.cluster.founding
         let index: Int?
@@ -28,7 +29,7 @@ extension Records {
         return index.flatMap { plans.candidates.indices.contains($0) ? $0 : nil }
     }
 
-    /// Goes on with the plan of an earlier life.
+    /// Restores the address range of the previous run.
     mutating func restorePlan(_ mesh: MeshView) {
         let former = ledger.entry(bucket: MachineFacts.bucket, key: MachineFacts.key, owner: node)
         if let former, !former.isTombstone {
@@ -45,14 +46,14 @@ extension Records {
         context.emit(.planObstaclesChanged)
     }
 
-    /// Chooses the plan where that is up to this machine, and follows the choice of others.
+    /// Selects the address range if this node owns the claim, and otherwise follows the selection.
     mutating func updatePlan(_ mesh: MeshView, _ context: inout StepContext) {
-        // Before that there is no address to move.
+        // There is no address to move yet.
         guard address.isChosen else { return }
         if mesh.cluster.founding.readyAuthority == nil, mesh.cluster.hasPart {
             publishPlan(mesh, &context)
         }
-        // What a datastore was started with stays.
+        // An address that a datastore depends on must not change.
         if let agreed = agreedPlan(mesh), agreed != plans.index, address.priority == .requested {
             plans.index = agreed
             context.log(.notice, "the mesh's IPv4 address range changed to \(plans.current)")
@@ -67,7 +68,7 @@ extension Records {
 
     private var unusablePlans: UInt8 { plans.unusable(fixed: fixedIPv4) }
 
-    /// Says which plans this machine cannot use and, with the claim to found, which one it chose.
+    /// Publishes the ranges that this machine cannot use and, if it owns the claim, its selection.
     private mutating func publishPlan(_ mesh: MeshView, _ context: inout StepContext) {
         let founding = mesh.cluster.founding
         var present = facts
@@ -81,7 +82,7 @@ extension Records {
         updateFacts(&context) { $0 = present }
     }
 
-    /// The plan that suits every machine that is here; `nil` when this one would have no address.
+    /// Returns a range that suits every present machine, or `nil` if this machine can use none.
     private func suitablePlan(_ mesh: MeshView, at now: Now) -> Int? {
         let others = mesh.members.values.filter(\.isPresent).reduce(UInt8(0)) {
             $0 | $1.facts.unusablePlans
@@ -91,7 +92,7 @@ extension Records {
             canMove: mesh.members.allUnderstand(.movesAddresses, at: now.boot))
     }
 
-    /// What keeps this machine or members from having an IPv4 address here, and the way out.
+    /// Describes why this machine has no IPv4 address or cannot reach members, and how to fix it.
     func addressProblem(_ mesh: MeshView) -> String? {
         if lacksFreeAddress {
             return "no IPv4 address in the mesh: the address range \(plans.current) is full; "
@@ -112,7 +113,7 @@ extension Records {
         return "no IPv4 address in the mesh: \(conflict); \(remedy)" + otherRemedy(mesh)
     }
 
-    /// An address that this machine has there takes its route along.
+    /// Returns the command that removes the route. Removing a local address also removes its route.
     private func removal(of network: OutsideNetwork) -> String {
         let device = network.interface.isEmpty ? "" : " dev \(network.interface)"
         let own = plans.conflicts.first {
@@ -126,7 +127,7 @@ extension Records {
         if mesh.cluster.founding.readyAuthority != nil {
             return " (the mesh has a cluster, so its address range cannot change)"
         }
-        // Machines without a part in the cluster adapt: they may be in another network tomorrow.
+        // Non-cluster machines do not affect the range, since they may move to another network.
         guard mesh.cluster.hasPart else {
             return ", or create a new mesh by running `edgevpn-swift token new` on this machine"
         }
@@ -140,10 +141,10 @@ extension Records {
     }
 }
 
-/// What the owner of the claim to found decided about the IPv4 plan.
+/// The address range that the owner of the bootstrap claim selected.
 package struct AddressPlanChoice: Hashable, Sendable {
     package var generation: UInt32
-    /// Of ``AddressPlans/candidates``.
+    /// An index into ``AddressPlans/candidates``.
     package var index: Int
 
     package init(generation: UInt32, index: Int) {

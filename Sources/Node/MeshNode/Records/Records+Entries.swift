@@ -3,14 +3,14 @@ import Ledger
 import Membership
 import MeshBase
 
-/// What follows from entries of the ledger.
+/// Applies ledger entries to the node's state.
 extension Records {
-    /// Reads every entry of a bucket, as after a start.
+    /// Reads every entry of a bucket at startup.
     func readEntries(of bucket: String, _ context: inout StepContext) {
         for entry in ledger.entries(bucket: bucket) { context.emit(.entryRestored(entry)) }
     }
 
-    /// Reads an entry that arrived. Should that end the program, the next start leaves it out.
+    /// Applies a received entry. If the entry crashes the process, the next run skips it.
     mutating func readNew(_ entry: LedgerEntry, _ mesh: MeshView, _ context: inout StepContext) {
         if entry.owner != node { notesEntry?(sha256(entry.encode())) }
         read(entry, mesh, &context)
@@ -45,7 +45,7 @@ extension Records {
         }
     }
 
-    /// What a member's machine says about itself.
+    /// Applies a member's machine record or facts.
     private mutating func readMachine(_ entry: LedgerEntry, _ context: inout StepContext) {
         switch entry.key {
         case MachineRecord.key:
@@ -59,7 +59,7 @@ extension Records {
         }
     }
 
-    /// What left the ledger without a tombstone counts no more, whether its owner is a member or not.
+    /// Reverts an entry that was removed without a tombstone, whether or not its owner is a member.
     mutating func forget(_ id: LedgerKey, _ mesh: MeshView, _ context: inout StepContext) {
         if id.bucket == GuestEntry.bucket { guestsAreStale = true }
         guard id.owner != node else { return }
@@ -76,8 +76,8 @@ extension Records {
         }
     }
 
-    /// Others speak of a machine that this one does not know: it gets the room of names of which nobody
-    /// speaks, also where everything is full.
+    /// Looks up the certificate of an unknown node that peers report as alive. If the tables are
+    /// full, it displaces a node that no peer reports.
     mutating func findCertificate(of stranger: NodeID, _ context: inout StepContext) {
         ledger.noteNamed(stranger)
         guard let bytes = ledger.certificate(of: stranger),
@@ -86,11 +86,11 @@ extension Records {
         context.emit(.certificateFound(certificate, isHeard: true))
     }
 
-    /// Keys of the bucket `policy` under which a ``RevocationList`` lies.
+    /// The prefix of the keys in the `policy` bucket that hold a ``RevocationList``.
     static let revocationPrefix = "withdrawn-"
 
-    /// Whether a word of the root may be kept: a revocation must be readable, and everything else is
-    /// a later release's, to be passed on.
+    /// Whether a `policy` entry is acceptable. A revocation list must decode. Any other key is from
+    /// a later release and is replicated as is.
     static func isPolicy(key: String, value: [UInt8]) -> Bool {
         !key.hasPrefix(revocationPrefix) || (try? RevocationList(decoding: value)) != nil
     }

@@ -5,18 +5,18 @@ import MeshBase
 
 /// Buckets of the ledger that the node itself reads.
 package enum LedgerBucket {
-    /// Certificates; the ledger accepts entries of an owner only beside one.
+    /// Certificates. The ledger accepts an owner's entries only if it has the owner's certificate.
     package static let members = "members"
     package static let certificateKey = "certificate"
-    /// Decisions of the founding and facts of the datastore.
+    /// Bootstrap decisions and datastore facts.
     package static let cluster = "cluster"
-    /// What the mesh's root says: revocations.
+    /// Entries signed with the admin key, such as revocations.
     package static let policy = "policy"
-    /// Records that people publish in the zone.
+    /// DNS records that users publish.
     package static let names = "dns"
 }
 
-/// The ledger: messages and own entries go in, effects and changed entries come out.
+/// Passes messages and local writes to the ledger, and applies its results.
 extension Records {
     private mutating func apply(_ results: [LedgerAction], _ context: inout StepContext) {
         var changed: [LedgerEntry] = []
@@ -57,7 +57,7 @@ extension Records {
         apply(results, &context)
     }
 
-    /// Compares the ledger with that of a member that has a session now.
+    /// Starts syncing the ledger with a newly connected member.
     mutating func connected(_ peer: NodeID, _ context: inout StepContext) {
         beginAddressTrial(at: context.now.boot)
         var results: [LedgerAction] = []
@@ -68,23 +68,23 @@ extension Records {
 
     mutating func disconnected(_ peer: NodeID) { ledger.peerDisconnected(peer) }
 
-    /// A member came or went.
+    /// Handles a change in a member's liveness.
     mutating func presenceChanged(of member: NodeID, to state: MemberState) {
         if state == .alive { ledger.noteHeard(member) }
         zoneContent.membersChanged = true
     }
 
-    /// There is a new member, or one with another certificate.
+    /// Handles a new member or a member's new certificate.
     mutating func memberAdmitted(_ member: NodeID, isHeard: Bool) {
         if isHeard { ledger.noteHeard(member) }
         zoneContent.membersChanged = true
     }
 
-    // MARK: - Own entries
+    // MARK: - Local entries
 
-    /// Writes an own entry.
+    /// Writes an entry owned by this node.
     ///
-    /// - Throws: when the entry breaks a bound of the ledger; nothing changed then.
+    /// - Throws: if the entry exceeds a ledger limit, in which case nothing has changed.
     mutating func put(
         bucket: String, key: String, value: [UInt8], _ context: inout StepContext
     ) throws(LedgerProblem) {
@@ -95,7 +95,7 @@ extension Records {
             into: &results)
     }
 
-    /// Writes an entry of the node's own making, unless it says already what it should.
+    /// Writes a node-generated entry if its value changed. Logs failures instead of throwing.
     mutating func publish(
         bucket: String, key: String, value: [UInt8], _ context: inout StepContext
     ) {
@@ -106,7 +106,7 @@ extension Records {
         }
     }
 
-    /// Deletes an own entry.
+    /// Deletes an entry owned by this node.
     mutating func delete(
         bucket: String, key: String, _ context: inout StepContext
     ) throws(LedgerProblem) {
@@ -117,11 +117,11 @@ extension Records {
             into: &results)
     }
 
-    // MARK: - The root's word
+    // MARK: - Admin entries
 
-    /// Takes in an entry that an operator signed with the root key.
+    /// Imports an entry signed with the admin key.
     ///
-    /// - Returns: why it was refused; nothing changed then.
+    /// - Returns: the reason for a rejection, in which case nothing has changed.
     mutating func adopt(
         _ entry: LedgerEntry, _ context: inout StepContext
     ) -> LedgerDropReason? {
@@ -132,7 +132,7 @@ extension Records {
             entry, at: context.now.boot, random: &context.random, into: &results)
     }
 
-    /// Forgets everybody whose certificate was revoked.
+    /// Removes the entries of all revoked members.
     mutating func revoke(_ revoked: RevocationList, _ context: inout StepContext) {
         let verify = token.certificateVerifier(revoked)
         self.verify = verify
@@ -140,7 +140,7 @@ extension Records {
             GuestBook.removals(in: ledger.entries(bucket: GuestEntry.bucket)))
         var results: [LedgerAction] = []
         ledger.reverify(with: { verify($0)?.nodeID }, into: &results)
-        // What such a machine said of the cluster still tells who it was in the datastore.
+        // A revoked machine's cluster facts are still needed to identify it in the datastore.
         results.removeAll {
             if case .erase(let id) = $0 { id.bucket == LedgerBucket.cluster } else { false }
         }

@@ -5,27 +5,28 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// What the names of the mesh are made of, and which of it the newest ``NameTable`` has.
+/// The inputs to the mesh's DNS zone, and the contents of the latest ``NameTable``.
 struct ZoneContent: Sendable {
     var published = PublishedNames()
-    /// An entry changed since the table was made.
+    /// An entry changed since the table was built.
     var isStale = false
-    /// A machine changed, or whether it is there.
+    /// A machine's record or liveness changed.
     var membersChanged = false
-    /// When all members were looked at last.
+    /// When the members were last scanned.
     private(set) var membersReadAt = BootInstant.zero
     var membersDue: BootInstant? {
         membersChanged ? membersReadAt + Self.pause : nil
     }
 
-    /// In a mesh of more than ``crowd``, whose news come by the hundred.
+    /// The minimum time between scans in a mesh larger than ``crowd``, where updates come in
+    /// bursts.
     private static let pause = Duration.milliseconds(100)
     private static let crowd = 64
 
-    /// Whether to look at all members now: once for all that one input brought, and in a large mesh
-    /// ten times a second.
+    /// Returns whether to scan all members now: once per input, and at most ten times per second in
+    /// a large mesh.
     ///
-    /// - Parameter count: how many members there are.
+    /// - Parameter count: the number of members.
     mutating func beginReading(members count: Int, at now: BootInstant) -> Bool {
         guard let due = membersDue, due <= now || count <= Self.crowd else { return false }
         membersReadAt = now
@@ -33,35 +34,34 @@ struct ZoneContent: Sendable {
         return true
     }
 
-    /// The next table is made no sooner.
+    /// The earliest time at which the next table may be built.
     var restsUntil: BootInstant {
         tableRate.allowedFrom(interval: Self.restPerRecord, burst: Self.tableBurst)
     }
     private var tableRate = RateLimit()
     var tableDue: BootInstant? { isStale ? restsUntil : nil }
 
-    /// So many machines and published records go into tables without a rest: one large table, or many
-    /// small ones.
+    /// The rate limit's burst, in machines and records: one large table or many small ones.
     static let tableBurst = 4_096
     private static let restPerRecord = Duration.microseconds(25)
 
-    /// Past the burst, rests several times as long as the table took to make, so that those who publish
-    /// cannot keep the node at it.
+    /// Charges a rebuild to the rate limit. Past the burst, the pause is several times the build
+    /// time, so that publishers cannot keep the node busy.
     mutating func tableMade(of records: Int, at now: BootInstant) {
         tableRate.charge(at: now, interval: Self.restPerRecord * records)
     }
 
-    // The newest table
+    // The latest table
     var serial: UInt32 = 1
     var hosts: [HostNames] = []
     var zone: PublishedZone?
-    /// The addresses behind ``Node/controlPlaneName``.
+    /// The addresses that ``Node/controlPlaneName`` resolves to.
     var controlPlane: [IPAddress] = []
 }
 
-/// The names of the mesh: machines, the control plane, and what members publish.
+/// Builds the mesh's DNS zone from machines, the control plane and published records.
 extension Records {
-    /// Does what follows from changes of members.
+    /// Resolves address claims and notifies other components after member changes.
     mutating func updateMembers(
         _ mesh: MeshView, isForced: Bool = false, _ context: inout StepContext
     ) {
@@ -73,12 +73,13 @@ extension Records {
         context.emit(.machinesChanged)
     }
 
-    /// Every entry that arrived has had its effect, unless members or names are still to be looked at.
+    /// Reports that all received entries are applied, unless a member scan or DNS rebuild is
+    /// pending.
     func finishReading() {
         if zoneContent.membersDue == nil, !zoneContent.isStale { notesEntry?(nil) }
     }
 
-    /// Takes an entry of the bucket `dns` into account; the table follows with ``updateNames``.
+    /// Records an entry of the `dns` bucket. ``updateNames`` rebuilds the table later.
     mutating func readNames(_ entry: LedgerEntry) {
         let content =
             entry.isTombstone
@@ -86,7 +87,7 @@ extension Records {
         if zoneContent.published.note(content, at: entry.id) { zoneContent.isStale = true }
     }
 
-    /// Makes a new table when what it is made of changed.
+    /// Rebuilds the table if its inputs changed.
     mutating func updateNames(_ mesh: MeshView, _ context: inout StepContext) {
         zoneContent.isStale = context.now.boot < zoneContent.restsUntil
         guard !zoneContent.isStale else { return }
@@ -115,7 +116,7 @@ extension Records {
         zoneContent.tableMade(
             of: publications.reduce(machines.count) { $0 + $1.content.records.count },
             at: context.now.boot)
-        // A phone that sleeps keeps its name. They stand behind the machines, whose places name authors.
+        // Guests keep their names while idle. They go last, because authors are machine indexes.
         let guests = guestNames(mesh.guests.book, besides: hostnames).sorted { $0.key < $1.key }
             .map { key, name in
                 PublishedMachine(
@@ -145,18 +146,18 @@ extension Records {
         context.act(.namesChanged)
     }
 
-    /// Makes a new table when somebody published another name.
+    /// Rebuilds the table if a published record changed.
     mutating func updateStaleNames(_ mesh: MeshView, _ context: inout StepContext) {
         if zoneContent.isStale { updateNames(mesh, &context) }
     }
 
-    /// Makes a new table when the servers of the datastore are others than in the present one.
+    /// Rebuilds the table if the datastore's servers changed.
     mutating func updateControlPlane(_ mesh: MeshView, _ context: inout StepContext) {
         if zoneContent.controlPlane != controlPlane(mesh) { updateNames(mesh, &context) }
     }
 
-    /// The addresses of the datastore's servers that are there, sorted: the ready ones, or all
-    /// while none says that it is.
+    /// Returns the sorted addresses of the ready servers, or of all present servers if none is
+    /// ready.
     private func controlPlane(_ mesh: MeshView) -> [IPAddress] {
         let coordinator = mesh.cluster.coordinator
         let ready = coordinator.readyServers.compactMap { server in
@@ -171,7 +172,7 @@ extension Records {
         }.sorted()
     }
 
-    /// Every machine as the coordinator of the datastore sees it, this one included.
+    /// Returns all machines, including this one, for the datastore coordinator.
     func clusterPeers(among members: [NodeID: Member]) -> [ClusterPeer] {
         let names = hostnames(among: members)
         var peers = members.keys.sorted().compactMap { id in
@@ -192,8 +193,8 @@ extension Records {
         return peers
     }
 
-    /// In mode `voters` the datastore is as guarded as the founding: a token's holder can make
-    /// members, and none of them gets what servers have.
+    /// In `voters` mode only voters may become servers. A token holder can create members, and
+    /// those must not get the servers' secrets.
     private func mayServe(_ certificate: MembershipCertificate) -> Bool {
         token.policy?.mode != .voters || certificate.roles.contains(.voter)
     }

@@ -3,7 +3,7 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// What this machine says about itself.
+/// Publishes this machine's own entries.
 extension Records {
     /// Publishes this machine's name, address claim and endpoints.
     mutating func publishRecord(_ context: inout StepContext) {
@@ -14,7 +14,7 @@ extension Records {
             bucket: MachineRecord.bucket, key: MachineRecord.key, value: record.encode(), &context)
     }
 
-    /// What this node said about itself in an earlier life.
+    /// This node's record as stored in the ledger, possibly by a previous run.
     var formerRecord: MachineRecord? {
         guard
             let entry = ledger.entry(
@@ -24,7 +24,7 @@ extension Records {
         return try? MachineRecord(decoding: entry.value)
     }
 
-    /// Changes what this machine says beside its record and publishes it, if it is another thing now.
+    /// Modifies this machine's facts and publishes them if they changed.
     mutating func updateFacts(
         _ context: inout StepContext, _ change: (inout MachineFacts) -> Void
     ) {
@@ -40,7 +40,7 @@ extension Records {
             bucket: MachineFacts.bucket, key: MachineFacts.key, value: facts.encoded, &context)
     }
 
-    /// Shows everybody this machine's certificate, which may be another one than before.
+    /// Publishes this machine's current certificate.
     mutating func publish(
         _ certificate: MembershipCertificate, _ context: inout StepContext
     ) {
@@ -50,13 +50,13 @@ extension Records {
             value: certificate.encode(), &context)
     }
 
-    /// The networks of this machine changed.
+    /// Publishes this machine's new local addresses.
     mutating func setLocalAddresses(_ addresses: [IPAddress], _ context: inout StepContext) {
         localAddresses = addresses
         publishRecord(&context)
     }
 
-    /// A gateway listens for this machine, or has stopped to.
+    /// Publishes the gateway's port mapping, or its removal.
     mutating func setMappedAddress(_ address: SocketAddress?, _ context: inout StepContext) {
         mappedAddress = address
         publishRecord(&context)

@@ -2,42 +2,42 @@ import DNS
 import Ledger
 import MeshBase
 
-/// Why a record is not published or withdrawn.
+/// The reason why adding or deleting a DNS record failed.
 package enum NameProblem: Error, Hashable, Sendable {
-    /// Neither a name of the zone nor a pattern between slashes.
+    /// Neither a name in the zone nor a pattern between slashes.
     case owner(String)
     case record(RecordTextProblem)
-    /// At most ``PublishedName/maximumTTL``.
+    /// The TTL exceeds ``PublishedName/maximumTTL``.
     case ttl
-    /// The name is that of another machine.
+    /// The name is another machine's hostname.
     case hostName(String)
-    /// An alias excludes all other records of its name.
+    /// A CNAME cannot coexist with other records of the same name.
     case alias(String)
-    /// ``PublishedName/maximumRecords`` under one name.
+    /// The name already has ``PublishedName/maximumRecords`` records.
     case full
     /// This node publishes no such record.
     case missing
     case ledger(LedgerProblem)
 }
 
-/// A record that some member publishes.
+/// A DNS record that a member publishes.
 package struct NameRecord: Hashable, Sendable {
-    /// The ledger's key: relative to the zone, or a pattern.
+    /// The ledger key: a name relative to the zone, or a pattern.
     package var name: String
     package var record: PublishedRecord
     package var author: NodeID
-    /// Whether questions are answered with it now.
+    /// Whether the DNS server currently serves the record.
     package var isServed: Bool
 }
 
-/// What people publish in the zone.
+/// Manages the DNS records that users publish.
 extension Records {
-    /// Publishes a record as this node's own.
+    /// Publishes a DNS record owned by this node.
     ///
     /// - Parameters:
     ///   - name: relative to the zone or in it, `@`, `*.NAME`, or a pattern between slashes.
     ///   - data: in presentation format.
-    /// - Returns: the ledger's key.
+    /// - Returns: the ledger key.
     mutating func publishName(
         _ name: String, type: String, data: String, ttl: UInt32?, besides members: [NodeID: Member],
         _ context: inout StepContext
@@ -83,10 +83,10 @@ extension Records {
         if type == .cname { throw .alias(key) }
     }
 
-    /// Withdraws this node's own records under `name`: all of them, those of `type`, or the one
-    /// with `data`.
+    /// Deletes this node's records under `name`: all of them, those of `type`, or the one with
+    /// `data`.
     ///
-    /// - Returns: the records that are no more.
+    /// - Returns: the deleted records.
     mutating func withdrawName(
         _ name: String, type: String?, data: String?, _ context: inout StepContext
     ) throws(NameProblem) -> [NameRecord] {
@@ -127,7 +127,7 @@ extension Records {
         zoneContent.published.content(of: author, in: ledger, zone: names.zone)
     }
 
-    /// Says whose records are not served for want of room.
+    /// A warning that lists whose records are not served because the zone is full.
     var zoneWarning: String? {
         let authors = zoneContent.published.leftOut
         guard let example = authors.contains(node) ? node : authors.min() else { return nil }
@@ -138,7 +138,7 @@ extension Records {
             + "revoke unused members (`edgevpn-swift revoke`)"
     }
 
-    /// What this machine publishes and the members for which there is room, by name, then by author.
+    /// The records of this machine and of all members that fit the budget, by name and then author.
     var nameRecords: [NameRecord] {
         var result: [NameRecord] = []
         let served = zoneContent.zone?.served ?? [:]

@@ -6,31 +6,31 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// The part of a node that keeps the members' replicated ledger, and decides by it who has which
-/// address and which name.
+/// The node component that maintains the replicated ledger and derives addresses and DNS names from
+/// it.
 ///
-///     messages of members, own entries, time
+///     peer messages, local writes, timers
 ///          |
-///     LedgerState                    persists, passes on          Records+Ledger
-///          |  entries that changed
-///     certificates, machines, words of the root -> other parts    Records+Entries
-///          |  claims on addresses, facts, names
-///     who has which IPv4 address, of which plan                   Records+AddressClaims, +AddressPlan
-///     who has which name, the table of the zone                   Hostnames, Records+Names
+///     LedgerState                    persists and replicates      Records+Ledger
+///          |  changed entries
+///     certificates, machines, revocations -> other components     Records+Entries
+///          |  address claims, facts, DNS records
+///     IPv4 addresses and the address range       Records+AddressClaims, Records+AddressPlan
+///     hostnames and the DNS zone                 Hostnames, Records+Names
 ///          |
-///     this machine's own record                                   Records+OwnRecord
+///     this machine's own record                  Records+OwnRecord
 struct Records: Sendable {
     let node: NodeID
     let token: NetworkToken
     let hostname: String
     let staticKey: StaticPublicKey
     private let listenPort: UInt16
-    /// An IPv4 address that the user insists on.
+    /// The static IPv4 address, if one is configured.
     let fixedIPv4: IPAddress?
     let hasClusterData: Bool
-    /// Hears of each entry of others before it takes effect; see ``NodeConfiguration/notesEntry``.
+    /// Called before each peer entry is applied; see ``NodeConfiguration/notesEntry``.
     let notesEntry: (@Sendable (Bytes32?) -> Void)?
-    /// This machine's own.
+    /// This node's certificate.
     var certificate: MembershipCertificate
     /// Checks an encoded certificate.
     var verify: @Sendable ([UInt8]) -> MembershipCertificate?
@@ -38,22 +38,22 @@ struct Records: Sendable {
 
     var plans: AddressPlans
     var address = OwnAddress()
-    /// Whether this machine has an IPv4 address or can have one, as the founding was told.
+    /// Whether this machine has or can get an IPv4 address, as last reported to the bootstrap.
     var isAddressable = true
-    /// What this machine says beside its record.
+    /// This machine's published facts.
     var facts = MachineFacts()
-    /// The addresses of this machine's own networks that others may know.
+    /// The local addresses that this machine advertises to peers.
     var localAddresses: [IPAddress] = []
-    /// Where a gateway listens for this machine.
+    /// The external address of the gateway's port mapping.
     var mappedAddress: SocketAddress?
 
-    /// What members write about guests was not read since it changed.
+    /// Whether the guest entries changed since they were last read.
     var guestsAreStale = true
     /// The handles of the guests that were removed when a revocation came. The revocation may erase
     /// removals that were not read yet.
     var removalsBeforeRevocation: Set<UInt64> = []
     var zoneContent = ZoneContent()
-    /// The newest snapshot of names for the resolver.
+    /// The latest DNS snapshot for the resolver.
     var names: NameTable
 
     init(_ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant) {
@@ -85,7 +85,7 @@ struct Records: Sendable {
         earlier(ledger.deadline, earlier(zoneContent.membersDue, zoneContent.tableDue))
     }
 
-    /// Where this machine is on its own networks.
+    /// This machine's endpoints on its local networks.
     var localEndpoints: [SocketAddress] {
         let overlay = MeshAddressing.prefix(meshID: token.meshID)
         return localAddresses.filter { $0 != address.ipv4 && !overlay.contains($0) }
@@ -93,7 +93,7 @@ struct Records: Sendable {
     }
 }
 
-/// What decisions about addresses and names look at beside the ledger.
+/// The state outside the ledger that address and DNS decisions depend on.
 struct MeshView {
     let members: [NodeID: Member]
     let cluster: Cluster

@@ -1,19 +1,19 @@
 import MeshBase
 
-/// What happens to packets for the Internet while the member that shall carry them is away.
+/// What to do with Internet traffic while the exit node is unreachable.
 package enum ExitFallback: String, Hashable, Sendable, CaseIterable {
-    /// They go nowhere.
+    /// Drop it (the kill switch).
     case block
-    /// They leave as if no member had been named.
+    /// Send it directly, as if no exit node were configured.
     case direct
 }
 
-/// How a member does as this machine's exit node.
+/// The status of the configured exit node.
 package enum ExitState: Hashable, Sendable {
-    /// No machine of the mesh is called so, yet.
+    /// No known member has this name yet.
     case unknown
     case itself
-    /// It runs a release that knows of no such thing.
+    /// It runs a release without exit node support.
     case outdated
     case notOffered
     /// It is an exit node, but has no default route or cannot install its firewall rules.
@@ -25,9 +25,9 @@ package enum ExitState: Hashable, Sendable {
         if case .carrying(let families) = self { families } else { [] }
     }
 
-    /// The state and what to do about it, for the middle of a sentence.
+    /// Describes the state and its fix, as a fragment to embed in a sentence.
     ///
-    /// - Parameter name: what people call the member.
+    /// - Parameter name: the member's display name.
     package func text(name: String) -> String {
         switch self {
         case .unknown: "no member of the mesh is named \(name)"
@@ -43,28 +43,28 @@ package enum ExitState: Hashable, Sendable {
     }
 }
 
-/// The member through which this machine reaches what no more specific route covers.
+/// Tracks the exit node, which carries all traffic that no more specific route covers.
 ///
-/// A name is looked up once in the life of a node: a machine that takes the name later, while its
-/// owner is away, gets no packets.
+/// The name is resolved only once per run, so a machine that takes the name while its owner is
+/// offline gets no traffic.
 struct ExitChoice: Sendable {
-    /// As the operator gave it; `nil` for none.
+    /// As the operator specified it; `nil` for none.
     let name: String?
     let fallback: ExitFallback
     private(set) var machine: NodeID?
     private(set) var state = ExitState.unknown
-    /// `nil` before the first look.
+    /// When the current state began; `nil` before the first check.
     private var since: BootInstant?
-    /// What the log said last.
+    /// The last logged state.
     private var told: ExitState?
-    /// When to look at the member again; `nil` while only an event can change anything.
+    /// When to check the exit node again; `nil` while only an event can change its state.
     private(set) var deadline: BootInstant?
 
     /// Until when traffic may leave directly although the fallback is `block`.
     private(set) var bypassEnd: BootInstant?
 
     private static let interval = Duration.seconds(1)
-    /// A member's name and facts come a moment after its first answer.
+    /// A member's name and facts arrive shortly after its first response.
     private static let startupGrace = Duration.seconds(5)
 
     init(_ configuration: NodeConfiguration) {
@@ -73,7 +73,7 @@ struct ExitChoice: Sendable {
         deadline = name == nil ? nil : .zero
     }
 
-    /// Has the next step look at the member anew.
+    /// Schedules an immediate check.
     mutating func reconsider(at now: BootInstant) {
         if name != nil { deadline = now }
     }
@@ -85,11 +85,11 @@ struct ExitChoice: Sendable {
         context.act(.forwardingChanged)
     }
 
-    /// Records how the member does now.
+    /// Records the exit node's current state.
     ///
     /// - Parameters:
-    ///   - machine: whom the name means.
-    ///   - label: what people call it.
+    ///   - machine: the node that the name resolves to.
+    ///   - label: its display name.
     mutating func update(
         _ machine: NodeID?, _ state: ExitState, label: String, _ context: inout StepContext
     ) {

@@ -1,7 +1,7 @@
 import MeshBase
 import NetAddress
 
-/// The families in which a machine reaches the Internet.
+/// The address families in which a machine has Internet access.
 package struct InternetFamilies: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 
@@ -17,7 +17,7 @@ package struct InternetFamilies: OptionSet, Hashable, Sendable {
         [(Self.ipv4, "IPv4"), (.ipv6, "IPv6")].filter { contains($0.0) }.map(\.1)
     }
 
-    /// Every address of these families.
+    /// The default-route prefix of each family.
     var blocks: [IPPrefix] {
         [(Self.ipv4, IPAddress.v4(0)), (.ipv6, .v6(0, 0))].filter { contains($0.0) }
             .compactMap { IPPrefix($0.1, length: 0) }
@@ -25,9 +25,9 @@ package struct InternetFamilies: OptionSet, Hashable, Sendable {
 }
 
 extension MachineFacts {
-    /// What others reach through this machine, if they name it; `nil` for a machine that is no exit node.
+    /// The families that this machine forwards as an exit node; `nil` if it is not one.
     ///
-    ///     families (1): 1 for IPv4, 2 for IPv6, their sum for both; further bits and bytes are skipped
+    ///     families (1): 1 for IPv4, 2 for IPv6, 3 for both; other bits and bytes are ignored
     package var offeredExit: InternetFamilies? {
         get { self[.offeredExit].map { InternetFamilies(rawValue: ($0.first ?? 0) & 3) } }
         set { self[.offeredExit] = newValue.map { [$0.rawValue] } }
@@ -35,7 +35,7 @@ extension MachineFacts {
 }
 
 extension IPPrefix {
-    /// The fewest blocks that hold every address of this one but those of `hole`.
+    /// Returns the fewest prefixes that cover this prefix except for `hole`.
     package func without(_ hole: IPPrefix) -> [IPPrefix] {
         guard overlaps(hole) else { return [self] }
         guard length < hole.length else { return [] }
@@ -46,7 +46,7 @@ extension IPPrefix {
 }
 
 extension IPAddress {
-    /// - Parameter bit: counted from the first one, which is 0.
+    /// - Parameter bit: the bit index, where 0 is the most significant.
     fileprivate func flipping(bit: Int) -> IPAddress {
         switch self {
         case .v4(let bits): .v4(bits ^ 1 << UInt32(31 - bit))

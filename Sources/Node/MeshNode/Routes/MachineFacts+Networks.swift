@@ -1,31 +1,30 @@
 import MeshBase
 import NetAddress
 
-/// Networks in the facts of a machine:
+/// Encodes the prefix lists in a machine's facts:
 ///
 ///     each    size (1) of the rest; family (1: 4 or 6), prefix length (1), address (4 or 16)
 ///
-/// Those of unknown families, and what stands behind an address, are skipped.
+/// Unknown families and bytes after the address are skipped.
 extension MachineFacts {
-    /// As many as a machine offers at most, so that the facts have room for others.
+    /// The maximum number of subnets that a machine advertises, which leaves room for other facts.
     package static let networkLimit = 16
-    /// Kubernetes gives a machine one of each family.
+    /// Kubernetes assigns a machine one pod CIDR per family.
     private static let podNetworkLimit = 4
 
-    /// Behind the machine, for the others.
+    /// The subnet routes that the machine advertises.
     package var offeredNetworks: [IPPrefix] {
         get { networks(.offeredNetworks) }
         set { setNetworks(newValue, .offeredNetworks) }
     }
 
-    /// The blocks in which the machine takes the networks of others.
+    /// The prefixes within which the machine accepts subnet routes.
     package var acceptedNetworks: [IPPrefix] {
         get { networks(.acceptedNetworks) }
         set { setNetworks(newValue, .acceptedNetworks) }
     }
 
-    /// The networks of the machine's own pods, perhaps none; `nil` where its release does not know
-    /// routes to pods.
+    /// The machine's pod CIDRs, possibly empty; `nil` if its release does not support pod routes.
     package var podNetworks: [IPPrefix]? {
         get { self[.podNetworks].map { _ in networks(.podNetworks) } }
         set {
@@ -56,7 +55,7 @@ extension MachineFacts {
 }
 
 extension [IPPrefix] {
-    /// Whether a network lies in one of these blocks.
+    /// Whether one of these prefixes covers `network`.
     func cover(_ network: IPPrefix) -> Bool {
         contains { $0.covers(network) }
     }

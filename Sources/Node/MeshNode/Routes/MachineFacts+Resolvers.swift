@@ -2,13 +2,13 @@ import DNS
 import MeshBase
 import NetAddress
 
-/// A name server on a network behind a machine, and the names that it knows.
+/// A DNS server on an advertised subnet, and the domain that it serves.
 package struct NetworkResolver: Hashable, Sendable {
-    /// It knows this name and those below.
+    /// The server resolves this domain and its subdomains.
     package var suffix: DNSName
     package var server: SocketAddress
 
-    /// `nil` when `suffix` is no domain name.
+    /// Returns `nil` if `suffix` is not a valid domain name.
     package init?(suffix: String, server: SocketAddress) {
         guard let suffix = DNSName(suffix) else { return nil }
         self.suffix = suffix
@@ -17,15 +17,15 @@ package struct NetworkResolver: Hashable, Sendable {
 }
 
 extension MachineFacts {
-    /// Bytes of all together, so that the facts have room for others.
+    /// The maximum encoded size of all resolvers, which leaves room for other facts.
     package static let resolverBytes = 240
 
-    /// For the names on the networks that the machine offers.
+    /// The DNS servers on the machine's advertised subnets.
     ///
     ///     each    size (1) of the rest; family (1: 4 or 6), address (4 or 16), port (2),
     ///             size (1) and text of the suffix
     ///
-    /// Those of unknown families, and what stands behind a suffix, are skipped.
+    /// Unknown families and bytes after the suffix are skipped.
     package var networkResolvers: [NetworkResolver] {
         get {
             var reader = ByteReader((self[.networkResolvers] ?? []).prefix(Self.resolverBytes))

@@ -1,22 +1,21 @@
 import DNS
 import NetAddress
 
-/// Why members may not get to an address that somebody publishes.
+/// The reason why members may be unable to reach an address in a DNS record.
 package enum AddressDoubt: Hashable, Sendable {
-    /// It means another machine to each who uses it.
+    /// The address has only local meaning, such as loopback or link-local.
     case local
-    /// No machine that is there offers a network with it.
+    /// No present machine advertises a subnet that contains the address.
     case notOffered
 }
 
 extension Node {
-    /// What speaks against an address in the mesh's zone; `nil` for one that members can get to, as far
-    /// as this machine knows.
+    /// Returns why members may be unable to reach `address`, or `nil` if no problem is known.
     package func doubt(about address: IPAddress) -> AddressDoubt? {
         if address.isLoopback || address.isLinkLocal || address.isUnspecified { return .local }
         let others = members.values.filter(\.isPresent).map(\.facts)
         let offered = routes.offered + others.flatMap(\.offeredNetworks)
-        // Those of a cluster that routes to them; its own machines get there.
+        // Pod CIDRs are reachable from the cluster's own machines.
         let pods = routes.pods.local.networks + others.flatMap { $0.podNetworks ?? [] }
         let isReached = (meshBlocks + offered + pods).contains { $0.contains(address) }
         return isReached || !isLocalOnly(address) ? nil : .notOffered

@@ -1,19 +1,19 @@
 import MeshBase
 import NetAddress
 
-/// Where packets of this machine go that no more specific route covers.
+/// Where this machine sends packets that no more specific route covers.
 package enum InternetPath: Hashable, Sendable {
-    /// As its own default routes say.
+    /// Through its own default routes.
     case direct
     case nowhere
-    /// Into the mesh, in these families, and nowhere in others. The addresses are those of the member
-    /// that carries them, which answers names, too.
+    /// Through the exit node for these families; other families are dropped. The addresses are the
+    /// exit node's, which also serves DNS.
     case mesh(InternetFamilies, exit: [IPAddress])
 }
 
-/// The exit node, as the whole node sees it.
+/// Connects the exit node selection to the node's other components.
 extension Node {
-    /// Looks anew at the member that this machine's operator named, if that is due.
+    /// Rechecks the configured exit node, if that is due.
     mutating func runExitTimer() {
         guard let due = routes.exit.deadline, due <= context.now.boot,
             let name = routes.exit.name
@@ -33,9 +33,9 @@ extension Node {
         return families.isEmpty ? .cutOff : .carrying(families)
     }
 
-    /// What a member carries as this machine's exit node. The addresses of the mesh and of pods on it are
-    /// left out, so that it cannot speak for members that are away, and gets nothing that is for them.
-    /// So are this machine's own IPv6 networks; the packet filter guards those of IPv4.
+    /// Returns the prefixes routed via `member` as the exit node. Excludes the mesh's and the pods'
+    /// ranges, so that it can neither spoof offline members nor receive their traffic. Also
+    /// excludes this machine's own IPv6 networks; the packet filter protects the IPv4 ones.
     func exitBlocks(through member: NodeID) -> [IPPrefix] {
         guard routes.exit.machine == member else { return [] }
         let own = routes.outside.map(\.block).filter { !$0.address.isIPv4 }
@@ -51,7 +51,7 @@ extension Node {
         guard !families.isEmpty, let exit = routes.exit.machine.flatMap({ members[$0] }) else {
             return routes.exit.blocks ? .nowhere : .direct
         }
-        // Without an address of the mesh packets would leave with another one, and be refused there.
+        // Without a mesh IPv4 address, the exit node would reject the packets' source address.
         if ipv4 == nil { families.remove(.ipv4) }
         return .mesh(families, exit: [exit.certificate.ipv6] + [exit.ipv4].compactMap { $0 })
     }
@@ -76,13 +76,13 @@ extension Node {
     }
 }
 
-/// The member that this machine's operator named as its exit node.
+/// The status of the exit node that this machine is configured to use.
 package struct ExitStatus: Hashable, Sendable {
     package var name: String
-    /// `nil` before it was found.
+    /// `nil` until the name is resolved.
     package var machine: NodeID?
     package var state: ExitState
     package var fallback: ExitFallback
-    /// Whether the operator has lifted the block for a while.
+    /// Whether the operator has temporarily lifted the kill switch.
     package var isBypassed: Bool
 }

@@ -2,9 +2,9 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Pods of a Kubernetes cluster on the mesh, as the whole node sees them.
+/// Routes the pod traffic of a Kubernetes cluster on the mesh.
 extension Node {
-    /// What Kubernetes has set up here changed.
+    /// Handles a change of the local pod networking state.
     mutating func podsChanged(_ local: LocalPods) {
         guard local != routes.pods.local else { return }
         routes.pods.update(local)
@@ -12,16 +12,16 @@ extension Node {
         context.act(.forwardingChanged)
     }
 
-    /// A member says something else of its pods; `nil` while its release knows no routes to any.
+    /// Handles a change of a member's pod CIDRs. `nil` means that it does not support pod routes.
     mutating func podClaimsChanged(from former: [IPPrefix]?, to claimed: [IPPrefix]?) {
         guard former != claimed else { return }
         context.act(.forwardingChanged)
-        // Whoever founds or admits wants to know who can have such routes.
+        // Bootstrap and admission depend on which members support pod routes.
         if former == nil || claimed == nil { context.emit(.machinesChanged) }
     }
 
-    /// Says once that a machine cannot join the cluster before it is updated. The machine itself
-    /// cannot say it.
+    /// Logs once that a machine must be upgraded to join the cluster. Its own release cannot report
+    /// that.
     mutating func tellOutdated(_ joiner: NodeID) {
         guard routes.pods.outdated.insert(joiner).inserted else { return }
         context.log(
@@ -30,7 +30,7 @@ extension Node {
                 + "edgevpn-swift does not support pod routes; upgrade that node")
     }
 
-    /// The networks of a member's pods whose packets go to it as they are, and come from it.
+    /// Returns the member's pod CIDRs that are routed through its tunnel without encapsulation.
     func podNetworks(of member: Member) -> [IPPrefix] {
         guard !routes.pods.local.routes.isEmpty, let claimed = member.facts.podNetworks,
             !claimed.isEmpty
@@ -40,8 +40,7 @@ extension Node {
             mesh: meshBlocks)
     }
 
-    /// Every network of pods that this machine has to reach, and how it does, sorted; empty on a
-    /// machine without pods.
+    /// The status of every pod CIDR that this machine must reach, sorted. Empty if it has no pods.
     var podStatus: [PodStatus] {
         let local = routes.pods.local
         guard !local.networks.isEmpty else { return [] }
@@ -68,15 +67,14 @@ extension Node {
         return found.sorted { ($0.network, $0.machine) < ($1.network, $1.machine) }
     }
 
-    /// What this machine does with packets for pods that a member claims and that do not go to it
-    /// as they are.
+    /// Returns the state of a pod CIDR that a member claims but that is not routed directly to it.
     private func podState(
         of network: IPPrefix, at addresses: [IPAddress?]
     ) -> PodStatus.State {
         if let route = routes.pods.local.routes.first(where: { $0.network == network }) {
             return addresses.contains(route.gateway) ? .reserved : .elsewhere(route.gateway)
         }
-        // Flannel's WireGuard has one route for the pods of all machines.
+        // Flannel's WireGuard backend uses one route for all machines' pods.
         let wrapping = routes.outside.first {
             $0.block == network
                 || $0.interface.hasPrefix("flannel") && $0.block.contains(network.address)
@@ -85,22 +83,22 @@ extension Node {
     }
 }
 
-/// A network of pods, and what becomes of packets from this machine to it.
+/// A pod CIDR and how this machine routes to it.
 package struct PodStatus: Hashable, Sendable {
     package enum State: Hashable, Sendable {
         /// The pods are on this machine.
         case own
-        /// They go through the tunnel as they are.
+        /// Packets go through the tunnel without encapsulation.
         case direct
-        /// Kubernetes has a device for them, such as flannel's VXLAN.
+        /// Packets are encapsulated by a Kubernetes interface, such as flannel's VXLAN.
         case wrapped(by: String)
-        /// This machine has no route to them.
+        /// This machine has no route to the pods.
         case missing
-        /// They have addresses that no pod can have, such as the mesh's own.
+        /// The CIDR overlaps addresses that pods cannot use, such as the mesh's own.
         case reserved
-        /// Kubernetes sends them to another address of the mesh.
+        /// Kubernetes routes the CIDR via a different mesh address.
         case elsewhere(IPAddress)
-        /// Kubernetes sends them to the machine, and that does not say that they are its pods.
+        /// Kubernetes routes the CIDR to the machine, but the machine does not claim it.
         case unclaimed(isOld: Bool)
     }
 

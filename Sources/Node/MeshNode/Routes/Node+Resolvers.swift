@@ -4,18 +4,18 @@ import NetAddress
 
 /// DNS servers on advertised subnets.
 extension Node {
-    /// Suffixes that members name at most; each query compares its name with all.
+    /// The maximum number of suffixes. Every query is compared with all of them.
     private static let suffixLimit = 256
 
-    /// The DNS servers for the subnets that this machine reaches through members: for the suffixes that
-    /// their routers advertise, and for each subnet's reverse zones. If two subnets have the same
-    /// suffix, the first one wins.
+    /// The DNS servers for the subnets that this machine reaches through members: for the suffixes
+    /// that their routers advertise, and for each subnet's reverse zones. If two subnets have the
+    /// same suffix, the first one wins.
     var offeredResolvers: [ResolverRoute] {
         let routers = presentFacts.filter { $0[.networkResolvers] != nil }.map(SubnetResolvers.init)
         guard !routers.isEmpty else { return [] }
         let carried = carriedNetworks
         var found: [DNSName: ResolverRoute] = [:]
-        // A /25 has 128 reverse zones; only so many are made to choose from.
+        // A /25 has 128 reverse zones, so bound the number of candidates.
         for network in carried where found.count < 16 * Self.suffixLimit {
             for route in SubnetResolvers.routes(for: network, routers: routers, reachable: carried)
             where found[route.suffix] == nil {
@@ -26,7 +26,7 @@ extension Node {
         return Array(foreign.sorted { $0.suffix < $1.suffix }.prefix(Self.suffixLimit))
     }
 
-    /// The DNS servers on a subnet of any machine, this one included, at their advertised addresses.
+    /// Returns the advertised addresses of the DNS servers on any machine's subnet.
     func resolvers(of network: IPPrefix) -> [NetworkResolver] {
         var found: [NetworkResolver] = []
         for resolver in routers(of: network).flatMap({ SubnetResolvers($0).servers(on: network) })
@@ -41,7 +41,7 @@ extension Node {
         routers(of: network).compactMap { $0.mappedNetworks[network] }.first
     }
 
-    /// The facts of the machines that advertise a subnet; this machine counts while it is detached, too.
+    /// Returns the facts of a subnet's routers, including this machine even if it is detached.
     private func routers(of network: IPPrefix) -> [MachineFacts] {
         var own = MachineFacts()
         own.offeredNetworks = routes.offered
@@ -57,8 +57,8 @@ extension Node {
 
 /// The DNS servers that one router advertises, as members reach them.
 ///
-/// A router publishes the real address of each server. For a mapped subnet that address is outside the
-/// advertised prefix, so releases that cannot translate the responses ignore the server.
+/// A router publishes the real address of each server. For a mapped subnet that address is outside
+/// the advertised prefix, so releases that cannot translate the responses ignore the server.
 package struct SubnetResolvers: Sendable {
     private let networks: [IPPrefix]
     private let mappings: [PrefixMapping]
@@ -92,8 +92,8 @@ package struct SubnetResolvers: Sendable {
         var servers = NetworkResolver.bySuffix(
             routers.flatMap { $0.servers(on: network) }, on: network)
         if servers.isEmpty {
-            // No other server knows a mapped prefix. Typically this is the IPv6 prefix of a site whose
-            // DNS server is specified by its IPv4 address.
+            // No other server knows a mapped prefix. Typically this is the IPv6 prefix of a site
+            // whose DNS server is specified by its IPv4 address.
             let others = routers.filter { $0.mappings.contains { $0.advertised == network } }
                 .flatMap { router in reachable.flatMap(router.servers(on:)) }
             servers = NetworkResolver.bySuffix(others, on: network)
@@ -107,7 +107,7 @@ package struct SubnetResolvers: Sendable {
 }
 
 extension NetworkResolver {
-    /// The servers on `network` by the names that they know, its reverse names included.
+    /// Groups the servers on `network` by domain, including the network's reverse zones.
     package static func bySuffix(
         _ resolvers: [NetworkResolver], on network: IPPrefix
     ) -> [DNSName: [SocketAddress]] {

@@ -3,12 +3,12 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// Networks behind machines, as the whole node sees them.
+/// Connects subnet routes to the node's other components.
 extension Node {
-    /// The networks that this machine reaches through members now, sorted.
+    /// The subnets that this machine currently routes through members, sorted.
     package var carriedNetworks: [IPPrefix] { routes.carriers.keys.sorted() }
 
-    /// Says which networks this machine offers now, which it takes, and whether it is an exit node.
+    /// Publishes this machine's advertised and accepted subnets, and whether it is an exit node.
     mutating func publishNetworks() {
         var facts = records.facts
         facts.offeredNetworks = routes.advertised
@@ -22,7 +22,7 @@ extension Node {
         records.updateFacts(&context) { $0 = facts }
     }
 
-    /// Decides anew who carries which network, if that is due.
+    /// Reselects the next hop of each subnet, if that is due.
     mutating func runRouteTimer() {
         guard let due = routes.deadline, due <= context.now.boot else { return }
         var offers: [IPPrefix: [RouteCandidate]] = [:]
@@ -37,7 +37,7 @@ extension Node {
         routes.updateResolvers(offeredResolvers, &context)
     }
 
-    /// The machine as one that may carry networks; none when it is not there.
+    /// Returns the member as a next-hop candidate, or nothing if it is absent.
     private func routeCandidate(_ node: NodeID, _ member: Member) -> [RouteCandidate] {
         guard member.isPresent else { return [] }
         let path = reachability.paths.selectedView(of: node, at: context.now.boot)
@@ -48,7 +48,7 @@ extension Node {
         ]
     }
 
-    /// The blocks of the mesh's own addresses.
+    /// The mesh's own IPv4 and IPv6 prefixes.
     var meshBlocks: [IPPrefix] {
         [ipv4Plan, MeshAddressing.prefix(meshID: configuration.token.meshID)]
     }
@@ -64,7 +64,7 @@ extension Node {
             })
     }
 
-    /// Every network behind a machine of the mesh, sorted.
+    /// The status of every advertised subnet, sorted.
     var routeStatus: [RouteStatus] {
         var machines = Dictionary(uniqueKeysWithValues: routes.offered.map { ($0, [id]) })
         var dead: [IPPrefix: [NodeID]] = [:]
@@ -105,17 +105,17 @@ extension Node {
     }
 }
 
-/// A network behind machines of the mesh.
+/// The status of a subnet route.
 package struct RouteStatus: Hashable, Sendable {
     package enum State: Hashable, Sendable {
-        /// This machine offers it itself.
+        /// This machine advertises the subnet.
         case offeredHere
-        /// This machine would offer it, but has lost its route there or cannot forward.
+        /// This machine is configured to advertise it, but has lost its route or cannot forward.
         case detached
         case carried(by: NodeID)
-        /// It is accepted, and nobody carries it yet.
+        /// The route is accepted, but has no reachable router.
         case unreached
-        /// It is accepted and cannot be taken, with the reason.
+        /// The route matches the accepted prefixes but was rejected, for this reason.
         case refused(String)
         case notAccepted
     }
@@ -123,11 +123,11 @@ package struct RouteStatus: Hashable, Sendable {
     package var network: IPPrefix
     /// The real LAN, if ``network`` is another prefix that it is advertised under.
     package var lan: IPPrefix?
-    /// Those that are there, this machine first; those that died where nobody else offers it.
+    /// The present routers, this machine first, or the dead ones if none is present.
     package var offeredBy: [NodeID]
-    /// The other machines that are there and take it, if they can.
+    /// The other present machines that are configured to accept the route.
     package var acceptedBy: [NodeID]
-    /// The name servers on it, with the names that they know.
+    /// The subnet's DNS servers and their domains.
     package var resolvers: [NetworkResolver]
     package var state: State
 }

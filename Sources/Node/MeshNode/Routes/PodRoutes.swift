@@ -1,10 +1,10 @@
 import MeshBase
 import NetAddress
 
-/// What Kubernetes has set up for pods on this machine.
+/// The pod networking that Kubernetes has configured on this machine.
 package struct LocalPods: Hashable, Sendable {
-    /// A network that the kernel sends into the mesh by a gateway there, as flannel's backend
-    /// `host-gw` writes it for the pods of each other machine.
+    /// A kernel route via a gateway in the mesh, as flannel's `host-gw` backend installs for each
+    /// other machine's pods.
     package struct Route: Hashable, Sendable {
         package var network: IPPrefix
         package var gateway: IPAddress
@@ -15,7 +15,7 @@ package struct LocalPods: Hashable, Sendable {
         }
     }
 
-    /// The networks of this machine's own pods.
+    /// This machine's pod CIDRs.
     package var networks: [IPPrefix]
     package var routes: [Route]
 
@@ -25,16 +25,15 @@ package struct LocalPods: Hashable, Sendable {
     }
 }
 
-/// Which networks of pods belong to which member, so that their packets pass the tunnel as they
-/// are.
+/// Maps pod CIDRs to members, so that pod packets cross the tunnel without encapsulation.
 ///
-/// Two have to agree: the member says that these are its pods, and this machine's own Kubernetes
-/// sends their packets to that member's address. So no member takes a LAN, or another one's pods,
-/// by claiming them, and on a machine that is not in the cluster nobody has any.
+/// Two sources must agree: the member claims the CIDR, and the local Kubernetes routes it via that
+/// member's address. A member therefore cannot hijack a LAN or another member's pods with a claim,
+/// and a machine outside the cluster has no pod routes.
 struct PodRoutes: Sendable {
     private(set) var local: LocalPods
     private var networks: [IPAddress: [IPPrefix]] = [:]
-    /// Machines that were refused as parts of the cluster since their release knows none of this.
+    /// Machines that were denied cluster membership because they do not support pod routes.
     var outdated: Set<NodeID> = []
 
     init(_ local: LocalPods) {
@@ -51,15 +50,15 @@ struct PodRoutes: Sendable {
         Dictionary(grouping: local.routes, by: \.gateway).mapValues { $0.map(\.network) }
     }
 
-    /// What Kubernetes sends to members, whoever has it. A default route there is none of its own.
+    /// All prefixes that Kubernetes routes to members, claimed or not. Excludes default routes.
     var routed: [IPPrefix] {
         local.routes.map(\.network).filter { RouteRules.refusalEverywhere(of: $0) == nil }
     }
 
     /// - Parameters:
-    ///   - claimed: the networks that the member says are its pods'.
-    ///   - addresses: the member's in the mesh.
-    ///   - mesh: the blocks of the mesh's own addresses, which are never pods'.
+    ///   - claimed: the pod CIDRs that the member claims.
+    ///   - addresses: the member's mesh addresses.
+    ///   - mesh: the mesh's own prefixes, which are never pod CIDRs.
     func networks(
         claimed: [IPPrefix], at addresses: [IPAddress], mesh: [IPPrefix]
     ) -> [IPPrefix] {

@@ -1,13 +1,13 @@
 import MeshBase
 
-/// A machine that offers a network, and how well it is reached.
+/// A router that advertises a subnet, and the quality of the path to it.
 package struct RouteCandidate: Hashable, Sendable {
     package let machine: NodeID
-    /// Whether it answers. One in doubt carries where nobody else does.
+    /// Whether the router responds. A suspect router is used only if there is no other.
     package let isSound: Bool
-    /// Whether packets to it pass no other member and no stream.
+    /// Whether the path uses neither a relay nor a stream.
     package let isDirect: Bool
-    /// `nil` before it is known.
+    /// `nil` until it is measured.
     package let roundTrip: Duration?
 
     package init(
@@ -25,7 +25,8 @@ package struct RouteCandidate: Hashable, Sendable {
 
     fileprivate func precedes(_ other: RouteCandidate) -> Bool { order < other.order }
 
-    /// Whether connections are worth breaking for it: by 10 ms and a quarter of the round trip.
+    /// Whether switching is worth breaking connections: a better state or path type, or a round
+    /// trip that is shorter by more than 10 ms and 25%.
     fileprivate func isClearlyBetter(than other: RouteCandidate) -> Bool {
         if isSound != other.isSound { return isSound }
         if isDirect != other.isDirect { return isDirect }
@@ -35,18 +36,19 @@ package struct RouteCandidate: Hashable, Sendable {
     }
 }
 
-/// The one of several machines through which a network is reached.
+/// The router selected as the next hop for a subnet.
 ///
-/// 1. One that answers beats one in doubt, at once.
-/// 2. Another one that is clearly better takes over after ``holdDown``. Masqueraded connections
-///    do not survive that, since each machine translates addresses by itself.
-/// 3. Of equals the present one stays, and the first one is the same for every machine.
+/// 1. A responsive router replaces a suspect one immediately.
+/// 2. A clearly better router takes over after ``holdDown``.
+/// 3. On a tie the current router stays. The initial tie-break is the same on every machine.
+///
+/// Masqueraded connections do not survive a switch, because each router has its own NAT state.
 package struct RouteCarrier: Hashable, Sendable {
     package let machine: NodeID
-    /// Since when another one has been clearly better.
+    /// When another router became clearly better.
     private(set) var isBeatenSince: BootInstant?
 
-    /// Longer than a path takes to become direct, or than a burst of traffic delays answers.
+    /// Longer than a path takes to become direct, or than a traffic burst delays responses.
     package static let holdDown = Duration.seconds(30)
 
     private init(_ machine: NodeID, isBeatenSince: BootInstant? = nil) {
@@ -54,8 +56,8 @@ package struct RouteCarrier: Hashable, Sendable {
         self.isBeatenSince = isBeatenSince
     }
 
-    /// - Parameter current: who carries the network so far.
-    /// - Returns: `nil` without candidates.
+    /// - Parameter current: the subnet's current next hop.
+    /// - Returns: `nil` if there are no candidates.
     package static func choose(
         among candidates: [RouteCandidate], current: RouteCarrier?, at now: BootInstant
     ) -> RouteCarrier? {

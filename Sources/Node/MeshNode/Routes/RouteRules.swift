@@ -1,15 +1,15 @@
 import MeshBase
 import NetAddress
 
-/// Says which networks behind members this machine never takes, whatever it accepts.
+/// Rejects unsafe subnet routes, even if the configuration accepts them.
 package struct RouteRules: Sendable {
-    /// What this machine reaches without the mesh, its default routes aside.
+    /// The networks that this machine reaches without the mesh, except for default routes.
     package var outside: [OutsideNetwork]
-    /// The blocks of the mesh's own addresses.
+    /// The mesh's own prefixes.
     package var mesh: [IPPrefix]
-    /// What Kubernetes sends to members by itself.
+    /// The pod CIDRs that Kubernetes routes to members.
     package var pods: [IPPrefix]
-    /// Where packets to members go now.
+    /// The members' current underlay addresses.
     package var endpoints: [(address: IPAddress, member: NodeID)]
 
     package init(
@@ -33,7 +33,7 @@ package struct RouteRules: Sendable {
             .map { .endpoint($0.address, $0.member) }
     }
 
-    /// What is wrong with a network on any machine.
+    /// Returns why `network` is an invalid subnet route on any machine, or `nil`.
     package static func refusalEverywhere(of network: IPPrefix) -> RouteRefusal? {
         if defaults.contains(where: { network.length <= $0.length && network.contains($0.address) })
         {
@@ -42,10 +42,10 @@ package struct RouteRules: Sendable {
         return special.first { $0.block.overlaps(network) }.map { .special($0.block, $0.name) }
     }
 
-    /// Whoever has one of them has everything: 2000::/3 is all that IPv6 has given out (RFC 4291).
+    /// Prefixes that amount to a default route. 2000::/3 is all IPv6 global unicast (RFC 4291).
     private static let defaults = ["0.0.0.0/0", "2000::/3"].compactMap { IPPrefix($0) }
 
-    /// Of the registries of RFC 6890 what no router forwards.
+    /// The special-purpose blocks of RFC 6890 that routers do not forward.
     private static let special: [(block: IPPrefix, name: String)] = [
         ("0.0.0.0/8", "reserved for the local host"), ("127.0.0.0/8", "loopback"),
         ("169.254.0.0/16", "link-local"), ("224.0.0.0/4", "multicast"), ("240.0.0.0/4", "reserved"),
@@ -54,22 +54,22 @@ package struct RouteRules: Sendable {
     ].compactMap { text, name in IPPrefix(text).map { ($0, name) } }
 }
 
-/// Why a network behind a member is not taken.
+/// The reason why a subnet route is rejected.
 package enum RouteRefusal: Hashable, Sendable {
     case defaultRoute
-    /// A block that no router forwards, and what it is for.
+    /// A block that routers do not forward, and its purpose.
     case special(IPPrefix, String)
     case mesh(IPPrefix)
     case pods(IPPrefix)
     case ownNetwork(OutsideNetwork)
-    /// The tunnel to a member would run through itself.
+    /// The tunnel to a member would be routed through itself.
     case endpoint(IPAddress, NodeID)
     /// More than ``Routes/limit``.
     case tooMany
 
-    /// The reason and the way out, for the middle of a sentence.
+    /// Describes the reason and its fix, as a fragment to embed in a sentence.
     ///
-    /// - Parameter name: what people call a member.
+    /// - Parameter name: returns a member's display name.
     package func text(name: (NodeID) -> String) -> String {
         switch self {
         case .defaultRoute: "it is a default route; use --exit-node to route Internet traffic"

@@ -2,52 +2,52 @@ import DNS
 import MeshBase
 import NetAddress
 
-/// The part of a node that decides which networks behind members this machine reaches, and through
-/// whom.
+/// The node component that selects subnet routes and their next hops.
 ///
-///     what members offer, what this machine accepts                    MachineFacts+Networks
+///     advertised and accepted subnets                           MachineFacts+Networks
 ///          |
-///     what is refused: own networks, the mesh, where members are       RouteRules
+///     reject local networks, the mesh and peer endpoints        RouteRules
 ///          |
-///     which of several machines carries a network                      RouteCarrier
+///     select one of several routers                             RouteCarrier
 ///          |
-///     blocks of the forwarding table, routes of the kernel             Node+Routes
+///     forwarding table prefixes and kernel routes               Node+Routes
 ///
-/// Pods of a cluster on the mesh have routes of Kubernetes' own: PodRoutes, Node+Pods.
-/// Everything else goes through the member that the operator named, if any: ExitChoice, Node+Exit.
+/// Pod traffic follows the routes that Kubernetes installs (`PodRoutes`, Node+Pods). All other
+/// traffic goes through the exit node, if one is configured (`ExitChoice`, Node+Exit).
 struct Routes: Sendable {
-    /// Behind this machine, for the others.
+    /// The subnets that this machine is configured to advertise.
     let offered: [IPPrefix]
-    /// The real LAN of each one that is advertised under another prefix.
+    /// The real LAN of each subnet that is advertised under another prefix.
     private let mapped: [IPPrefix: IPPrefix]
-    /// Networks of pods, which need no choice.
+    /// Pod routes, which need no next-hop selection.
     var pods: PodRoutes
-    /// Those to which this machine has had a route of its own.
+    /// The subnets in `offered` to which this machine has ever had a local route.
     private var attached: Set<IPPrefix> = []
-    /// Networks are taken that lie in one of these blocks.
+    /// A subnet route is accepted if it lies within one of these prefixes.
     let accepted: [IPPrefix]
-    /// What this machine reaches without the mesh.
+    /// The networks that this machine reaches without the mesh.
     private(set) var outside: [OutsideNetwork]
-    /// In which families this machine reaches the Internet without the mesh.
+    /// The address families with Internet access outside the mesh.
     var internet: InternetFamilies
     /// The families in which the host can forward safely.
     var forwardable: InternetFamilies = [.ipv4, .ipv6]
     var exit: ExitChoice
-    /// Who carries which network.
+    /// The next hop of each subnet.
     private(set) var carriers: [IPPrefix: RouteCarrier] = [:]
-    /// The same by carrier.
+    /// The inverse of `carriers`.
     private var networks: [NodeID: [IPPrefix]] = [:]
-    /// The carried networks that others offer as well: their hosts may send through any of them.
+    /// The subnets for which each member is a standby router. Their hosts may send through any
+    /// router.
     private(set) var standbys: [NodeID: [IPPrefix]] = [:]
     private(set) var refusals: [IPPrefix: RouteRefusal] = [:]
-    /// Who resolves names on the networks that members carry.
+    /// The DNS servers for the routed subnets.
     private(set) var resolvers: [ResolverRoute] = []
-    /// When to look at the machines that carry again; `nil` while nothing is taken.
+    /// When to reevaluate the next hops; `nil` while no route is accepted.
     private(set) var deadline: BootInstant?
 
-    /// Each is a route of the kernel, and the longest lists of sites have hundreds.
+    /// Each subnet is a kernel route, and the largest deployments have hundreds of sites.
     static let limit = 1_024
-    /// With what it takes to notice a loss, packets take another way within five seconds.
+    /// Together with failure detection, this keeps failover under five seconds.
     private static let interval = Duration.seconds(1)
 
     init(_ configuration: NodeConfiguration) {
@@ -61,8 +61,8 @@ struct Routes: Sendable {
         attached = Set(offered.filter(reaches))
     }
 
-    /// What this machine offers now. A network that it was attached to and is no more is left to others;
-    /// where it never was, its default route may lead there.
+    /// The subnets that this machine can currently serve. A subnet that was attached and no longer
+    /// is gets left to other routers. One that never was may be reachable by the default route.
     var served: [IPPrefix] { offered.filter { reaches($0) || !attached.contains($0) } }
 
     /// What peers may route through this machine.
@@ -74,32 +74,32 @@ struct Routes: Sendable {
         outside.contains { $0.isLinked && $0.block.overlaps(mapped[network] ?? network) }
     }
 
-    /// What a member carries.
+    /// Returns the subnets routed via a member.
     func networks(through member: NodeID) -> [IPPrefix] { networks[member] ?? [] }
 
-    /// Whether a network that somebody offers is wanted here.
+    /// Whether this machine accepts a route to `network`.
     func accepts(_ network: IPPrefix) -> Bool {
         accepted.cover(network) && !offered.contains(network)
     }
 
-    /// Has the next step look at everything anew.
+    /// Schedules an immediate reevaluation.
     mutating func reconsider(at now: BootInstant) {
         if !accepted.isEmpty { deadline = now }
         exit.reconsider(at: now)
     }
 
-    /// The machine's own networks changed.
+    /// Handles a change of this machine's local networks.
     mutating func outsideNetworksChanged(_ networks: [OutsideNetwork], at now: BootInstant) {
         outside = networks
         attached.formUnion(offered.filter(reaches))
         reconsider(at: now)
     }
 
-    /// Decides who carries what.
+    /// Selects the next hop of each subnet.
     ///
     /// - Parameters:
-    ///   - offers: accepted networks, with the machines that are there to carry them.
-    ///   - name: what people call a member.
+    ///   - offers: the accepted subnets with their present routers.
+    ///   - name: returns a member's display name.
     mutating func update(
         _ offers: [IPPrefix: [RouteCandidate]], _ rules: RouteRules, name: (NodeID) -> String,
         _ context: inout StepContext
@@ -137,7 +137,7 @@ struct Routes: Sendable {
         context.act(.forwardingChanged)
     }
 
-    /// Has the name server ask others for names on the networks that members carry.
+    /// Updates the DNS forwarding rules for the routed subnets.
     mutating func updateResolvers(_ found: [ResolverRoute], _ context: inout StepContext) {
         guard found != resolvers else { return }
         for route in found where !resolvers.contains(route) {

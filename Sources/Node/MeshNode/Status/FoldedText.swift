@@ -1,10 +1,10 @@
 extension String {
-    /// Breaks the text at spaces. Commands, which stand between backticks, stay whole so that they can be
-    /// pasted, and so do longer words.
+    /// Wraps the text at spaces. Never breaks long words or commands in backticks, so that commands
+    /// can be pasted.
     ///
     /// - Parameters:
-    ///   - width: in characters; only what cannot be broken is longer.
-    ///   - indent: how many spaces stand before every line but the first.
+    ///   - width: in characters. Only unbreakable text exceeds it.
+    ///   - indent: the number of spaces before every line but the first.
     package func folded(to width: Int, indent: Int) -> [String] {
         var lines: [String] = []
         var current = String(prefix { $0 == " " })

@@ -2,11 +2,11 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// The founding in words for a person at a site: how things stand, and who may do what next.
+/// A human-readable explanation of the bootstrap status and the next steps.
 package struct FoundingExplanation: Hashable, Sendable {
-    /// What is known, the most important first.
+    /// The current status, most important first.
     package var facts: [String]
-    /// What a person can do now, in order; empty when everything goes its way.
+    /// The operator's next steps, in order. Empty if no action is needed.
     package var next: [String]
 }
 
@@ -72,7 +72,7 @@ extension NodeStatus {
                         + "abandoned."
                     : "This is attempt \(founding.generation); an operator reset the bootstrap.")
         }
-        // What was founded once is not what works now.
+        // Once the cluster exists, the bootstrap status does not reflect its health.
         if !founding.reason.isEmpty, founding.phase != .ready {
             text.facts.append("Status: \(founding.reason).")
         }
@@ -127,7 +127,7 @@ extension NodeStatus {
         let here = 1 + peers.count { $0.state == .alive }
         let unseen = policy.voterLimit - max(founding.voters.count, founding.present, here)
         let missing = founding.quorum - founding.present
-        // A machine that is to decide alone begins to vote when it is told to found.
+        // A sole voter starts voting only on `cluster init`.
         let waitsForOrder = founding.owner == nil && !policy.foundsFromTokenAlone
         if missing > 0, !(waitsForOrder && founding.quorum == 1) {
             text.next.append("The election needs \(missing) more machines.")
@@ -164,7 +164,7 @@ extension NodeStatus {
     }
 
     private func explainTakeover(_ policy: GenesisPolicy, into text: inout FoundingExplanation) {
-        // The founder may just be booting, and both ways out discard its data.
+        // The founder may just be rebooting, and both remedies discard its data.
         guard let owner = founding.owner, owner != id, let silence = founding.ownerSilence,
             silence > .seconds(180)
         else { return }

@@ -1,6 +1,6 @@
 import MeshBase
 
-/// What is wrong with this node's membership, in words for a person.
+/// Human-readable warnings about this node's membership.
 extension Node {
     package var warnings: [String] {
         var result: [String] = []
@@ -25,7 +25,7 @@ extension Node {
         return result
     }
 
-    /// Of machines with one name the mesh tells all but one apart by names that nobody chose.
+    /// Warns about a duplicate hostname, for which all but one machine get a generated name.
     private var nameWarning: String? {
         let wanted = configuration.hostname.lowercased()
         let others = members.filter {
@@ -33,7 +33,7 @@ extension Node {
         }.keys.sorted()
         guard !others.isEmpty else { return nil }
         let names = hostnames
-        // Who keeps the name has nothing to do.
+        // The machine that keeps the name needs no action.
         let renamed = ([id] + others).compactMap { names[$0] }.filter { $0.lowercased() != wanted }
         return
             "\(others.count + 1) nodes use the hostname \(configuration.hostname), so the mesh "

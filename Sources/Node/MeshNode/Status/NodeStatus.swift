@@ -8,44 +8,44 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
-/// One moment of a node, for people and programs. It holds no secret.
+/// A snapshot of a node's state. It contains no secrets.
 package struct NodeStatus: Sendable {
     package var id: NodeID
     package var hostname: String
     package var ipv4: IPAddress?
     package var ipv6: IPAddress
     package var port: UInt16
-    /// Sorted by node id.
+    /// Sorted by node ID.
     package var peers: [MemberStatus]
     package var founding: FoundingView
     package var cluster: ClusterView
     package var policy: GenesisPolicy?
-    /// Who decides about leases; empty before a cluster is ready.
+    /// The lease voters; empty until a cluster is ready.
     package var leaseVoters: [NodeID]
     package var leaseEpoch: UInt32
     package var meshID: [UInt8]
     package var names: [NodeID: String]
     package var drops: [String: UInt64]
-    /// Bytes of datagrams since the start, by what they say; packets of the device do not count.
+    /// Control traffic sent since startup, in bytes by message type. Excludes tunneled packets.
     package var sentBytes: [String: UInt64]
-    /// How the NAT before this node behaves, and where others see the node.
+    /// The behavior of the NAT in front of this node. `observed` has its public addresses.
     package var natBehaviour: NATBehaviour
     package var observed: [SocketAddress]
-    /// Where the gateway listens for this node, and how it was asked; `nil` without such a port.
+    /// The gateway's port mapping, if any. `mappedBy` is the protocol that created it.
     package var mapped: SocketAddress?
     package var mappedBy: PortMappingMethod?
-    /// What is wrong with this node's membership.
+    /// Warnings about this node's membership.
     package var warnings: [String]
     package var dht: DHTSummary
-    /// Networks behind machines, sorted.
+    /// Subnet routes, sorted.
     package var routes: [RouteStatus]
-    /// Devices that are no members, by name.
+    /// Guests, sorted by name.
     package var guests: [GuestStatus]
-    /// Networks of pods, sorted.
+    /// Pod CIDRs, sorted.
     package var pods: [PodStatus]
-    /// The exit node in use; `nil` where none is named.
+    /// The exit node in use; `nil` if none is configured.
     package var exit: ExitStatus?
-    /// What others may reach through this machine; `nil` where it is no exit node.
+    /// The families that this machine forwards as an exit node; `nil` if it is not one.
     package var offeredExit: InternetFamilies?
 }
 
@@ -57,15 +57,15 @@ package struct MemberStatus: Sendable {
     package var state: MemberState
     package var endpoint: SocketAddress?
     package var roundTrip: Duration?
-    /// Since the newest completed handshake.
+    /// The time since the last completed handshake.
     package var sinceHandshake: Duration?
     package var receivedBytes: UInt64
     package var sentBytes: UInt64
     package var suite: PacketSuite?
     package var isVoter: Bool
-    /// Its datagrams leave one by one, since joined ones did not arrive.
+    /// Whether UDP GSO is disabled for this member because segmented sends did not arrive.
     package var refusesJoined: Bool
-    /// What others may reach through it; `nil` where it is no exit node.
+    /// The families that the member forwards as an exit node; `nil` if it is not one.
     package var offeredExit: InternetFamilies?
     package var path: PathReport?
 }
@@ -108,7 +108,7 @@ extension Node {
             offeredExit: records.facts.offeredExit)
     }
 
-    /// Finds a member by node id, an unambiguous beginning of one, hostname or overlay address.
+    /// Finds a member by node ID, unique ID prefix, hostname or overlay address.
     package func member(named text: String) -> NodeID? {
         let lowered = text.lowercased()
         let names = hostnames
@@ -133,8 +133,7 @@ extension Node {
         return records.ledger.allEntries.filter { !$0.isTombstone }.sorted { $0.id < $1.id }
     }
 
-    /// Whether an entry still counts, by its bucket's lifetime and what this node believes of the
-    /// owner.
+    /// Whether an entry is still valid, given its bucket's lifetime and its owner's liveness.
     package func counts(_ entry: LedgerEntry, at now: BootInstant) -> Bool {
         guard let lifetime = BucketPolicy.of(entry.bucket).lifetime,
             let member = members[entry.owner], member.state != .alive, member.state != .suspect
@@ -142,12 +141,12 @@ extension Node {
         return now - member.lastPresent <= lifetime
     }
 
-    /// Every entry that the disk must hold, tombstones included.
+    /// All entries to persist, including tombstones.
     package var durableLedgerEntries: some Sequence<[UInt8]> { records.ledger.encodedEntries }
 
     /// Equal on two nodes whose ledgers are equal.
     package var ledgerDigest: Bytes32 { records.ledger.digest }
 
-    /// How the founding stands.
+    /// The bootstrap status.
     package var foundingView: FoundingView { cluster.founding.view }
 }

@@ -2,23 +2,23 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// What a person reads while a node starts: each step once, when it is reached, and what is waited
-/// for when none was reached for a while.
+/// Reports startup progress: each step once when it is reached, and what the node is waiting for if
+/// it stalls.
 package struct StartupProgress: Sendable {
     /// In the order in which a machine usually reaches them.
     package enum Step: Hashable, Sendable, CaseIterable {
         case address
-        /// Another machine of the mesh answers.
+        /// A peer responds.
         case member
         case founder
-        /// This machine has its part in the datastore.
+        /// This machine is a server or an agent of the datastore.
         case datastore
         case ready
     }
 
-    /// What the next step needs.
+    /// What the node is waiting for.
     package enum Wait: Hashable, Sendable {
-        /// Nobody answers; of so many it is known that they exist.
+        /// No peer responds. `known` is the number of known members.
         case members(known: Int)
         case cluster(ClusterView.Phase, [ClusterFinding.Issue])
     }
@@ -44,12 +44,12 @@ package struct StartupProgress: Sendable {
     /// A terminal's 80 columns without the log's `notice: `.
     package static let width = 72
 
-    /// Longer silence looks like a program that hangs.
+    /// After a longer time without output, the process appears to hang.
     package static let silenceLimit = Duration.seconds(15)
-    /// Before the same wait is told again; it doubles each time, up to ``longestPause``.
+    /// The delay before a wait is reported again. It doubles each time, up to ``longestPause``.
     package static let firstPause = Duration.seconds(300)
     package static let longestPause = Duration.seconds(21_600)
-    /// Waits that are remembered as told. More of them in one start are news again.
+    /// The number of distinct waits to remember. Beyond that, the history is reset.
     private static let waitLimit = 16
 
     private let wantsCluster: Bool
@@ -57,10 +57,10 @@ package struct StartupProgress: Sendable {
     private var reached: Set<Step> = []
     private var lastReport: BootInstant
     private var told: [Wait: (nextAt: BootInstant, pause: Duration)] = [:]
-    /// When ``observe(_:at:)`` wants to be called next.
+    /// When to call ``observe(_:at:)`` next.
     package private(set) var nextLook: BootInstant
 
-    /// - Parameter wantsCluster: whether this machine is to have a part in a datastore.
+    /// - Parameter wantsCluster: whether this machine is configured to run a datastore.
     package init(wantsCluster: Bool, at now: BootInstant) {
         self.wantsCluster = wantsCluster
         began = now
@@ -68,15 +68,15 @@ package struct StartupProgress: Sendable {
         nextLook = now
     }
 
-    /// Everything that the node was started for is there.
+    /// Whether startup is complete.
     package var isDone: Bool { reached.contains(.ready) }
 
-    /// Compares the node with what was told.
+    /// Compares the node's status with what was already reported.
     ///
-    /// - Parameter status: with the cluster's findings.
-    /// - Returns: what is new, in the order in which to tell it.
+    /// - Parameter status: must include the cluster's findings.
+    /// - Returns: the new reports, in display order.
     package mutating func observe(_ status: NodeStatus, at now: BootInstant) -> [Report] {
-        // What happens at once is shown at once; a node that waits for hours is not busy with it.
+        // Poll quickly at first, and back off for a node that waits a long time.
         nextLook = now + max(.milliseconds(250), min((now - began) / 20, .seconds(5)))
         var reports: [Report] = []
         for step in Step.allCases where !reached.contains(step) {
@@ -95,7 +95,7 @@ package struct StartupProgress: Sendable {
 
     // MARK: - Steps
 
-    /// What to say of a step, or `nil` while it is not reached.
+    /// Returns the message for a step, or `nil` if it is not reached yet.
     private func line(for step: Step, _ status: NodeStatus, after elapsed: Duration) -> String? {
         let time = StartupProgress.words(elapsed)
         switch step {
@@ -130,7 +130,7 @@ package struct StartupProgress: Sendable {
         }
     }
 
-    /// ` after 4 s`; nothing for what took no time.
+    /// Returns a suffix such as ` after 4 s`, or an empty string for less than a second.
     private static func words(_ elapsed: Duration) -> String {
         let seconds = Int(elapsed.inSeconds)
         if seconds == 0 { return "" }
@@ -139,7 +139,7 @@ package struct StartupProgress: Sendable {
 
     // MARK: - Waits
 
-    /// What is waited for, unless it was told not long ago.
+    /// Reports the current wait, unless it was reported recently.
     private mutating func remind(_ status: NodeStatus, at now: BootInstant) -> Report? {
         let wait = wait(status)
         let former = told[wait]
@@ -186,7 +186,7 @@ package struct StartupProgress: Sendable {
 extension NodeStatus {
     fileprivate var answeringPeers: [MemberStatus] { peers.filter { $0.state == .alive } }
 
-    /// Whether nothing can be founded or joined here without another machine.
+    /// Whether this node needs another machine to bootstrap or join a cluster.
     fileprivate var needsOthers: Bool {
         if founding.isOwner { return false }
         if case .designated(let founder) = policy?.mode { return founder != id }
@@ -195,7 +195,7 @@ extension NodeStatus {
 }
 
 extension MemberStatus {
-    /// Its name comes a moment after its first answer.
+    /// A member's hostname arrives shortly after its first response.
     fileprivate var isIntroduced: Bool {
         hostname != nil || (sinceHandshake ?? .zero) > .seconds(3)
     }

@@ -2,9 +2,10 @@ import Membership
 import MeshBase
 import PathDiscovery
 
-/// Who is a member of the token's mesh.
+/// Verifies membership in the token's mesh.
 extension NetworkToken {
-    /// Checks encoded certificates: `nil` for one that does not chain to the root, or is revoked.
+    /// Returns a verifier for encoded certificates. It returns `nil` for one that does not chain to
+    /// the admin key or is revoked.
     func certificateVerifier(
         _ revoked: RevocationList = RevocationList()
     ) -> @Sendable ([UInt8]) -> MembershipCertificate? {
@@ -17,7 +18,7 @@ extension NetworkToken {
         }
     }
 
-    /// The same for first contact.
+    /// Returns the same verifier in the form that first contact uses.
     func credentialVerifier(
         _ revoked: RevocationList = RevocationList()
     ) -> @Sendable ([UInt8]) -> PeerCredential? {

@@ -3,27 +3,27 @@ import Cryptography
 import Membership
 import MeshBase
 
-/// Tokens that name one machine: it founds the cluster, and everybody else joins. One vote decides,
-/// so no partition and no number of machines can make a second cluster.
+/// Tokens with a designated founder, which all other machines join. Only one vote counts, so no
+/// partition or number of machines can create a second cluster.
 extension NetworkToken {
-    /// Servers of the datastore where nobody said how many.
+    /// The default number of datastore servers.
     package static let usualServers = 3
 
-    /// Makes a new mesh that `founder` founds.
+    /// Creates a mesh whose cluster `founder` bootstraps.
     ///
-    /// - Parameter random: a generator that reads the kernel's.
+    /// - Parameter random: a generator backed by the kernel's random source.
     package static func make(
         _ request: TokenRequest, founder: NodeID, random: inout some RandomNumberGenerator
     ) throws(TokenProblem) -> (token: NetworkToken, rootKey: SigningKey) {
         var request = request
         request.policy = GenesisPolicy(mode: .designated(founder), voterLimit: 1)
         let made = try make(request, random: &random)
-        // No key in the token makes a voter; the root's word for the founder does.
+        // No key in the token can issue a voter certificate. Only the founder gets a grant.
         let token = try made.token.grown().granting(voter: founder, rootKey: made.rootKey)
         return (token, made.rootKey)
     }
 
-    /// The machine on which the token was made, if it founds alone.
+    /// The machine that created the token, if it is the only voter.
     package var soleFounder: NodeID? {
         guard case .designated(let node) = policy?.mode, policy?.voterLimit == 1, !grantsVoters,
             voterGrants.contains(where: { $0.issuer == node })

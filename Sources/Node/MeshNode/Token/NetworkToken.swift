@@ -4,62 +4,63 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// The one string that every machine of a mesh is given.
+/// The secret string that defines a mesh and lets a machine join it.
 ///
 ///     evpn1 + base64url( layout | first 4 bytes of SHA-256(layout) )
 ///
-/// The layout is in docs/development/protocols/token.md. The text is a secret; ``description`` is not.
+/// The layout is in docs/development/protocols/token.md. The text is a secret; ``description`` is
+/// not.
 package struct NetworkToken: Sendable {
-    /// 16 bytes that name the mesh.
+    /// 16 bytes that identify the mesh.
     package var meshID: [UInt8]
-    /// The Ed25519 key that signs issuers and the policy.
+    /// The public admin key (Ed25519), which signs issuers and the policy.
     package var root: NodeID
-    /// Lets machines recognise each other before any tunnel.
+    /// Lets machines recognize each other before they have a tunnel.
     package var discoverySecret: SecretBytes
-    /// Goes into every tunnel's pre-shared key.
+    /// An input to every tunnel's pre-shared key.
     package var admissionSecret: SecretBytes
     package var epoch: UInt32
     /// The mesh's name: the first label of its DNS zone.
     package var name: String
-    /// The overlay's IPv4 block.
+    /// The mesh's IPv4 address range.
     package var ipv4Plan: IPPrefix
-    /// Bytes; the same on every machine and for the life of the mesh.
+    /// In bytes. It is the same on every machine and never changes.
     package var mtu: UInt16
     package var dht: DHTMode
-    /// `host:port`, where members may be found.
+    /// Initial peer addresses, as `host:port`.
     package var peerHints: [String]
-    /// Delegated issuers with their private keys, strongest first.
+    /// Delegated issuers with their private keys, most privileged first.
     package var issuers: [TokenIssuer]
-    /// The mesh root's word for single machines that they may vote: mode `voters`.
+    /// Admin-signed grants that let individual machines vote, as in `voters` mode.
     package var voterGrants: [IssuerDelegation] = []
-    /// The signed founding policy; absent means that founding is refused.
+    /// The signed bootstrap policy. Without one, no cluster is bootstrapped.
     package var policy: GenesisPolicy?
     var policySignature: Signature?
-    /// What a later release put behind; `token grow` passes it on.
+    /// Trailing fields from a later release, which `token grow` preserves.
     private var unknownFields: [UInt8] = []
-    /// Derived from a token of edgevpn just now; the text does not tell.
+    /// Whether this value was derived from an edgevpn token. Not stored in the text.
     package internal(set) var isDerived = false
 
     package static let prefix = "evpn1"
     package static let defaultMTU: UInt16 = 1_420
     /// Version 2 has voter grants; a token without any is written as version 1.
     static let layoutVersion: UInt8 = 2
-    /// As many voters as a policy can have.
+    /// The maximum number of voters in a policy.
     static let voterGrantLimit = GenesisPolicy.voterLimitMaximum
     static let checksumCount = 4
-    /// Far more than any token needs: bounds what a parser looks at.
+    /// Bounds the parser's input. Far more than any token needs.
     static let textLimit = 16_384
     static let hintLimit = 16
 }
 
-/// Whether and where the node looks for members with the DHT.
+/// Which DHT, if any, the node uses to discover members.
 package enum DHTMode: UInt8, Sendable, CaseIterable {
     case off = 0
     case `private` = 1
     case `public` = 2
 }
 
-/// An issuer of membership certificates whose private key travels in the token.
+/// An issuer of membership certificates whose private key is in the token.
 package struct TokenIssuer: Sendable {
     package var delegation: IssuerDelegation
     package var key: SigningKey
@@ -70,7 +71,7 @@ package struct TokenIssuer: Sendable {
     }
 }
 
-/// What `token new` is asked for.
+/// The options of `token new`.
 package struct TokenRequest: Sendable {
     package var name = "mesh"
     package var ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 16)
@@ -82,7 +83,7 @@ package struct TokenRequest: Sendable {
     package init() {}
 }
 
-/// Why a text is not a token that this program can use.
+/// The reason why a token is invalid.
 package enum TokenProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case notAToken
     case garbled
@@ -103,18 +104,18 @@ package enum TokenProblem: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 extension NetworkToken: CustomStringConvertible {
-    /// The mesh id and the name; no secret.
+    /// The mesh ID and name, without any secret.
     package var description: String { "mesh \(name) (\(meshID.hex))" }
 }
 
-// MARK: - Making
+// MARK: - Creation
 
 extension NetworkToken {
-    /// Makes a new mesh.
+    /// Creates a new mesh.
     ///
-    /// - Parameter random: a generator that reads the kernel's; secrets come from nowhere else.
-    /// - Returns: the token, and the root key that is in no token. Whoever does not keep it cannot
-    ///   reset the founding or withdraw an issuer later.
+    /// - Parameter random: a generator backed by the kernel, the only source of the secrets.
+    /// - Returns: the token, and the admin key, which is not in the token. Without that key you
+    ///   cannot reset the bootstrap or revoke an issuer.
     package static func make(
         _ request: TokenRequest, random: inout some RandomNumberGenerator
     ) throws(TokenProblem) -> (token: NetworkToken, rootKey: SigningKey) {
@@ -131,7 +132,7 @@ extension NetworkToken {
         }
         let rootKey = SigningKey(seed: secret())
         let meshID = (0..<16).map { _ in UInt8.random(in: .min ... .max, using: &random) }
-        // In mode `voters` no key in the token can name a voter.
+        // In `voters` mode, no key in the token can issue a voter certificate.
         let isOpen = request.policy?.mode != .voters
         let granted: [MembershipRoles] = (isOpen ? [[.member, .voter]] : []) + [.member]
         let issuers = granted.map { roles in
@@ -151,7 +152,7 @@ extension NetworkToken {
         return (token, rootKey)
     }
 
-    /// The token for machines that come later: they may join and never vote.
+    /// Returns the token for additional machines, which may join but never vote.
     package func grown() -> NetworkToken {
         var token = self
         token.issuers = issuers.filter { !$0.delegation.roles.contains(.voter) }
@@ -159,9 +160,9 @@ extension NetworkToken {
         return token
     }
 
-    /// The token with the mesh root's word that `node` may vote.
+    /// Returns the token with an admin-signed grant that lets `node` vote.
     ///
-    /// - Throws: `badField` when the root key is another mesh's or the token is full.
+    /// - Throws: `badSignature` if the key is another mesh's, or `badField` if the token is full.
     package func granting(voter node: NodeID, rootKey: SigningKey) throws(TokenProblem)
         -> NetworkToken
     {
@@ -181,8 +182,8 @@ extension NetworkToken {
         issuers.contains { $0.delegation.roles.contains(.voter) }
     }
 
-    /// Who certifies the machine with this key for `roles`: itself, where the mesh root names it,
-    /// else an issuer of the token.
+    /// Returns the issuer that certifies this key's machine for `roles`: one of the token's, or
+    /// else the machine itself if it has a grant.
     package func issuer(for roles: MembershipRoles, of key: SigningKey) -> TokenIssuer? {
         if let open = issuer(for: roles) { return open }
         let grant = voterGrants.first { $0.issuer == key.publicKey }
@@ -190,7 +191,7 @@ extension NetworkToken {
         return TokenIssuer(delegation: grant, key: key)
     }
 
-    /// The weakest issuer that can grant `roles`, so that a member never carries more than it asked.
+    /// Returns the least privileged issuer that can grant `roles`.
     package func issuer(for roles: MembershipRoles) -> TokenIssuer? {
         issuers.last { $0.delegation.roles.isSuperset(of: roles) }
     }
@@ -207,7 +208,8 @@ extension NetworkToken {
             }
     }
 
-    /// An IPv4 block of 8 to 28 bits: room for machines, and no claim on the whole address space.
+    /// Whether `plan` is a unicast IPv4 prefix from /8 to /28: large enough for a mesh, but not
+    /// most of the address space.
     package static func isValidPlan(_ plan: IPPrefix) -> Bool {
         plan.address.isIPv4 && (8...28).contains(plan.length) && !plan.address.isMulticast
             && !plan.address.isLoopback && !plan.address.isLinkLocal
@@ -254,10 +256,9 @@ extension NetworkToken {
         return Self.prefix + (writer.bytes + checksum).base64URL
     }
 
-    /// Parses a token and checks every signature in it against the root key that it names.
+    /// Parses a token and verifies all its signatures against the admin public key in it.
     ///
-    /// - Parameter text: the token as people save and paste it: in quotation marks, cut into lines, or behind
-    ///   `EDGEVPN_TOKEN=`.
+    /// - Parameter text: the token, which may be quoted, wrapped or prefixed with `EDGEVPN_TOKEN=`.
     package init(parsing text: String) throws(TokenProblem) {
         guard let digits = Self.digits(in: text) else { throw .notAToken }
         guard digits.utf8.count <= Self.textLimit, var bytes = [UInt8](base64URL: digits),
@@ -281,7 +282,8 @@ extension NetworkToken {
         try verify()
     }
 
-    /// What stands behind the prefix; `nil` where there is none, or more than a name before it.
+    /// Returns the text after the prefix, or `nil` if the prefix is missing or follows anything but
+    /// a variable name.
     private static func digits(in text: String) -> Substring? {
         let lines = String(decoding: savedText(text.utf8.prefix(4 * textLimit)), as: UTF8.self)
             .split(separator: "\n").filter { !$0.hasPrefix("#") }

@@ -1,17 +1,17 @@
 import Cryptography
 import MeshBase
 
-/// A token of edgevpn or Kairos, taken as the seed of a mesh of this program.
+/// Derives a mesh from an edgevpn or Kairos token.
 ///
-/// Such a token is the base64 text of a YAML file with two one-time-password keys and three names.
-/// Every machine that has it derives the same mesh: the same keys, also the root's. So nobody has an
-/// admin key, and everybody could have it. Nothing of edgevpn's wire is understood.
+/// Such a token is a base64-encoded YAML file with two one-time-password keys and three names.
+/// Every machine derives the same keys from it, including the admin key. No admin key file exists,
+/// but any token holder could compute it. The edgevpn wire protocol is not supported.
 package enum PredecessorToken {
-    /// What `token new` makes of it; two machines with other requests are in one mesh, and votes
-    /// under another policy are refused as ever.
+    /// Derives a token as `token new` would create it. Machines with different requests are still
+    /// in one mesh, but reject votes cast under a different policy.
     ///
-    /// - Parameter network: sets meshes with one token apart, as Kairos' `network_id` does with clusters.
-    /// - Returns: `nil` for a text that is no such token.
+    /// - Parameter network: separates meshes that share a token, like Kairos' `network_id`.
+    /// - Returns: `nil` if `text` is not an edgevpn token.
     package static func token(
         from text: String, network: String = "", request: TokenRequest = TokenRequest()
     ) throws(TokenProblem) -> NetworkToken? {
@@ -29,9 +29,9 @@ package enum PredecessorToken {
         return token
     }
 
-    /// A new token's file, as `edgevpn -g` prints it, with keys from `random`.
+    /// Generates a token file in the format of `edgevpn -g`, with keys from `random`.
     ///
-    /// - Parameter interval: seconds after which edgevpn's own machines change their meeting place.
+    /// - Parameter interval: seconds after which edgevpn nodes rotate their rendezvous point.
     package static func newFile(
         interval: Int = 360, random: inout some RandomNumberGenerator
     ) -> String {
@@ -47,10 +47,10 @@ package enum PredecessorToken {
         return text + "max_message_size: 20971520\n"
     }
 
-    /// 43 letters and digits in every token; a shorter key is no secret.
+    /// The minimum key length. Real tokens use 43 characters, and short keys are guessable.
     private static let keyLength = 32
 
-    /// The hash of the YAML file, when it is one and holds both keys.
+    /// Returns the hash of the YAML file, or `nil` unless it is valid and has both keys.
     private static func seed(of text: String) -> [UInt8]? {
         let digits = String(decoding: savedText(text.utf8), as: UTF8.self)
             .filter { !$0.isWhitespace && $0 != "\"" && $0 != "'" }
@@ -72,15 +72,15 @@ package enum PredecessorToken {
         return sha256(Array(canonical(yaml).utf8)).bytes
     }
 
-    /// What edgevpn's own file has, in its order.
+    /// The keys of edgevpn's file, in its order.
     private static let layout = [
         "otp", "otp.dht", "otp.dht.interval", "otp.dht.key", "otp.dht.length", "otp.crypto",
         "otp.crypto.interval", "otp.crypto.key", "otp.crypto.length", "room", "rendezvous", "mdns",
         "max_message_size",
     ]
 
-    /// The file as edgevpn writes it, since the same settings are the same network there, however they were
-    /// saved. One with other settings stays as it is, but for its last line feed.
+    /// Normalizes the file to edgevpn's own formatting, because edgevpn treats equal settings as
+    /// one network. A file with unknown settings is unchanged except for its final newline.
     private static func canonical(_ yaml: String) -> String {
         var rest = yaml[...]
         while rest.last == "\n" { rest.removeLast() }
@@ -97,7 +97,8 @@ package enum PredecessorToken {
         return values.isEmpty ? result : rest + "\n"
     }
 
-    /// Every setting by the names that lead to it, and the sections with nothing; `nil` for other YAML.
+    /// Returns each setting by dotted path, with empty values for sections, or `nil` for other
+    /// YAML.
     private static func values(of yaml: String) -> [String: String]? {
         var result: [String: String] = [:]
         var sections: [(indent: Int, name: String)] = []

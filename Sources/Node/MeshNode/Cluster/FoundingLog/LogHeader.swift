@@ -3,7 +3,7 @@ import Consensus
 import Cryptography
 import MeshBase
 
-/// With what a node began: the first lines of its founding log.
+/// The first lines of a bootstrap log, which record the node's initial state.
 ///
 ///     founding-log 1
 ///     founding NODE MESH POLICY ROOT VOTER DURABLE MAY-FOUND HAS-DATA AMNESIAC [MAY-BECOME-VOTER]
@@ -13,9 +13,9 @@ package struct LogHeader {
     package var founding: FoundingConfiguration
     package var cluster: ClusterConfiguration
     package var start: BootInstant
-    /// What the node wrote in an earlier life.
+    /// The bootstrap record that a previous run persisted.
     package var record: [UInt8]?
-    /// Only for people.
+    /// Wall-clock seconds, for display only.
     package var wall: Int64
 
     package static let title = "founding-log 1"
@@ -40,8 +40,8 @@ package struct LogHeader {
 
 extension LogHeader {
     /// - Parameters:
-    ///   - lines: the three lines behind the title.
-    ///   - datastores: that the node may have known.
+    ///   - lines: the three lines after the title.
+    ///   - datastores: the datastore kinds that the header may refer to.
     package init(
         _ lines: some Sequence<Substring>, datastores: [DatastoreKind]
     ) throws(LogProblem) {

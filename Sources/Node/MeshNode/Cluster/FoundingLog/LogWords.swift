@@ -2,13 +2,13 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// A line of a founding log that is not one.
+/// A malformed line in a bootstrap log.
 package struct LogProblem: Error, Hashable, Sendable {
     package init() {}
 }
 
-/// The words of one line: numbers, flags (0 or 1), bytes (`x` and hexadecimal digits), text
-/// (in quotes, everything but printable ASCII as `%` and two digits), and `-` for what is absent.
+/// Parses the fields of one log line: numbers, flags (0 or 1), bytes (`x` and hex digits), text
+/// (quoted and percent-encoded except for printable ASCII), and `-` for an absent value.
 package struct LogWords {
     private var words: ArraySlice<Substring>
 
@@ -46,15 +46,15 @@ package struct LogWords {
         return bytes
     }
 
-    /// A flag at the end of a line that may lack it.
+    /// Reads an optional trailing flag.
     mutating func lastFlag() throws(LogProblem) -> Bool { words.isEmpty ? false : try flag() }
 
-    /// Bytes at the end of a line that may lack them.
+    /// Reads optional trailing bytes.
     mutating func lastBytes() throws(LogProblem) -> [UInt8] {
         words.isEmpty ? [] : try bytes()
     }
 
-    /// `nil` for the word `-`.
+    /// Returns `nil` for the field `-`.
     mutating func optional<Value>(
         _ read: (inout LogWords) throws(LogProblem) -> Value
     ) throws(LogProblem) -> Value? {
@@ -132,7 +132,7 @@ package struct LogWords {
 
 // MARK: - Writing
 
-/// Text as one word.
+/// Encodes text as one field.
 func quoted(_ text: String) -> String {
     var word: [UInt8] = [UInt8(ascii: "\"")]
     for byte in text.utf8 {
@@ -147,17 +147,17 @@ func quoted(_ text: String) -> String {
 
 func word(_ bytes: some Collection<UInt8>) -> String { "x" + bytes.hex }
 func word(_ bytes: Bytes32) -> String { word(bytes.bytes) }
-/// A further word for certified facts, if there are any.
+/// Encodes certified facts as an extra field, if there are any.
 func factsWord(_ facts: [UInt8]) -> String { facts.isEmpty ? "" : " " + word(facts) }
 func word(_ flag: Bool) -> String { flag ? "1" : "0" }
 func word(_ address: IPAddress?) -> String { address.map { "\($0)" } ?? "-" }
 
-/// A count and the words of each.
+/// Encodes a count followed by the fields of each element.
 func words<Value>(_ list: [Value], _ write: (Value) -> String) -> String {
     ([String(list.count)] + list.map(write)).joined(separator: " ")
 }
 
-/// Stands for bytes that are compared and not fed: their count and a hash of them.
+/// Returns the length and hash of bytes that a replay only compares and never uses as input.
 func digest(_ bytes: [UInt8]) -> String {
     var fingerprint = Fingerprint()
     fingerprint.mix(bytes)

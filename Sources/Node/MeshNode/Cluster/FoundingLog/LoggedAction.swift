@@ -2,8 +2,7 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// What the cores wanted, as lines of a founding log: enough to see whether a replay wants the
-/// same, and without what only one machine may see.
+/// Formats actions for the bootstrap log, with enough detail to compare a replay but no secrets.
 extension FoundingAction {
     package var logText: String {
         switch self {
@@ -71,7 +70,7 @@ extension HostIdentity {
 }
 
 extension GrantDelivery {
-    /// The grant itself is sealed, and by its length only.
+    /// Only the length of the sealed grant is logged.
     fileprivate var logText: String {
         "\(identity.logText) \(word(nonce)) \(sealed.count) \(cluster.text)\(facts.word)"
     }

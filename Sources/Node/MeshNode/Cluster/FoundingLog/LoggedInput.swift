@@ -3,10 +3,10 @@ import Consensus
 import Cryptography
 import MeshBase
 
-/// What happened to one of the two cores, as a line of a founding log tells it.
+/// An input to the bootstrap state machine or the coordinator, as recorded in a bootstrap log.
 package enum LoggedInput {
     case founding(FoundingInput)
-    /// The planner was told how the founding stands; that follows from what came before.
+    /// The coordinator received a bootstrap summary. A replay derives it from earlier steps.
     case summary
     case cluster(ClusterInput)
 }
@@ -100,7 +100,7 @@ extension ClusterInput {
         }
     }
 
-    /// `nil` for news of the founding.
+    /// Returns `nil` for a bootstrap summary.
     fileprivate init?(_ words: inout LogWords) throws(LogProblem) {
         switch try words.word() {
         case "founding": return nil

@@ -1,7 +1,7 @@
 import ClusterPlan
 import MeshBase
 
-/// What the host said, as words of a founding log.
+/// Formats and parses host reports for the bootstrap log.
 extension HostReport {
     var text: String {
         switch self {
@@ -84,7 +84,7 @@ extension ClusterIdentity {
 }
 
 extension GenesisFacts {
-    /// Behind a space; nothing where there are none, as in logs of releases without them.
+    /// The field with a leading space, or empty if there are no facts, as in older logs.
     var word: String { factsWord(encoded) }
 }
 

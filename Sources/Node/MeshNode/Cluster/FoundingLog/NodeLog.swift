@@ -3,18 +3,18 @@ import Consensus
 import Cryptography
 import MeshBase
 
-/// Writes down every input of the founding registers and of the planner with what came of it, so
-/// that the simulator can feed the same to the same cores.
+/// Records every input to the bootstrap state machine and the coordinator, with its results, so
+/// that the simulator can replay it.
 ///
 ///     NANOSECONDS SEED founding|cluster INPUT WORDS...     one step
-///     + SIGNATURE                                          what the node signed in it, in order
-///     > ACTION WORDS...                                    what the core wanted
-///     ! TEXT                                               why an operator's wish was not granted
-///     = FINGERPRINT                                        the core's state after it
+///     + SIGNATURE                                          signatures made in the step, in order
+///     > ACTION WORDS...                                    resulting actions
+///     ! TEXT                                               why an operator command was rejected
+///     = FINGERPRINT                                        the state after the step
 ///
-/// With a log each step has a random generator of its own, and its seed is written: what a reader
-/// can compute from it was drawn in that step and is on the wire. Signatures are public, the key is
-/// not needed again. Sealed grants are zeros of the same length.
+/// With logging on, each step uses its own random generator and logs the seed. The seed reveals
+/// only values drawn in that step, which are sent on the wire anyway. Signatures are public, and a
+/// replay does not need the key. Sealed grants are replaced with zeros of the same length.
 struct NodeLog: Sendable {
     let signer: WitnessedSigner
 
@@ -32,7 +32,7 @@ struct NodeLog: Sendable {
     }
 }
 
-/// Lines of a founding log, for those who write it and those who compare with it.
+/// Line formats shared by the bootstrap log's writer and its replay.
 package enum NodeLogText {
     package static func refusal(_ text: String) -> String { "! \(quoted(text))" }
 
@@ -40,11 +40,11 @@ package enum NodeLogText {
         "= \(String(state.value, radix: 16))"
     }
 
-    /// For people: the first words, without what only programs compare.
+    /// Returns a human-readable form, without the fields that only a replay compares.
     package static func words(_ report: HostReport) -> String { plain(report.text) }
     package static func words(_ command: HostCommand) -> String { plain(command.logText) }
 
-    /// Names and reasons as they are, and no bytes.
+    /// Unquotes text fields and omits byte fields.
     private static func plain(_ line: String) -> String {
         line.split(separator: " " as Character).compactMap { word in
             if word.first == "x", word.count > 8 { return nil }
@@ -55,10 +55,10 @@ package enum NodeLogText {
     }
 }
 
-/// Signs and remembers what it signed until somebody takes it.
+/// A signer that records its signatures until they are collected.
 final class WitnessedSigner: FoundingSigner, @unchecked Sendable {
     private let signer: NodeKeySigner
-    /// Touched only while the node that owns it is stepped, by one at a time.
+    /// Accessed only during a step of the owning node, and steps never overlap.
     private var signatures: [[UInt8]] = []
 
     init(_ signer: NodeKeySigner) {
@@ -82,7 +82,8 @@ final class WitnessedSigner: FoundingSigner, @unchecked Sendable {
 }
 
 extension NodeLog {
-    /// The signer of the founding, and the log that sees what it signs, if there shall be one.
+    /// Returns the bootstrap signer and, if logging is enabled, the log that records its
+    /// signatures.
     static func signer(
         _ configuration: NodeConfiguration
     ) -> (signer: any FoundingSigner, log: NodeLog?) {
@@ -94,9 +95,9 @@ extension NodeLog {
 }
 
 extension Cluster {
-    /// Writes with what the node begins.
+    /// Writes the log header.
     ///
-    /// - Parameter record: of the founding, as the disk had it.
+    /// - Parameter record: the bootstrap record as read from disk.
     func beginLog(
         _ configuration: NodeConfiguration, record: [UInt8]?, _ context: inout StepContext
     ) {
@@ -107,7 +108,7 @@ extension Cluster {
         context.act(.record(header.lines.joined(separator: "\n") + "\n"))
     }
 
-    /// Gives the founding registers an input, and writes down what comes of it.
+    /// Passes an input to the bootstrap state machine and logs the results.
     mutating func loggedStep(
         _ input: FoundingInput, into results: inout [FoundingAction],
         _ context: inout StepContext
@@ -137,7 +138,7 @@ extension Cluster {
         return refusal
     }
 
-    /// Gives the coordinator an input, and writes down what comes of it.
+    /// Passes an input to the coordinator and logs the results.
     mutating func loggedStep(
         _ input: ClusterInput, into results: inout [ClusterAction],
         _ context: inout StepContext
