@@ -3,9 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Whole stories of a mesh, told with virtual time.
-@Suite struct CoordinatorTests {
-    @Test(arguments: 1...40)
+/// End-to-end scenarios in a simulated mesh with virtual time.
+@Suite("Cluster coordinator")
+struct CoordinatorTests {
+    @Test("Five nodes form three servers and two agents over a lossy network", arguments: 1...40)
     func fiveNodesFormThreeServersAndTwoAgentsOverABadNetwork(seed: Int) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5), seed: UInt64(seed))
         mesh.lossPercent = 30
@@ -14,14 +15,14 @@ import Testing
         mesh.foundByNode0()
         let formed = mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 2) }
         #expect(formed, "\(mesh.story)")
-        // Late duplicates must find everything as it is.
+        // Late duplicates must change nothing.
         mesh.run(for: .seconds(120)) { _ in false }
         #expect(mesh.isComplete(servers: 3, agents: 2), "\(mesh.story)")
         #expect(mesh.violations == [])
         #expect(mesh.grants.values.allSatisfy { $0 == 1 }, "a repeated request was granted anew")
     }
 
-    @Test(arguments: 1...60)
+    @Test("The cluster forms although nodes crash and restart at random times", arguments: 1...60)
     func nodesThatCrashAtAnyMomentGoOnWhereTheyStood(seed: Int) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5), seed: UInt64(seed))
         mesh.lossPercent = 10
@@ -40,8 +41,10 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    /// The choice holds for every machine that is there.
-    @Test(arguments: [([], true), ([0], false), ([2], false)] as [(Set<Int>, Bool)])
+    /// The choice applies to every machine in the mesh.
+    @Test(
+        "The founder enables pod routes only if every node supports them",
+        arguments: [([], true), ([0], false), ([2], false)] as [(Set<Int>, Bool)])
     func podsAreRoutedWhereEverybodyKnowsRoutes(without: Set<Int>, expected: Bool) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 3))
         mesh.withoutPodRoutes = without
@@ -54,7 +57,8 @@ import Testing
         #expect(chosen == [expected])
     }
 
-    @Test func anAgentThatRestartsWithAVoidGrantGetsAnotherOne() {
+    @Test("An agent that restarts with an invalid grant obtains a new one")
+    func anAgentThatRestartsWithAVoidGrantGetsAnotherOne() {
         var mesh = SimulatedMesh(roles: [.auto, .agent])
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 1, agents: 1) })
@@ -66,7 +70,8 @@ import Testing
         #expect(mesh.isComplete(servers: 1, agents: 1), "\(mesh.story)")
     }
 
-    @Test func theFounderIsNotNeededAfterReady() {
+    @Test("A node can join a ready cluster while the founder is down")
+    func theFounderIsNotNeededAfterReady() {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5))
         mesh.crash(4)
         mesh.foundByNode0()
@@ -79,7 +84,8 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test func aServerThatMustNotBeAnAgentWaitsForAPlace() {
+    @Test("A node with the server role waits when all server slots are in use")
+    func aServerThatMustNotBeAnAgentWaitsForAPlace() {
         var mesh = SimulatedMesh(roles: [.auto, .server], serverLimit: 1)
         mesh.foundByNode0()
         mesh.run(for: .seconds(120)) { _ in false }
@@ -88,18 +94,20 @@ import Testing
         #expect(mesh.view(0).members.count == 1)
     }
 
-    @Test func anAgentByWishNeverHoldsData() {
+    @Test("A node with the agent role joins as an agent even if server slots are free")
+    func anAgentByWishNeverHoldsData() {
         var mesh = SimulatedMesh(roles: [.auto, .agent, .none])
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(120)) { $0.isComplete(servers: 1, agents: 1) })
         #expect(mesh.view(1).role == .agent)
-        // A node that takes no part still knows the members, from the published facts.
+        // A node with role `none` still learns the members from the published facts.
         #expect(mesh.view(2).phase == .none)
         #expect(mesh.view(2).members.map { $0.name } == [mesh.name(0)])
         #expect(mesh.view(2).agents.map { $0.name } == [mesh.name(1)])
     }
 
-    @Test func theOwnerStopsAtItsDeadlineAndGoesOnWithTheSameData() {
+    @Test("The founder stops its datastore at the deadline and resumes with the same data")
+    func theOwnerStopsAtItsDeadlineAndGoesOnWithTheSameData() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.certify(
             FoundingSummary(
@@ -117,7 +125,8 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test func aRenewedHoldMovesTheDeadline() {
+    @Test("A renewed hold extends the datastore's deadline")
+    func aRenewedHoldMovesTheDeadline() {
         var mesh = SimulatedMesh(roles: [.auto])
         let summary = { (seconds: Int, now: BootInstant) in
             FoundingSummary(
@@ -130,20 +139,21 @@ import Testing
         mesh.certify(summary(60, mesh.now), owner: 0)
         mesh.run(for: .seconds(40)) { _ in false }
         #expect(mesh.store.running[1] != nil)
-        // A new hold is a new start, which does not know that the datastore works.
+        // A new hold begins a new start period, so readiness must be reported again.
         #expect(ready != nil && mesh.foundingReady == ready)
         mesh.run(for: .seconds(40)) { _ in false }
         #expect(mesh.store.running[1] == nil)
     }
 
-    @Test func aFencedOwnerRenamesItsDataAndJoinsTheOthers() {
+    @Test("A fenced founder stops its datastore before it archives the data")
+    func aFencedOwnerRenamesItsDataAndJoinsTheOthers() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.certify(
             FoundingSummary(
                 phase: .starting, generation: 1, startDeadline: mesh.now + .seconds(600)),
             owner: 0)
         mesh.run(for: .seconds(30)) { $0.foundingReady != nil }
-        // Given up on, but not decided yet: it stops, and its data stays.
+        // The abandonment is not decided yet: the datastore stops and keeps its data.
         mesh.certify(FoundingSummary(phase: .fenced, generation: 1), owner: 0)
         mesh.run(for: .seconds(30)) { _ in false }
         #expect(mesh.store.running.isEmpty && mesh.hosts[0].setAside.isEmpty)
@@ -158,9 +168,10 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    /// An attempt to certify ready may succeed after the hold behind it ended, under the authority
-    /// that it named. The data with that authority must still be there.
-    @Test func whatWasProposedAsReadyStaysWhileItMayBeDecided() {
+    /// READY may be certified after its hold has expired, so the data with the proposed CA must
+    /// still exist.
+    @Test("Data proposed as ready is kept while the outcome is undecided")
+    func whatWasProposedAsReadyStaysWhileItMayBeDecided() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.certify(
             FoundingSummary(
@@ -177,7 +188,7 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    /// Three servers, of which the founder is down and has the disk of before READY.
+    /// Three servers. The founder is down, and its disk is rolled back to before READY.
     private func aFounderWhoseDiskWentBack() throws -> (SimulatedMesh, ClusterIdentity) {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto])
         mesh.foundByNode0()
@@ -188,9 +199,9 @@ import Testing
         return (mesh, cluster)
     }
 
-    /// Its disk went back to before READY, and meanwhile others joined. What is on it would come up as a
-    /// cluster of one beside theirs.
-    @Test func aFounderWhoseDiskWentBackJoinsAnew() throws {
+    /// Other servers have joined since, so the rolled-back data would start a second cluster.
+    @Test("A founder with a rolled-back disk archives its data and rejoins")
+    func aFounderWhoseDiskWentBackJoinsAnew() throws {
         var mesh = try aFounderWhoseDiskWentBack().0
         mesh.restart(0)
         #expect(mesh.run(for: .seconds(60)) { $0.hosts[0].setAside == [1] })
@@ -198,8 +209,9 @@ import Testing
         #expect(mesh.violations == [], "\(mesh.story)")
     }
 
-    /// What others tell of themselves went back with its disk, and comes from them some time later.
-    @Test func aFounderWhoseDiskWentBackHearsTheOthersFirst() throws {
+    /// The other nodes' facts were rolled back too, and arrive again only after a delay.
+    @Test("A founder with a rolled-back disk waits for its peers' facts before it starts")
+    func aFounderWhoseDiskWentBackHearsTheOthersFirst() throws {
         let (formed, cluster) = try aFounderWhoseDiskWentBack()
         var mesh = formed
         let facts = mesh.facts
@@ -214,9 +226,10 @@ import Testing
         #expect(mesh.violations == [], "\(mesh.story)")
     }
 
-    /// The start was durable in the registers, and the machine died before there was any data. When
-    /// that claim is abandoned the registers wait to hear that nothing is left of it.
-    @Test func nothingIsSetAsideWhereNothingWasMade() {
+    /// The start was persisted, but the machine crashed before creating any data. Consensus still
+    /// waits for confirmation that the abandoned claim left nothing behind.
+    @Test("An abandoned bootstrap without data is reported as archived exactly once")
+    func nothingIsSetAsideWhereNothingWasMade() {
         var mesh = SimulatedMesh(roles: [.auto])
         mesh.run(for: .seconds(5)) { _ in false }
         mesh.certify(FoundingSummary(phase: .fenced, generation: 2), owner: 1)
@@ -225,7 +238,8 @@ import Testing
         #expect(mesh.hosts[0].setAside == [1], "once is enough")
     }
 
-    @Test func anOwnerThatDiesBeforeReadyLearnsItsFateFromTheRegisters() {
+    @Test("A founder that crashes before READY resumes once READY is certified")
+    func anOwnerThatDiesBeforeReadyLearnsItsFateFromTheRegisters() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.certify(
             FoundingSummary(
@@ -241,7 +255,8 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test func dataOfAnotherClusterStopsTheNodeAndCallsAPerson() {
+    @Test("Data from another cluster raises an alarm and is left untouched")
+    func dataOfAnotherClusterStopsTheNodeAndCallsAPerson() {
         var mesh = SimulatedMesh(roles: [.auto])
         mesh.hosts[0].local = .server(
             ClusterIdentity(generation: 1, caHash: mesh.caHash(of: 5)))
@@ -253,7 +268,8 @@ import Testing
         #expect(mesh.hosts[0].setAside == [])
     }
 
-    @Test func aMemberThatNeverComesUpIsEvicted() {
+    @Test("A member that never starts is evicted")
+    func aMemberThatNeverComesUpIsEvicted() {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto])
         mesh.crash(2)
         mesh.foundByNode0()
@@ -267,21 +283,22 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test(arguments: 1...10)
+    @Test("Machines whose datastore never starts do not block other joiners", arguments: 1...10)
     func aMachineWhoseDatastoreNeverStartsDoesNotKeepTheOthersOut(seed: Int) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5), seed: UInt64(seed))
         mesh.hosts[1].isBroken = true
         mesh.hosts[2].isBroken = true
         mesh.foundByNode0()
-        // Once all places are taken, the broken machines are agents.
+        // Once all server slots are taken, the broken machines join as agents.
         let formed = mesh.run(for: .seconds(1200)) { $0.isComplete(servers: 3, agents: 2) }
         #expect(formed, "\(mesh.story)")
         #expect(mesh.violations == [])
     }
 
-    /// A server that fails again and again leaves its place to others for minutes; an agent has no
-    /// place, and the machine is mended at some time.
-    @Test func anAgentWhoseDatastoreFailedManyTimesJoinsSoonAfterItIsMended() {
+    /// A failing server backs off for minutes to free its slot. An agent holds no slot, so it
+    /// retries sooner.
+    @Test("An agent that failed many times joins soon after it is fixed")
+    func anAgentWhoseDatastoreFailedManyTimesJoinsSoonAfterItIsMended() {
         var mesh = SimulatedMesh(roles: [.auto, .agent])
         mesh.hosts[1].isBrokenAsAgent = true
         mesh.foundByNode0()
@@ -291,7 +308,8 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test func aStepThatFailsWithoutSayingHowFarItCameIsTakenUpFromTheDisk() {
+    @Test("A join recovers from the on-disk state after an unspecific command failure")
+    func aStepThatFailsWithoutSayingHowFarItCameIsTakenUpFromTheDisk() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.foundByNode0()
         mesh.run(for: .seconds(120)) { mesh in
@@ -304,7 +322,8 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test func anExecutorThatNeverAnswersDoesNotStopTheNode() {
+    @Test("A join recovers when the host never reports a command's result")
+    func anExecutorThatNeverAnswersDoesNotStopTheNode() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.foundByNode0()
         mesh.run(for: .seconds(120)) { mesh in
@@ -319,7 +338,8 @@ import Testing
             "\(mesh.story)")
     }
 
-    @Test func aSlowFoundingMayUseItsWholeDeadline() {
+    @Test("A slow bootstrap may run until its deadline")
+    func aSlowFoundingMayUseItsWholeDeadline() {
         var mesh = SimulatedMesh(roles: [.auto])
         let deadline = mesh.now + .seconds(600)
         mesh.run(for: .seconds(5)) { _ in false }
@@ -332,7 +352,8 @@ import Testing
         #expect(mesh.foundingReady == cluster.caHash)
     }
 
-    @Test func theSameSeedTellsTheSameStory() {
+    @Test("The simulation is deterministic for a given seed")
+    func theSameSeedTellsTheSameStory() {
         func trace(_ seed: UInt64) -> UInt64 {
             var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 5), seed: seed)
             mesh.lossPercent = 30
@@ -346,7 +367,7 @@ import Testing
         #expect(trace(3) != trace(4))
     }
 
-    @Test(arguments: 1...20)
+    @Test("Rejected input does not change the coordinator's state", arguments: 1...20)
     func rejectedInputChangesNothing(seed: Int) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 3), seed: UInt64(seed))
         mesh.foundByNode0()
@@ -369,7 +390,7 @@ import Testing
                     $0.receive(wait, from: sender, at: $1, random: &$2, into: &$3)
                 }
             case 2:
-                // Without a layout version: by chance the rest may mean something.
+                // Use an invalid layout version, because random bytes might otherwise parse.
                 let value = [0] + noise.bytes(Int(noise.next() % 100))
                 mesh.apply(index) {
                     $0.factChanged(

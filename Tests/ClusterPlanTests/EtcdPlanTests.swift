@@ -4,18 +4,21 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct EtcdPlanTests {
+@Suite("etcd configuration and admission")
+struct EtcdPlanTests {
     private let node = NodeID(Bytes32(word0: 0x1A2B_3C4D << 32, word1: 0, word2: 0, word3: 0))
 
-    @Test func namesAreLabelsWithSixDigitsOfTheNode() {
+    @Test("A member name is a DNS label that ends in six digits of the node ID")
+    func namesAreLabelsWithSixDigitsOfTheNode() {
         #expect(EtcdPlan.memberName(hostname: "Pi One.local", node: node) == "pi-one-local-1a2b3c")
         #expect(EtcdPlan.memberName(hostname: "--", node: node) == "node-1a2b3c")
         let long = EtcdPlan.memberName(hostname: String(repeating: "x", count: 300), node: node)
         #expect(long.utf8.count == EtcdPlan.nameLimit)
     }
 
-    /// Whoever leaves is taken out under its own name: others may claim its address, or it theirs.
-    @Test func aLeaverIsKnownByItsNameAndNotByItsAddress() throws {
+    /// Addresses can be claimed by other nodes, so removal matches on the name.
+    @Test("A leaving machine is matched by its name, not by its address alone")
+    func aLeaverIsKnownByItsNameAndNotByItsAddress() throws {
         let own = try #require(IPAddress("10.1.0.1"))
         let other = try #require(IPAddress("10.1.0.2"))
         let leaver = HostIdentity(
@@ -28,7 +31,8 @@ import Testing
         #expect(!leaver.isMember(named: "", at: own), "one that joins has no name yet")
     }
 
-    @Test func theMemberListIsReadAsEtcdctlPrintsIt() {
+    @Test("The member list is parsed from etcdctl's output")
+    func theMemberListIsReadAsEtcdctlPrintsIt() {
         let text = """
             8992d2ad98f95e77, unstarted, , https://10.1.0.2:2380, , true
             9b3a086a2dfd84a0, started, a-1, https://10.1.0.1:2380, https://10.1.0.1:2379, false
@@ -49,8 +53,9 @@ import Testing
         #expect(EtcdPlan.members(inList: String(repeating: line, count: 65)) == nil)
     }
 
-    /// Whoever has a certificate of etcd can change a member.
-    @Test func aMemberWithAStrangeNameAndAddressLeavesTheListReadable() throws {
+    /// Any holder of an etcd certificate can modify a member.
+    @Test("A member with an unusual name and address does not break the member list")
+    func aMemberWithAStrangeNameAndAddressLeavesTheListReadable() throws {
         let name = "a" + String(repeating: "ä", count: 100)
         let members = try #require(
             EtcdPlan.members(inList: "9b, started, \(name), https://[fd00::1]:2380, , false\n"))
@@ -60,7 +65,8 @@ import Testing
         #expect(try MemberListFact(decoding: list.encoded).members.map(\.id) == [0x9B])
     }
 
-    @Test func anAdditionNamesTheMembershipAfterIt() throws {
+    @Test("The output of `member add` yields the new ID and the membership")
+    func anAdditionNamesTheMembershipAfterIt() throws {
         let text = """
             Member 8992d2ad98f95e77 added to cluster d02c4456d28c2a0c
 
@@ -75,7 +81,8 @@ import Testing
         #expect(EtcdPlan.addition(inOutput: "Error: etcdserver: unhealthy cluster") == nil)
     }
 
-    @Test func agentsAreReadAndForeignKeysSkipped() {
+    @Test("Agent registrations are parsed and unrelated keys are skipped")
+    func agentsAreReadAndForeignKeysSkipped() {
         let key = EtcdPlan.agentPrefix + node.description
         let text = "\(key)\npi-1a2b3c\n\(EtcdPlan.agentPrefix)zz\nx\nstray\n"
         #expect(
@@ -83,7 +90,8 @@ import Testing
         #expect(EtcdPlan.agents(inOutput: "") == [])
     }
 
-    @Test func aNameCannotEscapeFromTheConfigurationFile() {
+    @Test("A name with a quote is escaped in the configuration file")
+    func aNameCannotEscapeFromTheConfigurationFile() {
         let configuration = EtcdPlan.Configuration(
             name: "it's", address: .v4(0x0A01_0001), dataDirectory: "/d", authorityFile: "/a",
             certificateFile: "/c", keyFile: "/k", initialCluster: "x=https://10.1.0.1:2380",
@@ -113,7 +121,8 @@ import Testing
             id: id, name: name, ipv4: .v4(address), isStarted: started, isLearner: learner)
     }
 
-    @Test func anAdmissionDependsOnWhoIsThereAlready() {
+    @Test("The admission step depends on the existing members")
+    func anAdmissionDependsOnWhoIsThereAlready() {
         let founder = member(1, "a-1", at: 1)
         let third = member(3, "c-3", at: 3)
         let step = { (admission: Admission, members: [DatastoreMember]) in
@@ -123,14 +132,14 @@ import Testing
         #expect(step(admission(preference: .agent), [founder]) == .grantAgent)
         #expect(step(admission(limit: 1), [founder]) == .grantAgent)
         #expect(step(admission(preference: .server, limit: 1), [founder]) == .postpone(.full))
-        // A learner on its way: neither a second one nor an agent for ever.
+        // While a learner is joining, add no second learner and do not settle for agent.
         let learner = member(3, "c-3", at: 3, learner: true)
         #expect(step(admission(), [founder, learner]) == .postpone(.anotherJoining))
         #expect(step(admission(limit: 2), [founder, learner]) == .postpone(.anotherJoining))
-        // Left-overs of the joiner's own earlier try.
+        // Left over from the joiner's earlier attempt.
         let left = member(2, "", at: 2, started: false, learner: true)
         #expect(step(admission(), [founder, left]) == .remove(2))
-        // A started member of this name goes only when the joiner names its id.
+        // A started member with this name is removed only if the joiner confirms its ID.
         let own = member(2, "b-2", at: 2)
         #expect(step(admission(), [founder, own, third]) == .confirm(2))
         #expect(step(admission(replaces: 7), [founder, own, third]) == .confirm(2))
@@ -140,9 +149,9 @@ import Testing
         #expect(step(admission(replaces: 4), [founder, other]) == .refuse(.addressInUse))
     }
 
-    /// A machine that was installed anew gets its place back, once its former self has been silent
-    /// for long.
-    @Test func aSilentNamesakeMakesRoom() {
+    /// A reinstalled machine gets its slot back once its previous member has been down long enough.
+    @Test("A joiner replaces an unreachable member with the same hostname")
+    func aSilentNamesakeMakesRoom() {
         var admission = admission()
         admission.joiner.name = "b-222222"
         let former = member(9, "b-999999", at: 9)
@@ -153,7 +162,7 @@ import Testing
         #expect(step([:]) == .grantAgent)
         #expect(step([9: .zero]) == .postpone(.anotherJoining))
         #expect(step([9: EtcdPlan.silenceLimit]) == .remove(9))
-        // Another host's silence says nothing.
+        // An unreachable member with another hostname is irrelevant.
         #expect(step([3: EtcdPlan.silenceLimit]) == .grantAgent)
         admission.preference = .agent
         #expect(step([9: EtcdPlan.silenceLimit]) == .grantAgent)
@@ -179,12 +188,14 @@ import Testing
     }
 }
 
-@Suite struct CodingTests {
+@Suite("Join protocol encoding")
+struct CodingTests {
     private let cluster = ClusterIdentity(
         generation: 3, caHash: Bytes32(word0: 1, word1: 2, word2: 3, word3: 4))
     private let nonce = Array(UInt8(0)..<16)
 
-    @Test func messagesSurviveTheirEncoding() throws {
+    @Test("Join messages round-trip, reject truncation and ignore trailing fields")
+    func messagesSurviveTheirEncoding() throws {
         let request = JoinRequest(
             nonce: nonce, cluster: cluster, preference: .server, replaces: 77,
             signingRequest: [UInt8](repeating: 5, count: JoinMessage.requestLimit))
@@ -210,7 +221,8 @@ import Testing
         }
     }
 
-    @Test func aGrantIsCutWithinBounds() throws {
+    @Test("A grant is split into parts within the size limits")
+    func aGrantIsCutWithinBounds() throws {
         let sealed: [UInt8] = (0..<2500).map { (index: Int) in UInt8(truncatingIfNeeded: index) }
         let parts = try #require(grantParts(sealed, nonce: nonce, role: .server))
         let sizes: [Int] = parts.map { $0.bytes.count }
@@ -223,7 +235,8 @@ import Testing
         #expect(grantParts(tooLarge, nonce: nonce, role: .server) == nil)
     }
 
-    @Test func factsSurviveTheirEncodingAndStayUnderTheLedgersLimit() throws {
+    @Test("Facts round-trip and fit in a ledger value")
+    func factsSurviveTheirEncodingAndStayUnderTheLedgersLimit() throws {
         let role = RoleFact(cluster: cluster, role: .server, isReady: true, name: "pi-1a2b3c")
         #expect(try RoleFact(decoding: role.encoded) == role)
         let name = String(repeating: "m", count: EtcdPlan.nameLimit)
@@ -241,7 +254,8 @@ import Testing
         #expect(try MemberListFact(decoding: list.encoded) == list)
     }
 
-    @Test func randomBytesNeverTrap() {
+    @Test("Decoding random bytes never traps")
+    func randomBytesNeverTrap() {
         var random = SeededGenerator(seed: 5)
         for _ in 0..<20_000 {
             var bytes = random.bytes(Int(random.next() % 200))

@@ -3,9 +3,11 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct FoundingRetryTests {
-    /// A single voter has its next hold at the instant at which the last one ends.
-    @Test func aDatastoreThatWasNotReadyInTimeIsStartedAgain() {
+@Suite("Bootstrap retries")
+struct FoundingRetryTests {
+    /// With a single voter, the next hold begins at the instant when the last one ends.
+    @Test("A datastore that was not ready in time is started again")
+    func aDatastoreThatWasNotReadyInTimeIsStartedAgain() {
         var mesh = SimulatedMesh(roles: [.auto])
         let starting = { (deadline: BootInstant) in
             FoundingSummary(phase: .starting, generation: 1, startDeadline: deadline)
@@ -16,7 +18,7 @@ import Testing
         let deadline = mesh.now + .seconds(60)
         mesh.certify(starting(deadline), owner: 0)
         #expect(mesh.run(for: .seconds(30)) { starts($0) == 1 })
-        // This start comes to no end.
+        // This start never completes.
         mesh.nodes[0].life += 1
         mesh.run(for: .seconds(20)) { _ in false }
         mesh.now = deadline
@@ -25,8 +27,10 @@ import Testing
         #expect(starts(mesh) == 2)
     }
 
-    /// The digits of the node must stay.
-    @Test(arguments: [54, 63, EtcdPlan.nameLimit])
+    /// The node ID digits must be preserved.
+    @Test(
+        "Long hostnames are truncated to the datastore's name limit",
+        arguments: [54, 63, EtcdPlan.nameLimit])
     func longHostNamesAreCutToWhatTheDatastoreTakes(limit: Int) {
         var kind = DatastoreKind("some")
         kind.nameLimit = limit

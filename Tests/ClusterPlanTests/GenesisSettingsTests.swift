@@ -3,9 +3,11 @@ import Cryptography
 import MeshBase
 import Testing
 
-/// The settings that all servers share: read as K3s reads them, and certified with READY.
-@Suite struct GenesisSettingsTests {
-    @Test func criticalSettingsAreReadAsK3sMergesThem() {
+/// The settings that all servers share are parsed as K3s does, and certified with READY.
+@Suite("Certified K3s settings")
+struct GenesisSettingsTests {
+    @Test("Critical settings are merged across files as K3s merges them")
+    func criticalSettingsAreReadAsK3sMergesThem() {
         let main = """
             # cluster-cidr: 10.9.0.0/16
             cluster-cidr: 10.42.0.0/16
@@ -31,7 +33,8 @@ import Testing
         #expect(K3sPlan.criticalSettings(inFiles: []) == [])
     }
 
-    @Test func flannelsBackendIsTheOperatorsWhoSaysOne() {
+    @Test("The flannel backend defaults to host-gw unless the operator's settings prevent it")
+    func flannelsBackendIsTheOperatorsWhoSaysOne() {
         let routing = ["flannel-backend: host-gw"]
         #expect(K3sPlan.foundingSettings(inFiles: [], routesPods: true) == routing)
         #expect(K3sPlan.foundingSettings(inFiles: [], routesPods: false) == [])
@@ -44,6 +47,7 @@ import Testing
     }
 
     @Test(
+        "The certified flannel backend can change only between vxlan and host-gw",
         arguments: [
             (nil, "host-gw", "host-gw"), ("vxlan", "host-gw", "host-gw"),
             ("host-gw", "vxlan", "vxlan"),
@@ -58,37 +62,42 @@ import Testing
         #expect(found == settings(result))
     }
 
-    /// K3s reads files one after the other and splits these texts at commas (pkg/configfilearg).
-    @Test(arguments: [
-        (["disable: traefik,servicelb"], "disable: [traefik, servicelb]"),
-        (["disable: [\"traefik, servicelb\"]"], "disable: [traefik, servicelb]"),
-        (["disable:\n  - traefik,servicelb"], "disable: [traefik, servicelb]"),
-        (["disable: traefik", "disable+: servicelb,traefik"], "disable: [traefik, servicelb]"),
-        (["disable: [traefik]  # mine"], "disable: traefik"),
-        (["disable: traefik", "disable: []"], nil),
-        (["disable: traefik", "disable: []  # everything"], nil),
-        (["disable: traefik", "disable:"], nil),
-        (["disable: traefik", "disable+: []"], "disable: traefik"),
-        (["disable: []"], nil),
-        (["cluster-cidr: 10.42.0.0/16,fd42::/56"], "cluster-cidr: [10.42.0.0/16, fd42::/56]"),
-        (["flannel-backend: wireguard-native=a,b"], "flannel-backend: wireguard-native=a,b"),
-    ])
+    /// K3s reads files in order and splits these values at commas (pkg/configfilearg).
+    @Test(
+        "List values are parsed as K3s parses them",
+        arguments: [
+            (["disable: traefik,servicelb"], "disable: [traefik, servicelb]"),
+            (["disable: [\"traefik, servicelb\"]"], "disable: [traefik, servicelb]"),
+            (["disable:\n  - traefik,servicelb"], "disable: [traefik, servicelb]"),
+            (["disable: traefik", "disable+: servicelb,traefik"], "disable: [traefik, servicelb]"),
+            (["disable: [traefik]  # mine"], "disable: traefik"),
+            (["disable: traefik", "disable: []"], nil),
+            (["disable: traefik", "disable: []  # everything"], nil),
+            (["disable: traefik", "disable:"], nil),
+            (["disable: traefik", "disable+: []"], "disable: traefik"),
+            (["disable: []"], nil),
+            (["cluster-cidr: 10.42.0.0/16,fd42::/56"], "cluster-cidr: [10.42.0.0/16, fd42::/56]"),
+            (["flannel-backend: wireguard-native=a,b"], "flannel-backend: wireguard-native=a,b"),
+        ])
     func listsAreTakenForWhatK3sTakesThem(files: [String], setting: String?) {
         #expect(K3sPlan.criticalSettings(inFiles: files) == (setting.map { [$0] } ?? []))
     }
 
-    /// A grant comes from another machine: it may set what servers share and nothing else.
-    @Test(arguments: [
-        "cluster-init: true", "cluster-cidr: x\ndata-dir: /", "nothing", "cluster-cidr: \u{1}",
-        "cluster-cidr: " + String(repeating: "x", count: K3sPlan.settingsLimit),
-    ])
+    /// A grant comes from another machine, so it may set only the shared settings.
+    @Test(
+        "A grant with settings other than the critical keys is rejected",
+        arguments: [
+            "cluster-init: true", "cluster-cidr: x\ndata-dir: /", "nothing", "cluster-cidr: \u{1}",
+            "cluster-cidr: " + String(repeating: "x", count: K3sPlan.settingsLimit),
+        ])
     func aGrantSetsOnlyWhatServersShare(text: String) {
         #expect(K3sPlan.settings(granted: text) == nil)
         #expect(K3sPlan.settings(granted: "cluster-cidr: 10.52.0.0/16\n")?.count == 1)
         #expect(K3sPlan.settings(granted: "") == [])
     }
 
-    @Test func whatDiffersFromTheFoundersIsNamed() {
+    @Test("A key that differs from the certified settings is reported")
+    func whatDiffersFromTheFoundersIsNamed() {
         let certified = ["cluster-cidr: 10.52.0.0/16", "disable: [servicelb, traefik]"]
         let dropIn = certified.joined(separator: "\n")
         func stray(before: String = "", after: String = "") -> String? {
@@ -110,32 +119,36 @@ import Testing
     }
 
     /// The hashes are from another implementation of SHA-256.
-    @Test(arguments: [
-        ("", "040cfd6495184379089a72a93952b7ebeecb0de9fce1334a5dd76f1b7d5436ca"),
-        (
-            "cluster-cidr: 10.52.0.0/16\ndisable: [servicelb, traefik]\n",
-            "79f771e249f2a7cfbcaa7e34fde68bbf18dfcb7412249dc03fc6cc734f9410b6"
-        ),
-    ])
+    @Test(
+        "The settings hash matches the documented format",
+        arguments: [
+            ("", "040cfd6495184379089a72a93952b7ebeecb0de9fce1334a5dd76f1b7d5436ca"),
+            (
+                "cluster-cidr: 10.52.0.0/16\ndisable: [servicelb, traefik]\n",
+                "79f771e249f2a7cfbcaa7e34fde68bbf18dfcb7412249dc03fc6cc734f9410b6"
+            ),
+        ])
     func theHashIsTheDocumentedOne(text: String, hash: String) {
         #expect("\(K3sPlan.hash(ofSettings: text))" == hash)
     }
 
-    @Test func factsAreTheDocumentedBytes() {
+    @Test("Certified facts use the documented encoding")
+    func factsAreTheDocumentedBytes() {
         let hash = Bytes32(word0: 1, word1: 2, word2: 3, word3: 4)
         let facts = GenesisFacts(settings: hash)
         #expect(facts.encoded == [1, 32] + hash.bytes)
         #expect(GenesisFacts(certified: facts.encoded) == facts)
         #expect(GenesisFacts().encoded == [] && GenesisFacts(certified: []) == GenesisFacts())
-        // A later release certifies more; what is cut short says nothing.
+        // Unknown tags and truncated facts are ignored.
         let later: [UInt8] = [0, 1, 9] + facts.encoded + [7, 2, 1, 1]
         #expect(GenesisFacts(certified: later) == facts)
         #expect(GenesisFacts(certified: Array(facts.encoded.dropLast())) == GenesisFacts())
         #expect(GenesisFacts(certified: [1, 2, 3, 4]) == GenesisFacts())
     }
 
-    /// What the founder reports of itself is what joiners are held to, whoever grants.
-    @Test func theCertifiedFactsReachEveryJoiner() {
+    /// Joiners must match the founder's facts, whichever server issues the grant.
+    @Test("The certified facts reach every joiner")
+    func theCertifiedFactsReachEveryJoiner() {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto])
         let facts = GenesisFacts(settings: Bytes32(word0: 5, word1: 6, word2: 7, word3: 8))
         mesh.hosts[0].genesis = facts

@@ -2,8 +2,9 @@ import ClusterPlan
 import MeshBase
 import Testing
 
-/// One machine judges a cluster of three servers and two agents: what it knows, what it finds.
-@Suite struct HealthTests {
+/// Health findings for a cluster of three servers and two agents, as seen by one machine.
+@Suite("Cluster health")
+struct HealthTests {
     private typealias Machine = ClusterEvidence.Machine
 
     private static func node(_ index: Int) -> NodeID {
@@ -14,7 +15,7 @@ import Testing
         EtcdPlan.memberName(hostname: "n\(index)", node: node(index))
     }
 
-    /// n1 to n3 are servers, n4 and n5 agents; n1 judges.
+    /// n1 to n3 are servers, n4 and n5 are agents, and n1 is the local node.
     private static func healthy() -> ClusterEvidence {
         var evidence = ClusterEvidence(node: node(1))
         for index in 1...5 {
@@ -29,7 +30,7 @@ import Testing
     struct Situation: Sendable, CustomTestStringConvertible {
         var testDescription: String
         var change: @Sendable (inout ClusterEvidence) -> Void
-        /// Level, code and the machine's name, the worst first.
+        /// Level, code and machine name, most severe first.
         var findings: [String]
 
         init(
@@ -50,7 +51,7 @@ import Testing
         ) {
             $0.machines[node(2)]?.presence = .silent
             $0.machines[node(3)]?.presence = .unheard
-            // What worked with them does not any more; the dead are to blame.
+            // These fail as a consequence, so only the dead servers are reported.
             $0.machines[node(1)]?.isReady = false
             $0.machines[node(4)]?.isReady = false
         },
@@ -150,7 +151,7 @@ import Testing
         },
     ]
 
-    @Test(arguments: situations)
+    @Test("Each failure is reported once, with the affected machine", arguments: situations)
     func eachStateIsFoundOnceAndNamesItsMachine(_ situation: Situation) {
         var evidence = HealthTests.healthy()
         situation.change(&evidence)
@@ -163,7 +164,7 @@ import Testing
         }
     }
 
-    @Test("Without a quorum nobody is told to remove members, and K3s goes on from one server")
+    @Test("Without a quorum the remedy is a restore, never a member removal")
     func remediesOfALostQuorum() {
         var evidence = HealthTests.healthy()
         for index in 2...3 { evidence.machines[HealthTests.node(index)]?.presence = .silent }
@@ -177,7 +178,7 @@ import Testing
         #expect(evidence.findings[0].remedy.contains(removal))
     }
 
-    @Test("Nobody succeeds while a server is down or another machine is joining")
+    @Test("No agent is promoted while a server is down or another machine is joining")
     func successionWaitsForAHealthyDatastore() {
         var evidence = HealthTests.healthy()
         evidence.members.removeLast()
@@ -196,7 +197,7 @@ import Testing
         #expect(evidence.succession == .complete)
     }
 
-    @Test("A later release may say more about itself, and an unknown trouble is a trouble")
+    @Test("A later release's join status decodes, with unknown obstacles as `other`")
     func standingsOfLaterReleasesAreUnderstood() throws {
         let known = ClusterStanding(preference: .auto, obstacle: .startFails)
         #expect(try ClusterStanding(decoding: known.encoded) == known)

@@ -3,10 +3,12 @@ import MeshBase
 import Testing
 
 /// Bootstrap tokens as Kubernetes documents them, and K3s' full form of them.
-@Suite struct K3sAgentTokenTests {
+@Suite("K3s agent tokens")
+struct K3sAgentTokenTests {
     private let hash = Bytes32(word0: 1, word1: 2, word2: 3, word3: 4)
 
-    @Test func aBootstrapTokenIsToldFromASecret() {
+    @Test("A bootstrap token is distinguished from a shared secret")
+    func aBootstrapTokenIsToldFromASecret() {
         let token = "abc123.0123456789abcdef"
         #expect(K3sBootstrapToken(token)?.text == token)
         #expect(K3sBootstrapToken("K10\(hash)::\(token)")?.text == token)
@@ -19,7 +21,8 @@ import Testing
         }
     }
 
-    @Test func anAgentsTokenFileHasK3sFullForm() {
+    @Test("An agent's token file uses K3s' full token format")
+    func anAgentsTokenFileHasK3sFullForm() {
         let own = K3sToken.agents(caHash: hash, secret: "abc123.0123456789abcdef")
         #expect(own == "K10\(hash)::abc123.0123456789abcdef")
         let shared = String(repeating: "0", count: 64)

@@ -1,27 +1,31 @@
 import ClusterPlan
 import Testing
 
-@Suite struct DatastoreLogTests {
-    @Test(arguments: [
-        ("level=info\npanic: boom\n\tpanic: again\n\ngoroutine 1:\nmain.go:1\n", "panic: boom"),
-        ("fatal error: out of memory\n\nruntime stack:\n", "fatal error: out of memory"),
-        ("time=\"t\" level=fatal msg=\"no\"\nI0101 1 stopping\n", "level=fatal msg=\"no\""),
-        ("F0101 12:00 lost\ngoroutine 1:\n", "F0101 12:00 lost"),
-        (
-            "level=error Shutdown request received: x\nlevel=info done\n",
-            "level=error Shutdown request received: x"
-        ),
-        ("first\nlast\n", "last"),
-        (
-            "Error: proxy http://me:p%40ss@proxy:3128 failed\n",
-            "Error: proxy http://***@proxy:3128 failed"
-        ),
-    ])
+@Suite("Datastore exit causes")
+struct DatastoreLogTests {
+    @Test(
+        "The cause of an exit is extracted from the log",
+        arguments: [
+            ("level=info\npanic: boom\n\tpanic: again\n\ngoroutine 1:\nmain.go:1\n", "panic: boom"),
+            ("fatal error: out of memory\n\nruntime stack:\n", "fatal error: out of memory"),
+            ("time=\"t\" level=fatal msg=\"no\"\nI0101 1 stopping\n", "level=fatal msg=\"no\""),
+            ("F0101 12:00 lost\ngoroutine 1:\n", "F0101 12:00 lost"),
+            (
+                "level=error Shutdown request received: x\nlevel=info done\n",
+                "level=error Shutdown request received: x"
+            ),
+            ("first\nlast\n", "last"),
+            (
+                "Error: proxy http://me:p%40ss@proxy:3128 failed\n",
+                "Error: proxy http://***@proxy:3128 failed"
+            ),
+        ])
     func theCauseOfAnExitIsFound(log: String, cause: String) {
         #expect(DatastoreLog.exitCause(in: log) == cause)
     }
 
-    @Test func aPanicOfAnEarlierRunIsNotTheCause() {
+    @Test("A panic from an earlier run is not reported as the cause")
+    func aPanicOfAnEarlierRunIsNotTheCause() {
         let log = "panic: old\n" + String(repeating: "level=info msg=fine\n", count: 60)
         #expect(DatastoreLog.exitCause(in: log) == "level=info msg=fine")
         let killed = "k3s.service: Main process exited, code=killed, status=9/KILL"
@@ -38,8 +42,10 @@ import Testing
     }
 }
 
-@Suite struct K3sHostConfigurationTests {
-    @Test func serverOnlyKeysAreFoundInEverySpelling() {
+@Suite("K3s host configuration")
+struct K3sHostConfigurationTests {
+    @Test("Server-only keys are detected in every YAML spelling")
+    func serverOnlyKeysAreFoundInEverySpelling() {
         let files = [
             "disable:\n  - traefik\n\"etcd-s3\": true\nnode-label: [a=b]\n# cluster-dns: x\n",
             "tls-san+: x\nkubelet-arg: [a]\ndisable-apiserver-lb: true\nwrite-kubeconfig-mode:\n",
@@ -49,7 +55,8 @@ import Testing
                 == ["disable", "etcd-s3", "tls-san", "write-kubeconfig-mode"])
     }
 
-    @Test func aClusterConfigSurvivesItsFile() {
+    @Test("A cluster configuration round-trips through its file")
+    func aClusterConfigSurvivesItsFile() {
         let config = K3sClusterConfig(inFiles: [
             "cluster-cidr: 10.42.0.0/16,fd00:42::/56\nsupervisor-metrics: true\n"
         ])
@@ -58,12 +65,14 @@ import Testing
         #expect(K3sClusterConfig(inFiles: [config.text]) == config)
     }
 
-    @Test func withoutAProxyNoVariableIsSet() {
+    @Test("No variable is set without a proxy")
+    func withoutAProxyNoVariableIsSet() {
         let proxy = ProxyVariables(environment: ["NO_PROXY": "a", "HTTP_PROXY": "", "HOME": "/"])
         #expect(proxy.environment(exempting: ["b"]).isEmpty)
     }
 
-    @Test func containerdsOwnExemptionsAreExtendedToo() {
+    @Test("containerd's own NO_PROXY list is extended too")
+    func containerdsOwnExemptionsAreExtendedToo() {
         let proxy = ProxyVariables(environment: [
             "CONTAINERD_https_proxy": "p", "CONTAINERD_NO_PROXY": "a",
         ])
@@ -75,8 +84,10 @@ import Testing
     }
 }
 
-@Suite struct PodFirewallTests {
-    @Test func theRulesOfAnotherCNINetworkAndTheSharedChainsStay() {
+@Suite("Pod firewall cleanup")
+struct PodFirewallTests {
+    @Test("Cleanup keeps the rules of other CNI networks and the shared chains")
+    func theRulesOfAnotherCNINetworkAndTheSharedChainsStay() {
         let saved = #"""
             *nat
             :PREROUTING ACCEPT [0:0]

@@ -4,7 +4,8 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct K3sPlanTests {
+@Suite("K3s configuration and admission")
+struct K3sPlanTests {
     private let identity = HostIdentity(
         name: "pi-1a2b3c",
         node: NodeID(Bytes32(word0: 0x1A2B_3C << 40, word1: 0, word2: 0, word3: 0)),
@@ -14,7 +15,8 @@ import Testing
 
     // MARK: - Configuration
 
-    @Test func theFoundersDropInIsWhatK3sDocuments() {
+    @Test("The founder's drop-in matches K3s' documented configuration")
+    func theFoundersDropInIsWhatK3sDocuments() {
         var dropIn = K3sPlan.DropIn(
             role: .server, identity: identity, interface: "edgevpn0", tokenFile: "/s/server-token")
         dropIn.isFounding = true
@@ -43,7 +45,8 @@ import Testing
                 """.replacing("fd00:0:0:0:0:0:0:5", with: "\(identity.ipv6)"))
     }
 
-    @Test func anAgentsDropInHoldsNothingOfServers() {
+    @Test("An agent's drop-in contains no server settings")
+    func anAgentsDropInHoldsNothingOfServers() {
         var dropIn = K3sPlan.DropIn(
             role: .agent, identity: identity, interface: "edgevpn0", tokenFile: "/s/agent's")
         dropIn.server = "https://10.1.0.9:6443"
@@ -62,7 +65,8 @@ import Testing
                 """)
     }
 
-    @Test func tokensAreK3sFullForm() throws {
+    @Test("Tokens round-trip in K3s' full format, and other formats are rejected")
+    func tokensAreK3sFullForm() throws {
         let token = K3sToken(caHash: hash, user: "server", secret: "a:b")
         #expect(token.text == "K10\(hash)::server:a:b")
         #expect(K3sToken(token.text) == token)
@@ -76,8 +80,9 @@ import Testing
 
     // MARK: - Nodes
 
-    /// As `kubectl` 1.32 and 1.20 print the columns; the addresses of dual stack share one.
-    @Test func nodesAreReadAsKubectlPrintsThem() {
+    /// Output of `kubectl` 1.32 and 1.20. Dual-stack addresses share one column.
+    @Test("Nodes are parsed from kubectl's output")
+    func nodesAreReadAsKubectlPrintsThem() {
         let text = """
             n1-1a2b3c   5d9ab0aa-7e2f-4b4c-9c56-0123456789ab   10.1.0.1,fd00::1   true     MemberNotLearner   True      <none>   10.42.0.0/24,fd42::/64
             n2-aaaaaa   15d9ab0a-7e2f-4b4c-9c56-0123456789ab   10.1.0.2           true     MemberIsLearner    Unknown   <none>   <none>
@@ -134,7 +139,8 @@ import Testing
         #expect(step([node("a-000001", 1), off]) == .reserve)
     }
 
-    @Test func oneFinalizerIsTakenOffAndTheOthersStay() {
+    @Test("Removing one finalizer keeps the others")
+    func oneFinalizerIsTakenOffAndTheOthersStay() {
         let hosts = "wrangler.cattle.io/node"
         func rest(_ text: String) -> [String]? {
             K3sPlan.finalizers(inList: text, without: hosts)
@@ -173,28 +179,31 @@ import Testing
         return K3sPlan.admissionStep(admission, nodes: nodes, reservation: reservation)
     }
 
-    @Test func serversJoinOneAtATime() {
+    @Test("Servers join one at a time")
+    func serversJoinOneAtATime() {
         let founder = node("a-000001", 1)
         #expect(step([founder]) == .reserve)
         #expect(step([founder], reservation: "pi-1a2b3c") == .grantServer)
         #expect(step([founder], reservation: "other-aaaaaa") == .postpone(.anotherJoining))
         let learner = node("b-000002", 2, voter: false)
         #expect(step([founder, learner]) == .postpone(.anotherJoining))
-        // An agent disturbs nobody.
+        // An agent does not have to wait for the learner.
         #expect(step([founder, learner], preference: .agent) == .grantAgent)
     }
 
-    @Test func whoComesAfterTheLastServersPlaceIsAnAgent() {
+    @Test("A node joins as an agent when all server slots are taken")
+    func whoComesAfterTheLastServersPlaceIsAnAgent() {
         let three = [node("a-000001", 1), node("b-000002", 2), node("c-000003", 3)]
         #expect(step(three) == .grantAgent)
         #expect(step(three, preference: .server) == .postpone(.full))
-        // A place that may become free again is no reason to be an agent for ever.
+        // The joiner does not become an agent while a slot may still become free.
         let unsettled = three[..<2] + [node("c-000003", 3, voter: false)]
         #expect(step(Array(unsettled)) == .postpone(.anotherJoining))
     }
 
     /// Kubernetes keeps a Node until its finalizers are done, which may be never.
-    @Test func aNodeThatIsBeingDeletedIsGoneForAllOtherNames() {
+    @Test("A Node that is being deleted blocks only a joiner with the same name")
+    func aNodeThatIsBeingDeletedIsGoneForAllOtherNames() {
         let founder = node("a-000001", 1)
         var former = node("pi-999999", 5, ready: false)
         #expect(step([founder, former]) == .remove("pi-999999"))
@@ -203,24 +212,25 @@ import Testing
         var learner = node("b-000002", 2, voter: false)
         learner.isLeaving = true
         #expect(step([founder, learner]) == .reserve)
-        // Its own name must be free before it registers under it, whoever asked for the deletion.
+        // The name must be free before the joiner registers, regardless of who deleted the Node.
         var own = node("pi-1a2b3c", 5, ready: false)
         own.isLeaving = true
         #expect(step([founder, own]) == .remove("pi-1a2b3c"))
     }
 
-    @Test func aMachineUnderItsOldNameReplacesItsFormerSelf() {
+    @Test("A reinstalled machine with the same hostname replaces its previous Node")
+    func aMachineUnderItsOldNameReplacesItsFormerSelf() {
         let others = [node("a-000001", 1), node("b-000002", 2)]
-        // Same identity, data and node password lost: it must say so itself.
+        // Same identity, but data and node password lost: the joiner must confirm.
         let own = node("pi-1a2b3c", 5, ready: false)
         #expect(step(others + [own]) == .confirm(own.id))
         #expect(step(others + [own], replaces: own.id) == .remove("pi-1a2b3c"))
         #expect(step(others + [own], replaces: own.id + 1) == .confirm(own.id))
-        // New identity, old host name: once Kubernetes misses the old one.
+        // New identity, same hostname: replaced once the old Node is not ready.
         let old = node("pi-ffffff", 6, ready: false)
         #expect(step(others + [old]) == .remove("pi-ffffff"))
         #expect(step(others + [node("pi-ffffff", 6)]) == .postpone(.anotherJoining))
-        // Another living machine may have the same host name.
+        // Another live machine may have the same hostname.
         #expect(step(others + [old], living: ["pi-ffffff"]) == .postpone(.anotherJoining))
         #expect(step(others + [old], isShared: true) == .grantAgent)
         #expect(step([others[0], old], isShared: true) == .reserve)
@@ -228,7 +238,8 @@ import Testing
         #expect(step([others[0], node("pi-eeeeee", 7), old]) == .grantAgent)
     }
 
-    @Test func aNodeIsNotDeletedBecauseTheJoinerHasItsAddress() {
+    @Test("A Node is not deleted because the joiner has its address")
+    func aNodeIsNotDeletedBecauseTheJoinerHasItsAddress() {
         let rival = node("rival-000009", 5)
         #expect(step([node("a-000001", 1), rival]) == .refuse(.addressInUse))
         let dead = node("rival-000009", 5, ready: false)

@@ -5,7 +5,8 @@ import Testing
 struct KubeletHeartbeatTests {
     private func at(_ seconds: Int) -> BootInstant { .zero + .seconds(seconds) }
 
-    @Test func aKubeletIsSilentWhenItsLeaseStandsStill() {
+    @Test("A kubelet counts as stopped when its Lease is not renewed for 25 s")
+    func aKubeletIsSilentWhenItsLeaseStandsStill() {
         var heartbeats = KubeletHeartbeats()
         func isSilent(_ node: String, renewal: String?, at time: BootInstant) -> Bool {
             heartbeats.isSilent(node, renewal: renewal, at: time)
@@ -22,7 +23,8 @@ struct KubeletHeartbeatTests {
         #expect(!isSilent("pi-1", renewal: "2026-12-18T10:00:17Z", at: at(176)))
     }
 
-    @Test func aNodeWithoutALeaseIsNotCalledSilent() {
+    @Test("A Node without a Lease does not count as stopped")
+    func aNodeWithoutALeaseIsNotCalledSilent() {
         var heartbeats = KubeletHeartbeats()
         func isSilent(_ node: String, renewal: String?, at time: BootInstant) -> Bool {
             heartbeats.isSilent(node, renewal: renewal, at: time)
@@ -32,7 +34,8 @@ struct KubeletHeartbeatTests {
         #expect(!isSilent("pi-1", renewal: "new", at: at(1001)))
     }
 
-    @Test func moreNodesThanTheLimitForgetTheOldest() {
+    @Test("The oldest Node is evicted when the limit is exceeded")
+    func moreNodesThanTheLimitForgetTheOldest() {
         var heartbeats = KubeletHeartbeats()
         func isSilent(_ node: String, renewal: String?, at time: BootInstant) -> Bool {
             heartbeats.isSilent(node, renewal: renewal, at: time)

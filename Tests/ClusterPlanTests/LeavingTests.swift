@@ -3,8 +3,9 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Machines that leave for good, and clusters that nobody should join.
-@Suite struct LeavingTests {
+/// Leaving, removal and foreign datastores.
+@Suite("Leaving the cluster")
+struct LeavingTests {
     func leave(_ mesh: inout SimulatedMesh, _ index: Int) -> ClusterLeaveProblem? {
         var problem: ClusterLeaveProblem?
         mesh.apply(index) { coordinator, now, random, actions in
@@ -17,7 +18,9 @@ import Testing
         return problem
     }
 
-    @Test(arguments: 1...30)
+    @Test(
+        "A server leaves over a lossy network and does not rejoin after a restart",
+        arguments: 1...30)
     func aServerLeavesOverABadNetworkAndStaysAway(seed: Int) {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .agent], seed: UInt64(seed))
         mesh.foundByNode0()
@@ -39,7 +42,8 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test func theLastServerAndAStrangerDoNotLeave() {
+    @Test("The last server and a non-member cannot leave")
+    func theLastServerAndAStrangerDoNotLeave() {
         var mesh = SimulatedMesh(roles: [.auto, .agent, .none])
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 1, agents: 1) })
@@ -67,8 +71,8 @@ import Testing
         return problem
     }
 
-    /// A machine that waited for a server's place gets that of the dead one, under another name.
-    @Test(arguments: 1...20)
+    /// A waiting machine with another name gets the dead server's slot.
+    @Test("`cluster remove` frees the slot of a dead server", arguments: 1...20)
     func theDeadGiveTheirPlacesUpWhenAnOperatorSaysSo(seed: Int) {
         var mesh = SimulatedMesh(
             roles: [.auto, .auto, .auto, .server, .agent], seed: UInt64(seed))
@@ -92,7 +96,7 @@ import Testing
         #expect(mesh.view(3).role == .server)
         #expect(remove(&mesh, "n2", at: 1) == .unknown)
 
-        // The dead one comes back after all: its place is gone, and it becomes an agent.
+        // The dead server returns, finds its slot taken and joins as an agent.
         mesh.restart(2)
         let back = mesh.run(for: .seconds(900)) { $0.isComplete(servers: 3, agents: 1) }
         #expect(back, "\(mesh.story)")
@@ -100,7 +104,8 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test func aForeignDatastoreAlarmsEverybodyAndIsForgottenWhenItIsGone() {
+    @Test("A foreign datastore raises an alarm on every node until it is removed")
+    func aForeignDatastoreAlarmsEverybodyAndIsForgottenWhenItIsGone() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         let foreign = Bytes32(word0: 0xBAD, word1: 0, word2: 0, word3: 0)
         mesh.hosts[1].local = .foreign(caHash: foreign)

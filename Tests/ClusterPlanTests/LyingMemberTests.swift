@@ -4,8 +4,8 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Three servers, an agent (3), a machine that is off (4), and members that say what they like.
-@Suite("What a member outside the datastore can do to it")
+/// Three servers, an agent (3), a machine that is off (4), and malicious mesh members.
+@Suite("Malicious mesh members")
 struct LyingMemberTests {
     private func cluster() throws -> SimulatedMesh {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .auto, .agent, .agent])
@@ -15,7 +15,7 @@ struct LyingMemberTests {
         return mesh
     }
 
-    /// - Parameter digits: the beginning of its id; 0 sorts before all machines.
+    /// - Parameter digits: the prefix of its ID; 0 sorts before all machines.
     private func addLiar(
         to mesh: inout SimulatedMesh, digits: UInt64 = 0, hostname: String = "liar",
         mayServe: Bool = true
@@ -53,7 +53,8 @@ struct LyingMemberTests {
 
     private let nonce = [UInt8](repeating: 1, count: JoinMessage.nonceCount)
 
-    @Test(arguments: [1, 3])
+    @Test(
+        "A node that spoofs a member's name can neither remove nor replace it", arguments: [1, 3])
     func aMachineWithAnotherOnesNameNeitherRemovesNorReplacesIt(victim: Int) throws {
         var mesh = try cluster()
         let liar = addLiar(
@@ -69,14 +70,16 @@ struct LyingMemberTests {
         #expect(mesh.isComplete(servers: 3, agents: 1))
     }
 
-    @Test func aServerLeavesAlthoughAnotherMachineHasItsName() throws {
+    @Test("A server can leave although another node spoofs its name")
+    func aServerLeavesAlthoughAnotherMachineHasItsName() throws {
         var mesh = try cluster()
         _ = addLiar(to: &mesh, digits: mesh.node(1).bytes.prefix64, hostname: "n1")
         mesh.apply(1) { try? $0.leave(at: $1, random: &$2, into: &$3) }
         #expect(mesh.run(for: .seconds(120)) { $0.store.members.count == 2 })
     }
 
-    @Test(arguments: [false, true])
+    @Test(
+        "A self-declared server that no trusted member lists is ignored", arguments: [false, true])
     func aServerThatNobodyListsIsNotBelieved(hasDigitsOfAServer: Bool) throws {
         var mesh = try cluster()
         let digits = hasDigitsOfAServer ? mesh.node(1).bytes.prefix64 : 0
@@ -95,8 +98,9 @@ struct LyingMemberTests {
         }
     }
 
-    /// The founder was withdrawn, and its entries went with it.
-    @Test func withoutTheFoundersListEverybodyWhoMayServeIsBelieved() throws {
+    /// The founder was revoked, and its ledger entries were deleted.
+    @Test("Without the founder's member list, only nodes allowed to be servers are trusted")
+    func withoutTheFoundersListEverybodyWhoMayServeIsBelieved() throws {
         var mesh = try cluster()
         let liar = addLiar(to: &mesh, mayServe: false)
         mesh.facts[0] = nil
@@ -107,7 +111,8 @@ struct LyingMemberTests {
         #expect(mesh.nodes[4].coordinator.readyServers == [1, 2].map(mesh.node))
     }
 
-    @Test func machinesThatLeaveWithoutEndKeepNobodyOut() throws {
+    @Test("A flood of leave requests does not block probes or joins")
+    func machinesThatLeaveWithoutEndKeepNobodyOut() throws {
         var mesh = try cluster()
         let liars = (1...2).map { addLiar(to: &mesh, digits: $0 << 40) }
         for index in [1, 2] { mesh.crash(index) }
@@ -122,7 +127,8 @@ struct LyingMemberTests {
         #expect(mesh.store.agents.count == 2)
     }
 
-    @Test func conflictsFillNoLog() throws {
+    @Test("Conflict alarms are rate-limited")
+    func conflictsFillNoLog() throws {
         var mesh = try cluster()
         let liar = addLiar(to: &mesh)
         for number: UInt64 in 1...1_000 {

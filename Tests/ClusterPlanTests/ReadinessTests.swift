@@ -3,7 +3,8 @@ import MeshBase
 import Testing
 
 /// When a node reports that the cluster is ready, and when it advises a destructive step.
-@Suite struct ReadinessTests {
+@Suite("Cluster readiness")
+struct ReadinessTests {
     private func advice(_ mesh: SimulatedMesh, _ index: Int) -> String {
         mesh.findings(index).map(\.remedy).joined(separator: "\n")
     }
@@ -98,7 +99,7 @@ import Testing
         #expect(advice(mesh, 3).contains("cluster restore --without n1 --without n2`"))
     }
 
-    @Test("A server that was never heard from since a restart can be removed as advised")
+    @Test("A server not seen since a restart can be removed as advised")
     func unheardServerCanBeRemoved() {
         var mesh = SimulatedMesh.threeServers()
         for index in [2, 0] { mesh.crash(index, withProcess: true) }
@@ -131,7 +132,7 @@ import Testing
         #expect(mesh.run(for: .seconds(30)) { steps($0) == [.restoreWithoutAbsentees] })
     }
 
-    @Test("A second machine with a server's hostname is told apart once both have run together")
+    @Test("Two machines with one hostname are distinguished once they have run concurrently")
     func namesakesThatRanTogether() throws {
         var mesh = SimulatedMesh.threeServers(of: 4)
         mesh.hostnames[3] = "n2"

@@ -3,7 +3,8 @@ import MeshBase
 import Testing
 
 /// Servers whose data was rolled back or is damaged.
-@Suite struct RejoinTests {
+@Suite("Rejoining the cluster")
+struct RejoinTests {
     private func restart(_ index: Int, with damage: StartFailure, in mesh: inout SimulatedMesh) {
         mesh.crash(index, withProcess: true)
         mesh.hosts[index].damage = damage
@@ -70,7 +71,7 @@ import Testing
         #expect(hasRejoined, "\(mesh.story)")
     }
 
-    @Test("The only server never moves its data aside, and advises a snapshot")
+    @Test("The only server never archives its data, and advises restoring a snapshot")
     func onlyCopyStays() {
         var mesh = SimulatedMesh(roles: [.auto], serverLimit: 1)
         mesh.foundByNode0()
@@ -88,7 +89,7 @@ import Testing
         #expect(!mesh.run(for: .seconds(600)) { $0.findings(2).contains { $0.lastResort != nil } })
     }
 
-    @Test("A crash loop without proof waits for `cluster rejoin`, which its finding names")
+    @Test("A crash loop without proof of data loss advises `cluster rejoin` and waits for it")
     func crashLoopNamesOneCommand() {
         var mesh = SimulatedMesh.threeServers()
         restart(2, with: .transient, in: &mesh)
@@ -104,7 +105,8 @@ import Testing
     }
 }
 
-@Suite struct DatastoreOutputTests {
+@Suite("Datastore output")
+struct DatastoreOutputTests {
     private static let message =
         "tocommit(11) is out of range [lastIndex(10)]. Was the raft log lost?"
     private static let panic = """

@@ -4,7 +4,8 @@ import NetAddress
 import Testing
 
 /// A machine keeps its name in the datastore when its hostname changes.
-@Suite struct RenameTests {
+@Suite("Hostname changes")
+struct RenameTests {
     /// Reports the membership to every coordinator, with other hostnames for some machines.
     private func rename(_ mesh: inout SimulatedMesh, _ hostnames: [Int: String]) {
         let peers = mesh.nodes.indices.map { index in

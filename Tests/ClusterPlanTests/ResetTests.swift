@@ -1,10 +1,12 @@
 import ClusterPlan
 import Testing
 
-/// What a founding that was begun anew means for machines in the middle of something else.
-@Suite struct ResetTests {
+/// How a bootstrap reset affects operations in progress.
+@Suite("Bootstrap reset")
+struct ResetTests {
     /// Seed 991172 of the simulated sites.
-    @Test func whoseJoinsFailedFoundsAtOnceAfterAReset() {
+    @Test("A node in join backoff bootstraps immediately after a reset")
+    func whoseJoinsFailedFoundsAtOnceAfterAReset() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.hosts[1].isBroken = true
         mesh.foundByNode0()
@@ -14,31 +16,33 @@ import Testing
                     if case .startJoined = step.command { true } else { false }
                 } == 4
         }
-        // Its next join is a minute away or more.
+        // Its next join attempt is at least a minute away.
         #expect(failed)
         mesh.hosts[1].isBroken = false
         mesh.foundAnew(by: 1)
         #expect(mesh.run(for: .seconds(10)) { $0.foundings.contains(1) }, "\(mesh.story)")
     }
 
-    @Test func aResetInterruptsAJoin() {
+    @Test("A reset interrupts a join")
+    func aResetInterruptsAJoin() {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.foundByNode0()
         mesh.run(for: .seconds(120)) { mesh in
             if case .startJoined? = mesh.nodes[1].commands.first { true } else { false }
         }
-        // It hangs: only a stop ends it.
+        // The command hangs until it is stopped.
         mesh.nodes[1].life += 1
         mesh.foundAnew(by: 1)
         #expect(mesh.run(for: .seconds(10)) { $0.foundings.contains(1) }, "\(mesh.story)")
         #expect(mesh.hosts[1].setAside == [1])
     }
 
-    @Test func whoIsLeavingHasLeftAfterAReset() throws {
+    @Test("A reset completes a pending leave")
+    func whoIsLeavingHasLeftAfterAReset() throws {
         var mesh = SimulatedMesh(roles: [.auto, .auto])
         mesh.foundByNode0()
         mesh.run(for: .seconds(120)) { $0.isComplete(servers: 2, agents: 0) }
-        // It has seen that another server votes.
+        // Wait until it has observed another voting server.
         mesh.run(for: .seconds(30)) { _ in false }
         mesh.crash(0)
         var problem: ClusterLeaveProblem?

@@ -10,7 +10,7 @@ private func node(_ number: UInt64) -> NodeID {
 private let cluster = ClusterIdentity(
     generation: 1, caHash: Bytes32(word0: 9, word1: 0, word2: 0, word3: 0))
 
-@Suite("What servers do about a restore") struct RestoreOrderTests {
+@Suite("Restore requests") struct RestoreOrderTests {
     private func order(_ number: UInt32, _ phase: RestoreOrder.Phase) -> RestoreOrder {
         RestoreOrder(
             cluster: cluster, number: number, phase: phase, members: [node(2), node(3)],
@@ -23,8 +23,9 @@ private let cluster = ClusterIdentity(
         RestoreNote(number: number, restorer: node(restorer), stage: stage)
     }
 
-    /// Node 2 decides about an order of node 1.
-    @Test func eachOrderIsObeyedOnce() {
+    /// Node 2 handles a request from node 1.
+    @Test("Each restore request is executed once")
+    func eachOrderIsObeyedOnce() {
         let cases: [(RestoreOrder, RestoreNote?, RestoreStep, String)] = [
             (order(1, .stop), nil, .hold, "the first order"),
             (order(1, .stop), note(1, .held), .hold, "heard again, after a restart"),
@@ -50,7 +51,8 @@ private let cluster = ClusterIdentity(
         }
     }
 
-    @Test func othersAreNotConcerned() {
+    @Test("A restore request is ignored by nodes that it does not apply to")
+    func othersAreNotConcerned() {
         let stop = order(1, .stop)
         let other = ClusterIdentity(generation: 2, caHash: cluster.caHash)
         let step = { (owner: NodeID, own: NodeID, held: ClusterIdentity?) in
@@ -62,7 +64,8 @@ private let cluster = ClusterIdentity(
         #expect(step(node(2), node(2), cluster) == .ignore, "its own order")
     }
 
-    @Test func ordersAndAnswersSurviveLaterFields() throws {
+    @Test("Restore requests and responses round-trip and ignore trailing fields")
+    func ordersAndAnswersSurviveLaterFields() throws {
         let order = RestoreOrder(
             cluster: cluster, number: 7, phase: .restored, members: (1...32).map(node),
             proof: RestoreOrder.proof(
@@ -81,7 +84,8 @@ private let cluster = ClusterIdentity(
         #expect(throws: DecodingFailure.self) { try RestoreOrder(decoding: wild) }
     }
 
-    @Test func theProofIsForOneOrderOfOneMachine() {
+    @Test("The proof depends on the restore number, the node and the secret")
+    func theProofIsForOneOrderOfOneMachine() {
         let proof = { (number: UInt32, restorer: UInt64, secret: [UInt8]) in
             RestoreOrder.proof(
                 cluster: cluster, number: number, restorer: node(restorer), secret: secret)
@@ -90,7 +94,8 @@ private let cluster = ClusterIdentity(
         #expect(all.count == 4)
     }
 
-    @Test func notesAreReadBack() {
+    @Test("The persisted restore state round-trips")
+    func notesAreReadBack() {
         let note = RestoreNote(
             number: 3, restorer: node(5), stage: .resetting, snapshot: "/mnt/usb/a=b c",
             excluded: ["n2", "n3"])
@@ -101,7 +106,7 @@ private let cluster = ClusterIdentity(
     }
 }
 
-@Suite("A restore on the machine where it is said") struct RestoreRunTests {
+@Suite("Restore state machine") struct RestoreRunTests {
     private let begin = BootInstant(nanoseconds: 5)
 
     private func run(mustFinish: Bool = false) -> RestoreRun {
@@ -117,7 +122,8 @@ private let cluster = ClusterIdentity(
         RestoreAnswer(restorer: node(1), number: number, state: state)
     }
 
-    @Test func nothingIsResetBeforeEverybodyElseHasStopped() {
+    @Test("The reset waits until all other servers have stopped")
+    func nothingIsResetBeforeEverybodyElseHasStopped() {
         var run = run()
         #expect(run.advance(at: begin) == nil)
         run.answered(answer(.stopped, 3), by: node(2))
@@ -134,20 +140,23 @@ private let cluster = ClusterIdentity(
         #expect(run.lines.contains { $0.hasPrefix("to do: n3") })
     }
 
-    @Test func aSilentServerEndsItAndEverybodyGoesOn() {
+    @Test("An unresponsive server cancels the restore")
+    func aSilentServerEndsItAndEverybodyGoesOn() {
         var run = run()
         #expect(run.advance(at: begin + .seconds(21)) == .cancel)
         guard case .failed(let reason) = run.stage else { return #expect(Bool(false)) }
         #expect(reason.contains("n2") && !reason.contains("n3"))
     }
 
-    @Test func aServerWhoseK3sDoesNotStopEndsIt() {
+    @Test("A server whose K3s does not stop cancels the restore")
+    func aServerWhoseK3sDoesNotStopEndsIt() {
         var run = run()
         run.answered(answer(.stopping), by: node(2))
         #expect(run.advance(at: begin + .seconds(151)) == .cancel)
     }
 
-    @Test func aFailedResetLetsTheOthersGoOn() {
+    @Test("A failed reset cancels the restore")
+    func aFailedResetLetsTheOthersGoOn() {
         var run = run()
         run.answered(answer(.stopped), by: node(2))
         #expect(run.advance(at: begin) == .reset)
@@ -156,7 +165,8 @@ private let cluster = ClusterIdentity(
         #expect(run.resetEnded(problem: nil) == nil)
     }
 
-    @Test func whatWasBegunBeforeACrashWaitsForTheOthers() {
+    @Test("A restore resumed after a crash waits for the other servers without a timeout")
+    func whatWasBegunBeforeACrashWaitsForTheOthers() {
         var run = run(mustFinish: true)
         #expect(run.advance(at: begin + .seconds(1_000)) == nil)
         #expect(run.lines.last?.contains("n2") == true)
@@ -164,7 +174,8 @@ private let cluster = ClusterIdentity(
         #expect(run.advance(at: begin + .seconds(1_001)) == .reset)
     }
 
-    @Test func machinesThatAreAwayAreNamedBeforeAnythingStops() {
+    @Test("Unreachable servers are listed unless they are excluded")
+    func machinesThatAreAwayAreNamedBeforeAnythingStops() {
         let machines: [RestoreRun.Machine] = [
             .init(node: node(1), name: "n1", isAlive: true),
             .init(node: node(2), name: "n2", isAlive: false),

@@ -2,8 +2,9 @@ import ClusterPlan
 import MeshBase
 import Testing
 
-@Suite("Where a datastore has to be reached") struct ServicePortTests {
-    @Test func theWordsNameEveryPort() {
+@Suite("Datastore ports") struct ServicePortTests {
+    @Test("The description lists every port")
+    func theWordsNameEveryPort() {
         #expect(DatastoreKind.etcd.ports(of: .server).words == "TCP 2379, 2380")
         #expect(DatastoreKind.etcd.ports(of: .agent).isEmpty)
         var kubernetes = DatastoreKind("other")
@@ -13,7 +14,8 @@ import Testing
         #expect(kubernetes.ports(of: .agent, usesVXLAN: true).words == "TCP 10250 and UDP 8472")
     }
 
-    @Test func aReportIsReadAsItWasWritten() throws {
+    @Test("A firewall report round-trips and rejects truncation")
+    func aReportIsReadAsItWasWritten() throws {
         for dropped in [[], [.tcp(2379), .udp(8472)]] as [[ServicePort]] {
             let report = FirewallReport(dropped: dropped)
             #expect(try FirewallReport(decoding: report.encoded) == report)

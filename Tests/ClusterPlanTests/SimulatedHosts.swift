@@ -3,17 +3,17 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// One datastore, shared by the hosts that are its members: the rules of etcd that matter here.
+/// A model of etcd's membership rules, shared by all simulated hosts.
 struct SimulatedDatastore {
     var members: [DatastoreMember] = []
     var agents: [ClusterAgent] = []
     /// Hosts whose member process runs, by member id.
     var running: [UInt64: NodeID] = [:]
     var nextID: UInt64 = 100
-    /// Changes are refused for a while after the last one, as etcd's strict check does.
+    /// Changes are rejected until then, like etcd's strict reconfiguration check.
     var settledAt: BootInstant = .zero
 
-    /// A majority of the voters runs.
+    /// Whether a majority of the voters is running.
     var hasQuorum: Bool {
         let voters = members.filter { !$0.isLearner }
         return voters.filter { running[$0.id] != nil }.count * 2 > voters.count
@@ -22,7 +22,7 @@ struct SimulatedDatastore {
     func member(named name: String) -> DatastoreMember? { members.first { $0.name == name } }
 }
 
-/// What survives on one machine when its daemon dies, and the datastore process on it.
+/// A machine's datastore process and the state that survives a daemon crash.
 struct SimulatedHost {
     var local = LocalDatastore.none
     /// The member that the data on disk belongs to; 0 before the grant.
@@ -32,9 +32,9 @@ struct SimulatedHost {
     var isBound = false
     var deadline: BootInstant?
     var runsFounding = false
-    /// The datastore's program does not start here: missing, or its port is taken.
+    /// The datastore fails to start, as with a missing binary or a port in use.
     var isBroken = false
-    /// The same, only for what an agent runs.
+    /// The same, but only as an agent.
     var isBrokenAsAgent = false
     var hasVoidGrant = false
     /// How every start with the present data fails.
@@ -43,15 +43,15 @@ struct SimulatedHost {
     var isSlow = false
     /// Generations that were renamed.
     var setAside: [UInt32] = []
-    /// Grants this host opened; a second use is a mistake.
+    /// The number of grants that this host has opened. Using one twice is a bug.
     var openedGrants = 0
-    /// What was certified with the cluster that this host joined.
+    /// The certified facts of the cluster that this host joined.
     var facts = GenesisFacts()
-    /// What this host wants certified when it founds.
+    /// The facts that this host proposes as the founder.
     var genesis = GenesisFacts()
 }
 
-/// A grant without cryptography: what the real one binds, padded so that it needs two parts.
+/// An unencrypted grant with the real one's fields, padded so that it needs two parts.
 struct SimulatedGrant {
     var nonce: [UInt8]
     var node: NodeID
@@ -90,7 +90,7 @@ struct SimulatedGrant {
 }
 
 extension SimulatedMesh {
-    /// Executes one command of node `index` to its end.
+    /// Runs one command on node `index` to completion.
     mutating func execute(_ command: HostCommand, on index: Int) -> HostReport? {
         switch command {
         case .inspect: return .inspected(hosts[index].local)
@@ -133,7 +133,7 @@ extension SimulatedMesh {
             return .evicted(memberID: memberID)
         case .expel(let leaver, let nonce, _):
             guard store.hasQuorum else { return .failed(reason: "no quorum") }
-            // It leaves while it runs.
+            // A leaving member is still running.
             for member in store.members where member.name == leaver.name {
                 store.running[member.id] = nil
             }
@@ -207,7 +207,7 @@ extension SimulatedMesh {
         return .postponed(joiner: joiner, nonce: nonce, .busy)
     }
 
-    /// Removes a member; one whose data its host still holds and runs must never be removed.
+    /// Removes a member, and records a violation if it is still running.
     private mutating func remove(_ id: UInt64, why: String) {
         check(store.running[id] == nil, "a running member was \(why)")
         store.members.removeAll { $0.id == id }

@@ -3,10 +3,10 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Coordinators on a virtual network with a virtual clock. Node 0 is the owner of the claim; the
-/// certified decisions are made by the scenario.
+/// Coordinators on a virtual network with a virtual clock. Node 0 owns the claim, and the test
+/// supplies the certified decisions.
 ///
-/// Host commands take time; a crash loses the running command, the queued messages and, before
+/// Host commands take time. A crash loses the running command, the queued messages and, before
 /// READY, the datastore process.
 struct SimulatedMesh {
     struct Node {
@@ -14,11 +14,11 @@ struct SimulatedMesh {
         var random: SeededGenerator
         var summary = FoundingSummary(phase: .waiting)
         var isUp = true
-        /// Of the daemon; reports of an earlier life are lost.
+        /// The daemon's run counter. Reports from an earlier run are dropped.
         var life = 0
         var commands: [HostCommand] = []
         var isBusy = false
-        /// Nodes that were down when this one restarted and have stayed down: it knows no state.
+        /// Nodes that have been down since this one restarted, so their state is unknown.
         var unheard: Set<Int> = []
     }
 
@@ -34,12 +34,12 @@ struct SimulatedMesh {
     var now = BootInstant(nanoseconds: 1_000_000_000)
     var events: [(at: BootInstant, event: Event)] = []
     var random: SeededGenerator
-    /// Of 100 messages, how many are lost and how many come twice.
+    /// The percentages of lost and duplicated messages.
     var lossPercent: UInt64 = 0
     var duplicatePercent: UInt64 = 0
-    /// Nodes of a release that knows no routes to pods.
+    /// Nodes whose release does not support pod routes.
     var withoutPodRoutes: Set<Int> = []
-    /// Members that are no machines of this mesh: the test speaks for them.
+    /// Malicious members whose messages the test injects.
     var liars: [ClusterPeer] = []
     var longestDelay = Duration.milliseconds(200)
     /// Facts that the ledger holds, replayed to a restarted node.
@@ -48,19 +48,19 @@ struct SimulatedMesh {
     var readyFacts = GenesisFacts()
     var foundingFailures = 0
     var isReadyCertified = false
-    /// How often each request was granted anew.
+    /// How many grants were issued for each nonce.
     var grants: [[UInt8]: Int] = [:]
     /// Nodes that ever executed `found`.
     var foundings: Set<Int> = []
     var violations: [String] = []
     var drops: [ClusterDropReason] = []
     var alarms: [String] = []
-    /// What every node was told to do, for scenarios that look at the order.
+    /// Every command issued, for tests that check their order.
     var history: [(node: Int, command: HostCommand)] = []
     let serverLimit: Int
     /// Hostnames other than the default, `n` and the index.
     var hostnames: [Int: String] = [:]
-    /// Whether a restarted node has to hear from a peer to learn its state, as in the real mesh.
+    /// Whether a restarted node learns a peer's state only from that peer, as in the real mesh.
     var forgetsStates = false
     /// Members that probes list until they are removed, as an old K3s lists Nodes after a restore.
     var staleMembers: [DatastoreMember] = []
@@ -125,7 +125,7 @@ struct SimulatedMesh {
             history.append((index, command))
             nodes[index].commands.append(command)
             if case .stop = command, nodes[index].isBusy {
-                // The running command is interrupted: its report comes to nobody.
+                // The running command is interrupted, and its report is dropped.
                 nodes[index].isBusy = false
                 nodes[index].life += 1
                 nodes[index].commands.removeAll { $0 != command }
@@ -187,7 +187,7 @@ struct SimulatedMesh {
         startNextCommand(index)
     }
 
-    // MARK: - Scenario verbs
+    // MARK: - Scenario steps
 
     mutating func certify(_ summary: FoundingSummary, owner: Int) {
         if summary.phase == .ready { isReadyCertified = true }
@@ -232,9 +232,9 @@ struct SimulatedMesh {
             owner: owner)
     }
 
-    /// The daemon dies; before READY the datastore process with it.
+    /// Kills the daemon and, before READY, the datastore process.
     mutating func crash(_ index: Int, withProcess: Bool = false) {
-        // Half of the running commands had taken effect already; nobody hears of it.
+        // Half of the time, the running command has taken effect but its report is lost.
         if nodes[index].isUp, nodes[index].isBusy, random.next() % 2 == 0,
             let command = nodes[index].commands.first
         {
@@ -261,7 +261,7 @@ struct SimulatedMesh {
         tell(index, facts)
     }
 
-    /// Facts of others arrive.
+    /// Delivers other nodes' facts.
     mutating func tell(_ index: Int, _ told: [Int: [String: [UInt8]]]) {
         for owner in told.keys.sorted() {
             for (key, value) in (told[owner] ?? [:]).sorted(by: { $0.key < $1.key }) {
@@ -290,7 +290,7 @@ struct SimulatedMesh {
 
     // MARK: - Time
 
-    /// Runs until the condition holds or the time is over; whether it held.
+    /// Runs until the condition holds or `limit` elapses. Returns whether it held.
     @discardableResult
     mutating func run(for limit: Duration, until condition: (SimulatedMesh) -> Bool) -> Bool {
         let end = now + limit
@@ -354,7 +354,7 @@ struct SimulatedMesh {
         check(Set(names).count == names.count, "two members of one name")
     }
 
-    // MARK: - Looking
+    // MARK: - Inspection
 
     func view(_ index: Int) -> ClusterView { nodes[index].coordinator.view }
 

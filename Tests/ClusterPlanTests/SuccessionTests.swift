@@ -2,11 +2,12 @@ import ClusterPlan
 import MeshBase
 import Testing
 
-/// Agents that take the places of servers which left or were removed.
-@Suite struct SuccessionTests {
+/// Agents that replace servers that left or were removed.
+@Suite("Agent promotion")
+struct SuccessionTests {
     private func formed(_ roles: [RolePreference], seed: Int) throws -> SimulatedMesh {
         var mesh = SimulatedMesh(roles: roles, seed: UInt64(seed))
-        // The first three are servers: the others come later.
+        // Start the other nodes later, so that the first three become the servers.
         for index in 3..<roles.count { mesh.crash(index) }
         mesh.foundByNode0()
         try #require(mesh.run(for: .seconds(600)) { $0.isComplete(servers: 3, agents: 0) })
@@ -18,7 +19,7 @@ import Testing
         return mesh
     }
 
-    @Test("An agent takes the place of a server that left, over a bad network", arguments: 1...20)
+    @Test("An agent replaces a server that left, over a lossy network", arguments: 1...20)
     func anAgentBecomesAServer(seed: Int) throws {
         var mesh = try formed([.auto, .auto, .auto, .auto, .auto, .agent], seed: seed)
         mesh.lossPercent = 20
@@ -32,22 +33,22 @@ import Testing
         #expect(isReplaced, "\(mesh.story)")
         #expect(mesh.view(3).role == .server, "the one with the lowest id")
         #expect(mesh.view(4).role == .agent && mesh.view(5).role == .agent)
-        // Nobody else moves.
+        // No other agent is promoted.
         mesh.run(for: .seconds(600)) { _ in false }
         #expect(mesh.hosts[4].setAside.isEmpty && mesh.hosts[5].setAside.isEmpty)
         #expect(mesh.store.members.count == 3)
         #expect(mesh.violations == [])
     }
 
-    @Test("Agents stay what they are while a server is down, by their role, and for a restart")
+    @Test("No agent is promoted for a server that is down or rejoins promptly")
     func agentsStayAgentsWithoutAReason() throws {
         var mesh = try formed([.auto, .auto, .auto, .auto, .agent], seed: 1)
-        // Down is not gone: its place is its own until somebody takes it out.
+        // A server that is down keeps its slot until it is removed.
         mesh.crash(2, withProcess: true)
         mesh.run(for: .seconds(900)) { _ in false }
         #expect(mesh.view(3).role == .agent && mesh.hosts[3].setAside.isEmpty)
         #expect(LeavingTests().remove(&mesh, "n2", at: 1) == nil)
-        // A machine that comes back at once has its place again.
+        // A machine that returns promptly gets its slot back.
         mesh.hosts[2] = SimulatedHost()
         mesh.restart(2)
         #expect(mesh.run(for: .seconds(110)) { $0.isComplete(servers: 3, agents: 2) })
@@ -56,7 +57,7 @@ import Testing
         #expect(mesh.violations == [])
     }
 
-    @Test("Without an agent that may become a server the findings say so")
+    @Test("A missing server is reported when no agent is eligible for promotion")
     func aMissingServerIsSaidWhenNobodyMaySucceed() throws {
         var mesh = try formed([.auto, .auto, .auto, .agent], seed: 2)
         #expect(LeavingTests().leave(&mesh, 2) == nil)
@@ -66,7 +67,7 @@ import Testing
         #expect(findings.map(\.issue) == [.serversMissing(present: 2, wanted: 3, .nobody)])
     }
 
-    @Test("What a machine says about its troubles reaches the others, and ends with them")
+    @Test("A join failure is visible on other nodes until it is fixed")
     func aMachineThatCannotStartIsSeenByAll() throws {
         var mesh = SimulatedMesh(roles: [.auto, .auto, .agent])
         mesh.hosts[2].isBrokenAsAgent = true

@@ -2,14 +2,14 @@ import ClusterPlan
 import MeshBase
 import Testing
 
-@Suite("One machine after the other gets another K3s") struct UpgradeTests {
+@Suite("Rolling K3s upgrade") struct UpgradeTests {
     private func node(_ number: UInt64) -> NodeID {
         NodeID(Bytes32(word0: number, word1: 0, word2: 0, word3: 0))
     }
 
     private let begin = BootInstant(nanoseconds: 9)
 
-    /// n1 orders; n4 is an agent.
+    /// n1 runs the upgrade; n4 is an agent.
     private func run() -> UpgradeRun {
         UpgradeRun(
             number: 7,
@@ -29,7 +29,8 @@ import Testing
             ready: Set(ready.map(node)), holdsLease: holdsLease)
     }
 
-    @Test func serversGoFirstAndNeverTwoAtATime() {
+    @Test("Servers are upgraded first, one at a time")
+    func serversGoFirstAndNeverTwoAtATime() {
         var run = run()
         #expect(run.advance(view(.check, .done, of: [1, 2, 3]), at: begin) == nil)
         var order: [NodeID] = []
@@ -52,7 +53,8 @@ import Testing
         #expect(run.stage == .done)
     }
 
-    @Test func itStopsAtTheFirstThatDoesNotComeBack() {
+    @Test("The upgrade stops at the first machine that does not recover")
+    func itStopsAtTheFirstThatDoesNotComeBack() {
         var silent = run()
         _ = silent.advance(view(.check, .done), at: begin)
         #expect(silent.advance(view(.replace, .working), at: begin + .seconds(899)) == nil)
@@ -66,7 +68,8 @@ import Testing
         #expect(broken.advance(view(.replace, .done), at: begin) == nil)
     }
 
-    @Test func nothingIsReplacedWhereAMachineLacksTheFileOrIsAway() {
+    @Test("Nothing is replaced if a machine fails the check, is absent, or the lease is lost")
+    func nothingIsReplacedWhereAMachineLacksTheFileOrIsAway() {
         var lacking = run()
         #expect(lacking.advance(view(.check, .failed, of: [3]), at: begin)?.phase == .over)
         #expect(lacking.stage == .failed("n3: why"))
@@ -78,7 +81,8 @@ import Testing
         #expect(alone.advance(lost, at: begin)?.phase == .over)
     }
 
-    @Test func stepsThatKubernetesDoesNotSupportAreNamed() throws {
+    @Test("Version changes that Kubernetes does not support are rejected")
+    func stepsThatKubernetesDoesNotSupportAreNamed() throws {
         let cases = [
             ("v1.32.4+k3s1", "v1.32.9+k3s1", true), ("v1.32.4+k3s1", "v1.33.0+k3s1", true),
             ("v1.32.4+k3s1", "v1.32.1+k3s1", true), ("v1.32.4+k3s1", "v1.31.9+k3s1", false),
@@ -111,7 +115,8 @@ import Testing
         #expect(K3sVersion(output: output) == nil)
     }
 
-    @Test func ordersAndAnswersSurviveLaterFields() throws {
+    @Test("Upgrade requests and responses round-trip and ignore trailing fields")
+    func ordersAndAnswersSurviveLaterFields() throws {
         var order = UpgradeOrder(
             number: 7, phase: .replace, target: node(2), hash: .zero,
             path: "/" + String(repeating: "k", count: 2_999))

@@ -2,7 +2,7 @@ import ClusterPlan
 import MeshBase
 import Testing
 
-@Suite("What the datastore will need an operator for") struct UpkeepTests {
+@Suite("Datastore maintenance") struct UpkeepTests {
     private let day: UInt64 = 86_400
     private let now: UInt64 = 1_800_000_000
 
@@ -16,7 +16,8 @@ import Testing
         return report
     }
 
-    @Test func eachTroubleIsAnnouncedInTimeAndNamesTheMachine() {
+    @Test("Each maintenance issue is reported in time, with the affected machine")
+    func eachTroubleIsAnnouncedInTimeAndNamesTheMachine() {
         let cases: [(String, UpkeepReport, [String])] = [
             ("all is well", report { _ in }, []),
             ("one snapshot is late", report { $0.newestSnapshot = now - 24 * 3_600 }, []),
@@ -63,7 +64,8 @@ import Testing
         }
     }
 
-    @Test func machinesWithAnotherK3sAreNamed() {
+    @Test("Machines with different K3s versions are reported")
+    func machinesWithAnotherK3sAreNamed() {
         let same = [("a", "v1.32.4+k3s1"), ("b", "v1.32.4+k3s1"), ("c", "")]
         #expect(UpkeepReport.versionFinding(same) == nil)
         #expect(
@@ -71,7 +73,8 @@ import Testing
                 == "K3s versions differ: v1.31.1+k3s1 on d and v1.32.4+k3s1 on a, b")
     }
 
-    @Test func reportsSurviveLaterFieldsAndWildNumbers() throws {
+    @Test("A report ignores trailing fields and out-of-range times")
+    func reportsSurviveLaterFieldsAndWildNumbers() throws {
         let report = report {
             $0.version = "v1.32.4+k3s1"
             $0.lacksImages = true
@@ -85,7 +88,8 @@ import Testing
         #expect(read.findings(at: now, host: "n1") == [])
     }
 
-    @Test func oldSnapshotsGoAndTheNewestStays() {
+    @Test("Old snapshots are pruned and the newest is kept")
+    func oldSnapshotsGoAndTheNewestStays() {
         let file = { (name: String, size: UInt64, time: UInt64) in
             SnapshotRetention.File(name: name, size: size, time: time)
         }
@@ -97,14 +101,16 @@ import Testing
         #expect(SnapshotRetention.surplus([]) == [])
     }
 
-    @Test func aSnapshotIsDueTwiceADayWhateverTheClockSays() {
+    @Test("A snapshot is due every 12 hours, and after the clock is set back")
+    func aSnapshotIsDueTwiceADayWhateverTheClockSays() {
         #expect(SnapshotRetention.isDue(newest: nil, at: now))
         #expect(!SnapshotRetention.isDue(newest: now - 3_600, at: now))
         #expect(SnapshotRetention.isDue(newest: now - 43_200, at: now))
         #expect(SnapshotRetention.isDue(newest: now + day, at: now), "the clock was set back")
     }
 
-    @Test func filesOfK3sAreReadByTheirTopLevelKeys() {
+    @Test("Only top-level keys of K3s configuration files are read")
+    func filesOfK3sAreReadByTheirTopLevelKeys() {
         let text = """
             "server": "https://10.1.0.1:6443"
             token-file: /t

@@ -3,11 +3,12 @@ import MeshBase
 import Simulator
 import Testing
 
-/// Two groups founded a cluster each, and the operator keeps one.
-@Suite struct ChoiceTests {
+/// Two groups each bootstrapped a cluster, and the operator keeps one.
+@Suite("Split-brain resolution")
+struct ChoiceTests {
     static let policy = GenesisPolicy(voterLimit: 3)
 
-    /// Six machines with a token for three, of which each half believes to be alone.
+    /// Six machines with a token for three, partitioned into two halves.
     private func twoFoundings() -> Mesh {
         var mesh = Mesh()
         for group in [0..<3, 3..<6] {
@@ -28,7 +29,7 @@ import Testing
         return mesh
     }
 
-    /// What the ledger does: everybody sees every proof.
+    /// Delivers every certificate to every node, as the ledger does.
     private func showProofs(_ mesh: inout Mesh) {
         let proofs = mesh.nodes.flatMap { mesh.members[$0]?.decided ?? [] }
         for node in mesh.nodes {
@@ -42,13 +43,15 @@ import Testing
         mesh.run(seconds: 5)
     }
 
-    @Test func aContradictionIsToldOnce() {
+    @Test("A contradiction raises one alarm per node")
+    func aContradictionIsToldOnce() {
         var mesh = twoFoundings()
         showProofs(&mesh)
         #expect(mesh.nodes.map { mesh.members[$0]?.alarms.count } == [1, 1, 1, 1, 1, 1])
     }
 
-    @Test func onlyTheOtherClustersMachinesFollow() throws {
+    @Test("All nodes converge on the cluster that the operator keeps")
+    func onlyTheOtherClustersMachinesFollow() throws {
         var mesh = twoFoundings()
         let owners = [0, 3].compactMap { mesh.view($0)?.owner }
         try #require(Set(owners).count == 2)
@@ -72,7 +75,8 @@ import Testing
         }
     }
 
-    @Test func aChoiceThatTheRootDidNotSignChangesNothing() {
+    @Test("A choice that is not signed with the admin key has no effect")
+    func aChoiceThatTheRootDidNotSignChangesNothing() {
         var mesh = twoFoundings()
         showProofs(&mesh)
         let forged = FoundingChoice(

@@ -3,7 +3,8 @@ import MeshBase
 import Simulator
 import Testing
 
-@Suite struct CodingTests {
+@Suite("Bootstrap message encoding and Paxos roles")
+struct CodingTests {
     static let ballot = Ballot(round: 7, node: nodeID(1))
     static let claim = RegisterValue.claim(Claim(owner: nodeID(1)))
     static let ready = RegisterValue.outcome(
@@ -36,7 +37,8 @@ import Testing
         return message.encode(meshID: testMesh, signer: KeyedHashSigner(node: nodeID(0)))
     }
 
-    @Test(arguments: bodies) func messageSurvives(_ body: FoundingMessage.Body) throws {
+    @Test("Every message round-trips and fits in one frame", arguments: bodies)
+    func messageSurvives(_ body: FoundingMessage.Body) throws {
         let bytes = encode(body)
         #expect(bytes.count <= FoundingMessage.encodedLimit)
         #expect(try FoundingMessage(decoding: bytes).body == body)
@@ -45,11 +47,13 @@ import Testing
         }
     }
 
-    @Test func largestMessageIsAsLargeAsTheCommentSays() {
+    @Test("The largest message is 1,138 bytes")
+    func largestMessageIsAsLargeAsTheCommentSays() {
         #expect(Self.bodies.map { encode($0).count }.max() == 1_138)
     }
 
-    @Test func garbledMessagesNeverTrap() {
+    @Test("Decoding corrupted messages never traps")
+    func garbledMessagesNeverTrap() {
         var dice = SplitMix64(1)
         for body in Self.bodies {
             let bytes = encode(body)
@@ -65,7 +69,8 @@ import Testing
         }
     }
 
-    @Test func valuesHaveOneSpelling() throws {
+    @Test("Register values have a canonical encoding")
+    func valuesHaveOneSpelling() throws {
         for value in [Self.claim, Self.ready, Self.abandoned] {
             #expect(try RegisterValue(decoding: value.encoded) == value)
             #expect(throws: DecodingFailure.self) {
@@ -75,7 +80,8 @@ import Testing
         #expect(Set([Self.claim, Self.ready, Self.abandoned].map(\.hash)).count == 3)
     }
 
-    @Test func acceptorKeepsItsWord() {
+    @Test("An acceptor rejects ballots below its promise")
+    func acceptorKeepsItsWord() {
         var acceptor = Acceptor()
         let low = Ballot(round: 1, node: nodeID(1))
         let high = Ballot(round: 1, node: nodeID(2))
@@ -94,7 +100,8 @@ import Testing
         #expect(acceptor.promised == higher)
     }
 
-    @Test func proposerGoesOnWithTheNewestValue() {
+    @Test("A proposer adopts the accepted value with the highest ballot")
+    func proposerGoesOnWithTheNewestValue() {
         let ballot = Ballot(round: 9, node: nodeID(0))
         var proposer = Proposer(generation: 1, ballot: ballot, wanted: Self.claim, voters: [])
         let rules = FoundingRules()

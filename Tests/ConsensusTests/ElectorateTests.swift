@@ -2,11 +2,12 @@ import Consensus
 import MeshBase
 import Testing
 
-/// Who votes when any number of machines start with a token for T.
-@Suite struct ElectorateTests {
+/// Voter selection when any number of machines start with a token for T.
+@Suite("Voter selection")
+struct ElectorateTests {
     static let three = GenesisPolicy(voterLimit: 3)
 
-    /// Machines that begin without a vote.
+    /// Machines that start as non-voters.
     private func site(_ count: Int, _ policy: GenesisPolicy = Self.three) -> Mesh {
         var mesh = Mesh(policy: policy, count: count) {
             $0.isVoter = false
@@ -16,7 +17,10 @@ import Testing
         return mesh
     }
 
-    @Test(arguments: [3, 4, 5, 12]) func anyNumberOfMachinesFoundsOneCluster(machines: Int) {
+    @Test(
+        "Three or more machines with a token for three bootstrap exactly one cluster",
+        arguments: [3, 4, 5, 12]) func anyNumberOfMachinesFoundsOneCluster(machines: Int)
+    {
         var mesh = site(machines)
         mesh.run(seconds: 10)
         let owners = Set(mesh.nodes.compactMap { mesh.members[$0]?.founding.view.owner })
@@ -28,14 +32,16 @@ import Testing
         #expect(mesh.voters.count == min(machines, Self.three.identityLimit))
     }
 
-    @Test func aMachineAloneNeverVotes() {
+    @Test("No machine becomes a voter while fewer than a quorum are online")
+    func aMachineAloneNeverVotes() {
         var mesh = site(2)
         mesh.run(seconds: 300)
         #expect(mesh.voters.isEmpty)
         #expect(mesh.view(0)?.reason.contains("2 of 3 machines are online") == true)
     }
 
-    @Test func whoComesAfterTheFoundingDoesNotVote() {
+    @Test("A machine that joins after the bootstrap does not become a voter")
+    func whoComesAfterTheFoundingDoesNotVote() {
         var mesh = site(3)
         mesh.run(seconds: 10)
         for number in 3..<6 {
@@ -50,7 +56,8 @@ import Testing
         #expect(mesh.voters.count == 3)
     }
 
-    @Test func aWipedMachineTakesTheFreePlace() {
+    @Test("A wiped machine takes the spare voter slot")
+    func aWipedMachineTakesTheFreePlace() {
         var mesh = site(3)
         mesh.hostWorks = false
         mesh.run(seconds: 5)
@@ -66,15 +73,17 @@ import Testing
         #expect(mesh.voters.contains(nodeID(3)))
     }
 
-    /// Two full groups that met before either decided: neither can go on without the other.
-    @Test func whoKnowsMoreVotersAsksMoreOfThem() {
+    /// If two full groups merge before either decides, neither can decide without the other.
+    @Test("The quorum grows once more than T + f voters are known")
+    func whoKnowsMoreVotersAsksMoreOfThem() {
         let counts = (1...9).map { Self.three.quorum(knowing: $0) }
         #expect(counts == [3, 3, 3, 3, 4, 5, 6, 7, 8])
         let five = GenesisPolicy(voterLimit: 5, diskLosses: 2)
         #expect((6...10).map { five.quorum(knowing: $0) } == [4, 4, 6, 7, 8])
     }
 
-    @Test func aPromiseThatNamesMoreVotersRaisesTheQuorum() {
+    @Test("A promise that lists more voters raises the quorum")
+    func aPromiseThatNamesMoreVotersRaisesTheQuorum() {
         let claim = RegisterValue.claim(Claim(owner: nodeID(0)))
         var proposer = Proposer(
             generation: 1, ballot: Ballot(round: 1, node: nodeID(0)), wanted: claim,
@@ -89,7 +98,8 @@ import Testing
         #expect(answers == [false, false, false, false, false, true])
     }
 
-    @Test func aVoterThatCameLateAndNamesNobodyRaisesTheQuorum() {
+    @Test("A promise from an unknown voter without a voter list raises the quorum")
+    func aVoterThatCameLateAndNamesNobodyRaisesTheQuorum() {
         var proposer = Proposer(
             generation: 1, ballot: Ballot(round: 1, node: nodeID(0)),
             wanted: .claim(Claim(owner: nodeID(0))), voters: (0..<4).map { nodeID($0) })
@@ -101,8 +111,9 @@ import Testing
         #expect(answers == [false, false, false, true])
     }
 
-    /// In a policy for one machine the operator's word makes the voter, and only there.
-    @Test func whereOneVoteDecidesNobodyTakesItByHimself() throws {
+    /// With a single-voter policy, only `cluster init` makes a node the voter.
+    @Test("With a quorum of one, no node becomes the voter on its own")
+    func whereOneVoteDecidesNobodyTakesItByHimself() throws {
         var mesh = site(3, GenesisPolicy(mode: .single, voterLimit: 1))
         mesh.run(seconds: 60)
         #expect(mesh.voters.isEmpty)

@@ -4,11 +4,13 @@ import MeshBase
 import Simulator
 import Testing
 
-/// How a founding goes when the network is kind.
-@Suite struct FoundingTests {
+/// Bootstrap consensus on a reliable network.
+@Suite("Bootstrap consensus")
+struct FoundingTests {
     static let three = GenesisPolicy(voterLimit: 3)
 
-    @Test(arguments: [2, 3, 5]) func oneOfThemFoundsAndAllCanProveIt(voters: Int) throws {
+    @Test("One node bootstraps, and every node gets valid certificates", arguments: [2, 3, 5])
+    func oneOfThemFoundsAndAllCanProveIt(voters: Int) throws {
         let policy = GenesisPolicy(voterLimit: voters)
         var mesh = Mesh(policy: policy)
         mesh.announceAll()
@@ -38,7 +40,8 @@ import Testing
         }
     }
 
-    @Test func certificateProvesNothingElsewhere() throws {
+    @Test("A certificate is invalid for another mesh or policy, or with bad or missing votes")
+    func certificateProvesNothingElsewhere() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -63,7 +66,8 @@ import Testing
         #expect(!isValid(fewer))
     }
 
-    @Test func realSignaturesWorkToo() throws {
+    @Test("The bootstrap completes with Ed25519 signatures")
+    func realSignaturesWorkToo() throws {
         let keys = (0..<3).map { number in
             SigningKey(seed: SecretBytes(copying: [UInt8](repeating: UInt8(number), count: 32)))
         }
@@ -79,7 +83,8 @@ import Testing
         }
     }
 
-    @Test func largeMeshesSendCertificatesInParts() throws {
+    @Test("A large mesh sends certificates in parts")
+    func largeMeshesSendCertificatesInParts() throws {
         let policy = GenesisPolicy(voterLimit: 64)
         var mesh = Mesh(policy: policy) { $0.timing.probeInterval = .seconds(5) }
         mesh.announceAll()
@@ -91,7 +96,8 @@ import Testing
         #expect(mesh.sent.allSatisfy { $0.bytes.count <= 1_200 })
     }
 
-    @Test func minorityAtBirthWaitsAndSaysWhy() {
+    @Test("Nodes without a quorum wait and report the reason")
+    func minorityAtBirthWaitsAndSaysWhy() {
         var mesh = Mesh(policy: Self.three)
         mesh.unreachable = [nodeID(2)]
         mesh.announceAll()
@@ -104,7 +110,8 @@ import Testing
         #expect(mesh.view(2)?.phase == .ready)
     }
 
-    @Test func quorumIsContentAfterTenSeconds() throws {
+    @Test("A quorum proceeds without the remaining voters after ten seconds")
+    func quorumIsContentAfterTenSeconds() throws {
         var mesh = Mesh(policy: GenesisPolicy(voterLimit: 5))
         mesh.unreachable = [nodeID(4)]
         mesh.announceAll()
@@ -115,7 +122,8 @@ import Testing
         #expect(mesh.view(0)?.phase == .ready)
     }
 
-    @Test func latecomerLearnsWithoutVoting() {
+    @Test("A late non-voter learns the outcome")
+    func latecomerLearnsWithoutVoting() {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -129,7 +137,8 @@ import Testing
         #expect(mesh.view(9)?.owner == mesh.view(0)?.owner)
     }
 
-    @Test func unknownVotersInAProofAreAskedFor() throws {
+    @Test("Unknown voters in a certificate trigger a lookup")
+    func unknownVotersInAProofAreAskedFor() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -149,7 +158,8 @@ import Testing
         #expect(founding.view.phase != .ready)
     }
 
-    @Test func proofFromTheLedgerIsAsGoodAsAMessage() throws {
+    @Test("A certificate from the ledger is verified and applied")
+    func proofFromTheLedgerIsAsGoodAsAMessage() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -170,7 +180,8 @@ import Testing
         #expect(mesh.members[newcomer]?.drops.count == 3)
     }
 
-    @Test func designatedNodeAloneFounds() {
+    @Test("Only the designated node bootstraps")
+    func designatedNodeAloneFounds() {
         let policy = GenesisPolicy(mode: .designated(nodeID(2)), voterLimit: 3)
         var mesh = Mesh(policy: policy)
         mesh.announceAll()
@@ -179,7 +190,8 @@ import Testing
         #expect(mesh.view(0)?.phase == .ready)
     }
 
-    @Test func singleNodeFoundsOnlyWhenTold() throws {
+    @Test("In single mode, the node bootstraps only after `cluster init`")
+    func singleNodeFoundsOnlyWhenTold() throws {
         let policy = GenesisPolicy(mode: .single, voterLimit: 1)
         var mesh = Mesh(policy: policy)
         mesh.run(seconds: 120)
@@ -192,14 +204,16 @@ import Testing
         #expect(mesh.view(0)?.phase == .ready)
     }
 
-    @Test func designatedSingleNodeFoundsByItself() {
+    @Test("A designated single node bootstraps automatically")
+    func designatedSingleNodeFoundsByItself() {
         let policy = GenesisPolicy(mode: .designated(nodeID(0)), voterLimit: 1)
         var mesh = Mesh(policy: policy)
         mesh.run(seconds: 15)
         #expect(mesh.view(0)?.phase == .ready)
     }
 
-    @Test func externalModeWaitsForTheOperator() throws {
+    @Test("In external mode, the bootstrap waits for `cluster init`")
+    func externalModeWaitsForTheOperator() throws {
         let policy = GenesisPolicy(mode: .external, voterLimit: 3)
         var mesh = Mesh(policy: policy)
         mesh.announceAll()
@@ -217,7 +231,8 @@ import Testing
         }
     }
 
-    @Test func withoutPolicyNothingIsFounded() {
+    @Test("A node without a policy does not bootstrap")
+    func withoutPolicyNothingIsFounded() {
         var mesh = Mesh()
         mesh.add(nodeID(0), policy: nil)
         mesh.run(seconds: 60)
@@ -228,7 +243,7 @@ import Testing
 }
 
 extension [UInt8] {
-    /// The byte before the votes of a certificate with 96 bytes each.
+    /// Replaces the vote count, which precedes a certificate's 96-byte votes.
     fileprivate func replacingVoteCount(_ old: UInt8, by new: UInt8) -> [UInt8] {
         var copy = self
         let index = count - Int(new) * 96 - 1

@@ -4,7 +4,7 @@ import Simulator
 import Testing
 
 /// Records and messages with fields of a later release.
-@Suite("Later records")
+@Suite("Forward compatibility")
 struct LaterRecordTests {
     private static let signer = KeyedHashSigner(node: nodeID(0))
 
@@ -12,7 +12,7 @@ struct LaterRecordTests {
         [1, kind] + nodeID(3).bytes.bytes + [0, 0, 0, 1] + body + [UInt8](repeating: 0, count: 64)
     }
 
-    @Test("A status with unknown bits and fields is understood; a vote with them is none")
+    @Test("Unknown fields are ignored in a status and rejected in a vote")
     func messages() throws {
         let status = try FoundingMessage(decoding: encode(2, [0b1110_0001, 9, 9]))
         guard case .status(let said) = status.body else {
@@ -27,7 +27,7 @@ struct LaterRecordTests {
         }
     }
 
-    /// A founding record without registers, in this release's layout.
+    /// A bootstrap record with empty registers, in this release's layout.
     private var record: [UInt8] {
         var writer = ByteWriter()
         writer.write(UInt8(2))
@@ -44,7 +44,7 @@ struct LaterRecordTests {
         meshID: testMesh, policy: GenesisPolicy(voterLimit: 3), node: nodeID(0), isVoter: true,
         isDurable: true, mayFound: true, hasLocalData: false)
 
-    @Test("What a later release added to the records stays when this one writes them")
+    @Test("A later release's fields are preserved when a record is rewritten")
     func fieldsStay() throws {
         #expect(try FoundingRecord(decoding: record).encoded == record)
         var later = record + [7, 7, 7]
@@ -54,7 +54,7 @@ struct LaterRecordTests {
         #expect(try LeaseRecord(decoding: leases).encoded == leases)
     }
 
-    @Test("A record that a voter must not half understand stays on the disk, and nobody votes")
+    @Test("A record with a later layout version is not overwritten, and the node does not vote")
     func laterLayout() {
         var later = record
         later[0] = 3

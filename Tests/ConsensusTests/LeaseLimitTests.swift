@@ -3,8 +3,8 @@ import MeshBase
 import Simulator
 import Testing
 
-/// The founder is the one voter. Machine 1 is an honest agent; the others say what they like.
-@Suite("What a member without a vote can do to leases")
+/// The founder is the only voter. Machine 1 is an honest agent, and the others are malicious.
+@Suite("Lease limits for non-voters")
 struct LeaseLimitTests {
     private struct Site {
         private var boards: [LeaseBoard] = []
@@ -46,9 +46,9 @@ struct LeaseLimitTests {
             deliver(LeaseMessage(generation: 1, epoch: 1, body: body).encode(), from: member, to: 0)
         }
 
-        /// Takes the name and gives it back.
+        /// Acquires and releases the lease.
         ///
-        /// - Returns: its fencing number; `nil` when it was not to be had within a minute.
+        /// - Returns: its fencing number; `nil` if it was not acquired within a minute.
         mutating func lock(_ name: String, on machine: Int = 1) -> UInt64? {
             session += 1
             let session = session
@@ -104,6 +104,7 @@ struct LeaseLimitTests {
     }
 
     @Test(
+        "A huge ballot cannot exhaust the rounds",
         arguments: [Ballot.roundLimit, Ballot.roundLimit - 1, 0x4000_0000, 0x4000_0001] as [UInt32])
     func noBallotUsesUpTheRounds(_ round: UInt32) {
         var site = Site()
@@ -118,7 +119,9 @@ struct LeaseLimitTests {
         #expect(site.lock("job") == 21)
     }
 
-    @Test(arguments: [LeaseState.numberLimit, 0x8000_0000, 0x4000_0000] as [UInt64])
+    @Test(
+        "A huge value cannot exhaust the fencing numbers",
+        arguments: [LeaseState.numberLimit, 0x8000_0000, 0x4000_0000] as [UInt64])
     func noValueUsesUpTheFencingNumbers(_ value: UInt64) {
         var site = Site()
         site.say(.prepare(.lease("job"), ballot(1)), as: 2)
@@ -130,7 +133,8 @@ struct LeaseLimitTests {
         #expect(site.lock("job") == first + 21)
     }
 
-    @Test func nobodyMakesItselfAVoter() {
+    @Test("A non-voter cannot make itself a voter")
+    func nobodyMakesItselfAVoter() {
         var site = Site()
         let before = site.record
         site.say(.prepare(.voters, ballot(1)), as: 2)
@@ -138,8 +142,9 @@ struct LeaseLimitTests {
         #expect(site.record == before)
     }
 
-    /// Other voters may have been led further than this one.
-    @Test func aVoterThatIsBehindCatchesUpWithARepeatedRequest() {
+    /// Other voters' windows may have advanced further than this one's.
+    @Test("A lagging voter catches up as a request is retransmitted")
+    func aVoterThatIsBehindCatchesUpWithARepeatedRequest() {
         var site = Site()
         let before = site.record
         let request = LeaseMessage.Body.prepare(.lease("job"), ballot(0x4000_0000 + 1_000))
@@ -149,8 +154,9 @@ struct LeaseLimitTests {
         #expect(site.record != before)
     }
 
-    /// The former release stored any number that it could read.
-    @Test func noNumberIsGivenThatCannotBeReadBack() {
+    /// The previous release stored any number that it could decode.
+    @Test("No fencing number above the decoder's limit is issued")
+    func noNumberIsGivenThatCannotBeReadBack() {
         var site = Site()
         site.say(.accept(.lease("job"), ballot(1, of: 0), number(LeaseState.numberLimit)), as: 0)
         #expect(site.lock("job", on: 0) == nil)
@@ -176,7 +182,8 @@ struct LeaseLimitTests {
         #expect(site.lock("job") == 2)
     }
 
-    @Test func oneMemberLeavesWritesToOthers() {
+    @Test("One member cannot use up the whole write budget")
+    func oneMemberLeavesWritesToOthers() {
         var site = Site()
         for round: UInt32 in 1...2_000 { site.say(.prepare(.lease("own"), ballot(round)), as: 2) }
         let before = site.record

@@ -2,7 +2,7 @@ import Consensus
 import MeshBase
 import Simulator
 
-/// A small mesh with a perfect network and one clock, for stories told step by step.
+/// A small mesh with a lossless network and one clock, for step-by-step tests.
 struct Mesh {
     struct Member {
         var founding: Founding
@@ -16,22 +16,22 @@ struct Mesh {
         var fenced: [UInt32] = []
         var resets: [FoundingReset] = []
         var starts = 0
-        /// It made itself a voter, and nobody else knows yet.
+        /// It became a voter, and its peers have not been notified yet.
         var becameVoter = false
     }
 
     var members: [NodeID: Member] = [:]
     var now = BootInstant.zero + .seconds(1)
-    /// Messages on their way.
+    /// Messages in flight.
     var wire: [(from: NodeID, to: NodeID, bytes: [UInt8])] = []
-    /// Nodes that nobody can talk to now.
+    /// Nodes that are currently partitioned.
     var unreachable: Set<NodeID> = []
-    /// Who became a voter while the mesh ran.
+    /// Nodes that became voters during the run.
     var voters: Set<NodeID> = []
     var isNewsOfVoters = false
     /// Whether started datastores come up at once.
     var hostWorks = true
-    /// Every message ever sent, for looking into.
+    /// Every message sent, for inspection.
     var sent: [(from: NodeID, to: NodeID, bytes: [UInt8])] = []
     let signer: @Sendable (NodeID) -> any FoundingSigner
 
@@ -135,7 +135,7 @@ struct Mesh {
         refresh()
     }
 
-    /// Tells everybody who is reachable.
+    /// Updates every node's reachable peers.
     mutating func refresh() {
         for node in nodes {
             let others = nodes.filter {
@@ -146,7 +146,7 @@ struct Mesh {
         isNewsOfVoters = !voters.isEmpty
     }
 
-    /// Lets time pass until `seconds` later; everything is delivered 10 ms after it is sent.
+    /// Advances time by `seconds`. Messages are delivered after 10 ms.
     mutating func run(seconds: Int) {
         let end = now + .seconds(seconds)
         while now < end {
@@ -169,7 +169,7 @@ struct Mesh {
         }
     }
 
-    /// New certificates reach whom the voter can talk to, and those who meet it later.
+    /// Delivers new voter certificates to reachable nodes, and to others when they reconnect.
     private mutating func showNewVoters() {
         for voter in nodes where members[voter]?.becameVoter == true {
             voters.insert(voter)
@@ -187,7 +187,7 @@ struct Mesh {
         }
     }
 
-    /// A daemon that starts again with what is on its disk.
+    /// Restarts a node from its persisted record.
     mutating func restart(
         _ node: NodeID, policy: GenesisPolicy,
         change: (inout FoundingConfiguration) -> Void = { _ in }

@@ -2,18 +2,22 @@ import Consensus
 import MeshBase
 import Testing
 
-@Suite struct PolicyTests {
-    @Test(arguments: [
-        (1, 0, 1), (2, 0, 2), (2, 1, 2), (3, 0, 2), (3, 1, 3), (3, 2, 3), (4, 1, 3), (4, 2, 4),
-        (5, 1, 4), (7, 1, 5), (7, 3, 6), (64, 1, 33), (64, 63, 64),
-    ])
+@Suite("Bootstrap policy")
+struct PolicyTests {
+    @Test(
+        "The quorum is a majority of voters plus disk losses",
+        arguments: [
+            (1, 0, 1), (2, 0, 2), (2, 1, 2), (3, 0, 2), (3, 1, 3), (3, 2, 3), (4, 1, 3), (4, 2, 4),
+            (5, 1, 4), (7, 1, 5), (7, 3, 6), (64, 1, 33), (64, 63, 64),
+        ])
     func quorum(voters: Int, losses: Int, expected: Int) {
         let policy = GenesisPolicy(voterLimit: voters, diskLosses: losses, servers: 1)
         #expect(policy.quorum == expected)
         #expect(policy.problems.isEmpty)
     }
 
-    @Test func twoQuorumsAlwaysShareAVoterAndNoSmallerOnesDo() {
+    @Test("The quorum is the smallest size at which any two quorums intersect")
+    func twoQuorumsAlwaysShareAVoterAndNoSmallerOnesDo() {
         for voters in 1...64 {
             for losses in 0...64 {
                 let policy = GenesisPolicy(voterLimit: voters, diskLosses: losses, servers: 1)
@@ -24,7 +28,8 @@ import Testing
         }
     }
 
-    @Test func defaults() {
+    @Test("Default disk losses and servers depend on the number of voters")
+    func defaults() {
         #expect(GenesisPolicy(voterLimit: 1).diskLosses == 0)
         #expect(GenesisPolicy(voterLimit: 2).diskLosses == 1)
         #expect(GenesisPolicy(voterLimit: 2).servers == 1)
@@ -32,7 +37,8 @@ import Testing
         #expect(GenesisPolicy(voterLimit: 5).takeover == .manual)
     }
 
-    @Test func everyProblemIsNamedAtOnce() {
+    @Test("Validation reports all errors at once")
+    func everyProblemIsNamedAtOnce() {
         let policy = GenesisPolicy(
             mode: .single, voterLimit: 3, diskLosses: 3, servers: 2, takeover: .minutes(0))
         #expect(
@@ -44,7 +50,8 @@ import Testing
         #expect(GenesisPolicy(voterLimit: 3, servers: 5).problems.first?.option == "--servers")
     }
 
-    @Test func tokenAloneIsNotEnoughForOneVoter() {
+    @Test("The token alone cannot bootstrap with one voter, unless that node is designated")
+    func tokenAloneIsNotEnoughForOneVoter() {
         #expect(!GenesisPolicy(voterLimit: 1).foundsFromTokenAlone)
         #expect(!GenesisPolicy(mode: .single, voterLimit: 1).foundsFromTokenAlone)
         #expect(!GenesisPolicy(mode: .external, voterLimit: 3).foundsFromTokenAlone)
@@ -60,7 +67,8 @@ import Testing
         GenesisPolicy(mode: .external, voterLimit: 64, diskLosses: 63, servers: 5),
     ]
 
-    @Test(arguments: samples) func encodingSurvives(_ policy: GenesisPolicy) throws {
+    @Test("A policy round-trips and rejects truncated or trailing bytes", arguments: samples)
+    func encodingSurvives(_ policy: GenesisPolicy) throws {
         let bytes = policy.encoded
         #expect(try GenesisPolicy(decoding: bytes) == policy)
         for count in 0..<bytes.count {
@@ -71,7 +79,8 @@ import Testing
         #expect(throws: DecodingFailure.self) { try GenesisPolicy(decoding: bytes + [0]) }
     }
 
-    @Test func everyFieldIsInTheHash() {
+    @Test("The policy hash covers every field")
+    func everyFieldIsInTheHash() {
         let hashes = Set(Self.samples.map(\.hash))
         #expect(hashes.count == Self.samples.count)
         let base = GenesisPolicy(voterLimit: 5)
@@ -86,7 +95,8 @@ import Testing
         #expect(base.hash != other.hash)
     }
 
-    @Test func policyThatNeedsMoreVotersThanThereAreDoesNotDecode() throws {
+    @Test("A policy whose quorum exceeds its voters fails to decode")
+    func policyThatNeedsMoreVotersThanThereAreDoesNotDecode() throws {
         var bytes = GenesisPolicy(voterLimit: 3).encoded
         bytes[5] = 3
         #expect(throws: DecodingFailure.field("genesis policy")) {

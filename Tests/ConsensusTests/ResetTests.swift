@@ -3,8 +3,9 @@ import MeshBase
 import Simulator
 import Testing
 
-/// The operator's last word: a reset that the mesh root signed.
-@Suite struct ResetTests {
+/// Resets signed with the admin key.
+@Suite("Bootstrap reset")
+struct ResetTests {
     static let three = GenesisPolicy(voterLimit: 3)
 
     static func reset(
@@ -15,8 +16,9 @@ import Testing
         }.encoded
     }
 
-    /// With T = 3 and f = 1 all three must agree, so a lost owner stops everything.
-    @Test func ownerThatIsLostBeforeReadyIsLeftBehind() throws {
+    /// With T = 3 and f = 1, all three must agree, so a lost owner blocks the bootstrap.
+    @Test("A reset replaces a founder that was lost before READY")
+    func ownerThatIsLostBeforeReadyIsLeftBehind() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.hostWorks = false
         mesh.announceAll()
@@ -24,7 +26,7 @@ import Testing
         let owner = try #require(mesh.view(0)?.owner)
         let runs = mesh.members[owner]?.runs
         #expect(runs == 1)
-        // The owner is cut off while its datastore runs; a machine takes its place with a new disk.
+        // The owner is partitioned while its datastore runs, and a new machine replaces it.
         mesh.unreachable = [owner]
         mesh.hostWorks = true
         mesh.add(nodeID(7), policy: Self.three)
@@ -33,7 +35,7 @@ import Testing
         let rest = mesh.nodes.filter { $0 != owner }
         #expect(mesh.members[rest[0]]?.founding.view.generation == 1)
         try mesh.operatorReset(rest[0], Self.reset(to: 2))
-        // The voters wait until nothing can run any more under a hold that they gave.
+        // The voters wait until every hold that they granted has expired.
         mesh.run(seconds: 590)
         #expect(rest.allSatisfy { mesh.members[$0]?.starts == 0 })
         #expect(mesh.members[rest[0]]?.founding.view.reason.contains("was reset") == true)
@@ -47,7 +49,7 @@ import Testing
             #expect(view.generation == 2)
             #expect(mesh.members[node]?.resets.count == 1)
         }
-        // The old owner comes back: its data is moved away and it learns who founded.
+        // The old owner returns, fences its data and learns the new founder.
         mesh.unreachable = []
         mesh.refresh()
         mesh.run(seconds: 10)
@@ -55,7 +57,8 @@ import Testing
         #expect(mesh.members[owner]?.founding.view.owner == successor)
     }
 
-    @Test func readyClusterIsMadeAnew() throws {
+    @Test("A reset bootstraps a ready cluster again")
+    func readyClusterIsMadeAnew() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -72,13 +75,14 @@ import Testing
             #expect(mesh.members[node]?.founding.view.generation == 2)
             #expect(mesh.members[node]?.alarms == [])
         }
-        // A machine that slept through it takes the reset from what is on the others' disks.
+        // The new generation survives a restart.
         mesh.restart(nodeID(0), policy: Self.three)
         #expect(mesh.view(0)?.generation == 2)
         #expect(mesh.view(0)?.phase == .ready)
     }
 
-    @Test func whatTheRootDidNotSignChangesNothing() throws {
+    @Test("A reset without a valid admin signature has no effect")
+    func whatTheRootDidNotSignChangesNothing() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -105,8 +109,9 @@ import Testing
         }
     }
 
-    /// A record of the release before resets existed.
-    @Test func recordsOfTheFormerLayoutAreRead() throws {
+    /// A record from the release before resets existed.
+    @Test("Records in the previous layout are decoded")
+    func recordsOfTheFormerLayoutAreRead() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)

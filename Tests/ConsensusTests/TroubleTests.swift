@@ -3,13 +3,14 @@ import MeshBase
 import Simulator
 import Testing
 
-/// How a founding goes when something is wrong.
-@Suite struct TroubleTests {
+/// Bootstrap consensus under faults.
+@Suite("Bootstrap faults")
+struct TroubleTests {
     static let three = GenesisPolicy(voterLimit: 3)
     /// q = 3 of 5 without disk losses, so that two can be missing.
     static let five = GenesisPolicy(voterLimit: 5, diskLosses: 0)
 
-    /// Three nodes of which one has the claim and a datastore that never comes up.
+    /// A mesh whose claim owner has a datastore that never comes up.
     private func stuck(_ policy: GenesisPolicy) throws -> (mesh: Mesh, owner: NodeID) {
         var mesh = Mesh(policy: policy)
         mesh.hostWorks = false
@@ -20,7 +21,8 @@ import Testing
         return (mesh, owner)
     }
 
-    @Test func ownerStopsItselfAndTriesAgain() throws {
+    @Test("The owner stops its datastore at the deadline and retries")
+    func ownerStopsItselfAndTriesAgain() throws {
         var (mesh, owner) = try stuck(Self.three)
         let deadline = try #require(mesh.members[owner]?.deadline)
         #expect(deadline <= mesh.now + .seconds(600))
@@ -39,7 +41,8 @@ import Testing
         #expect(mesh.members[owner]?.starts == 2)
     }
 
-    @Test func restartedOwnerTakesNewHoldsFirst() throws {
+    @Test("A restarted owner collects new holds before it starts its datastore")
+    func restartedOwnerTakesNewHoldsFirst() throws {
         var (mesh, owner) = try stuck(Self.three)
         let others = mesh.nodes.filter { $0 != owner }
         mesh.unreachable = Set(others)
@@ -54,7 +57,8 @@ import Testing
         #expect(mesh.members[owner]?.founding.view.phase == .ready)
     }
 
-    @Test func takeoverWaitsForTheHoldsAndOpensTheNextGeneration() throws {
+    @Test("A takeover waits for the holds to expire and opens the next generation")
+    func takeoverWaitsForTheHoldsAndOpensTheNextGeneration() throws {
         var (mesh, owner) = try stuck(Self.five)
         mesh.hostWorks = true
         mesh.unreachable = [owner]
@@ -71,7 +75,7 @@ import Testing
         #expect(view.phase == .ready)
         #expect(view.generation == 2)
         #expect(view.owner != owner)
-        // The former owner comes back: its data is moved away and it learns who founded.
+        // The previous owner returns, fences its data and learns the new founder.
         mesh.unreachable = []
         mesh.refresh()
         mesh.run(seconds: 10)
@@ -80,7 +84,8 @@ import Testing
         #expect(mesh.members[owner]?.founding.view.owner == view.owner)
     }
 
-    @Test func takeoverIsRefusedWhereEverybodyMustAgree() throws {
+    @Test("A takeover is rejected if the quorum is all voters")
+    func takeoverIsRefusedWhereEverybodyMustAgree() throws {
         var (mesh, owner) = try stuck(Self.three)
         let taker = try #require(mesh.nodes.first { $0 != owner })
         #expect(throws: FoundingRefusal.self) {
@@ -91,7 +96,8 @@ import Testing
         mesh.run(seconds: 1)
     }
 
-    @Test func timedTakeoverNeedsNoOperator() throws {
+    @Test("A timed takeover needs no operator")
+    func timedTakeoverNeedsNoOperator() throws {
         var policy = Self.five
         policy.takeover = .minutes(30)
         var (mesh, owner) = try stuck(policy)
@@ -106,8 +112,9 @@ import Testing
         #expect(mesh.members[taker]?.founding.view.phase == .ready)
     }
 
-    /// Releases before gave every holder of the token a vote.
-    @Test func whereTooManyVoteAllButTheLostAgree() throws {
+    /// Earlier releases made every token holder a voter.
+    @Test("The bootstrap completes with more voters than the policy expects")
+    func whereTooManyVoteAllButTheLostAgree() throws {
         var mesh = Mesh(policy: Self.three, count: 6)
         mesh.announceAll()
         mesh.run(seconds: 60)
@@ -119,7 +126,8 @@ import Testing
         }
     }
 
-    @Test func whereTooManyVoteAFewDecideNothing() {
+    @Test("With too many voters, a subset below the raised quorum decides nothing")
+    func whereTooManyVoteAFewDecideNothing() {
         var mesh = Mesh(policy: Self.three, count: 7)
         mesh.announceAll()
         mesh.unreachable = Set((0..<3).map { nodeID($0) })
@@ -129,7 +137,8 @@ import Testing
         #expect(mesh.view(5)?.reason.contains("6 must agree") == true)
     }
 
-    @Test func votersThatComeAfterwardsHarmNothing() {
+    @Test("Voters that appear after READY raise no alarm")
+    func votersThatComeAfterwardsHarmNothing() {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -141,7 +150,8 @@ import Testing
         #expect(mesh.view(8)?.phase == .ready)
     }
 
-    @Test func amnesiacNeverVotesAgain() throws {
+    @Test("A node that lost its votes never votes again")
+    func amnesiacNeverVotesAgain() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.members[nodeID(0)] = nil
         mesh.add(nodeID(0), policy: Self.three) { $0.isAmnesiac = true }
@@ -149,7 +159,7 @@ import Testing
         mesh.run(seconds: 60)
         #expect(mesh.view(0)?.phase == .alarm)
         #expect(mesh.view(1)?.phase == .waiting)
-        // Its next record is intact, and says so.
+        // Its new record is intact and preserves the lost-votes flag.
         mesh.restart(nodeID(0), policy: Self.three)
         mesh.run(seconds: 60)
         #expect(mesh.view(0)?.phase == .alarm)
@@ -159,7 +169,8 @@ import Testing
         }
     }
 
-    @Test func unreadableRecordMakesAnAmnesiac() {
+    @Test("An unreadable record raises an alarm")
+    func unreadableRecordMakesAnAmnesiac() {
         let configuration = FoundingConfiguration(
             meshID: testMesh, policy: Self.three, node: nodeID(0), isVoter: true, isDurable: true,
             mayFound: true, hasLocalData: false)
@@ -174,7 +185,8 @@ import Testing
         #expect(phase([1, 2, 3]) == .alarm)
     }
 
-    @Test func volatileStateNeverVotes() {
+    @Test("A node without durable storage never votes")
+    func volatileStateNeverVotes() {
         var mesh = Mesh(policy: Self.three)
         mesh.members[nodeID(0)] = nil
         mesh.add(nodeID(0), policy: Self.three) { $0.isDurable = false }
@@ -185,7 +197,7 @@ import Testing
         #expect(mesh.sent.filter { $0.from == nodeID(0) }.allSatisfy { $0.bytes[1] <= 2 })
     }
 
-    @Test("A machine that could vote, had it a disk, says that it lacks one")
+    @Test("A candidate without durable storage reports that as the reason")
     func volatileStateIsTheReason() {
         var mesh = Mesh(policy: Self.three, count: 3) {
             $0.isVoter = false
@@ -200,7 +212,8 @@ import Testing
         }
     }
 
-    @Test func localDataStopsEverybody() {
+    @Test("Existing datastore data on one voter blocks the bootstrap")
+    func localDataStopsEverybody() {
         var mesh = Mesh(policy: Self.three)
         mesh.members[nodeID(0)] = nil
         mesh.add(nodeID(0), policy: Self.three) { $0.hasLocalData = true }
@@ -211,7 +224,8 @@ import Testing
         #expect(mesh.view(1)?.reason.contains("already has datastore data") == true)
     }
 
-    @Test func anotherPolicyIsRefusedAndAlarmed() {
+    @Test("A node with a different policy is rejected and raises an alarm")
+    func anotherPolicyIsRefusedAndAlarmed() {
         var mesh = Mesh(policy: Self.three)
         mesh.members[nodeID(2)] = nil
         mesh.add(nodeID(2), policy: GenesisPolicy(voterLimit: 3, servers: 1))
@@ -223,7 +237,8 @@ import Testing
         #expect(mesh.nodes.allSatisfy { mesh.members[$0]?.decided.isEmpty == true })
     }
 
-    @Test func stateOfAnotherMeshIsNeitherUsedNorOverwritten() throws {
+    @Test("Another mesh's record is neither used nor overwritten")
+    func stateOfAnotherMeshIsNeitherUsedNorOverwritten() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -236,7 +251,8 @@ import Testing
         #expect(mesh.members[nodeID(0)]?.disk == disk)
     }
 
-    @Test func everythingDecidedSurvivesARestart() throws {
+    @Test("Decisions survive a restart")
+    func everythingDecidedSurvivesARestart() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -249,7 +265,8 @@ import Testing
         #expect(after.claimCertificate == before.claimCertificate)
     }
 
-    @Test func failedStartIsTriedAgain() throws {
+    @Test("A failed datastore start is retried")
+    func failedStartIsTriedAgain() throws {
         var (mesh, owner) = try stuck(Self.three)
         mesh.step(owner) { founding, at, random, actions in
             founding.datastoreFailed(
@@ -262,7 +279,8 @@ import Testing
         #expect(mesh.members[owner]?.founding.view.phase == .ready)
     }
 
-    @Test func rejectedInputChangesNothing() throws {
+    @Test("Corrupted or misattributed messages do not change the state")
+    func rejectedInputChangesNothing() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 2)
@@ -286,7 +304,8 @@ import Testing
         }
     }
 
-    @Test func requestsOfStrangersChangeNothing() throws {
+    @Test("Requests from non-voters do not change the state")
+    func requestsOfStrangersChangeNothing() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.announceAll()
         mesh.run(seconds: 8)
@@ -307,9 +326,10 @@ import Testing
         }
     }
 
-    /// A machine that runs twice, or whose disk went back, may use a ballot for two values. One of them may
-    /// be chosen; a proposer that hears of both cannot tell and proposes neither.
-    @Test func twoValuesUnderOneBallotStopAnAttempt() {
+    /// A cloned or rolled-back machine may use one ballot for two values. Either may have been
+    /// chosen, so a proposer that sees both proposes neither.
+    @Test("Two values under one ballot stop a proposal")
+    func twoValuesUnderOneBallotStopAnAttempt() {
         let rules = FoundingRules()
         let old = Ballot(round: 5, node: nodeID(1))
         let one = AcceptedValue(ballot: old, value: .claim(Claim(owner: nodeID(1))))
@@ -324,7 +344,7 @@ import Testing
             #expect(!isComplete)
         }
         #expect(proposer.isContradicted && proposer.stage == .preparing)
-        // A newer ballot settles it.
+        // A higher ballot resolves the conflict.
         let newer = AcceptedValue(
             ballot: Ballot(round: 7, node: nodeID(2)), value: .claim(Claim(owner: nodeID(2))))
         let isComplete = proposer.promised(by: nodeID(3), accepted: newer, rules: rules) { _ in 3 }
@@ -332,9 +352,10 @@ import Testing
         #expect(proposer.value == newer.value)
     }
 
-    /// Operators give up on an owner that is well. That cannot succeed while its hold lasts, and must
-    /// not keep its own `ready` from being decided.
-    @Test func hastyTakeoversDoNotStarveAnOwner() throws {
+    /// Operators start a takeover from a healthy owner. It cannot succeed during the hold, and must
+    /// not block the owner's `ready`.
+    @Test("Premature takeovers do not starve the owner")
+    func hastyTakeoversDoNotStarveAnOwner() throws {
         var (mesh, owner) = try stuck(Self.five)
         let others = mesh.nodes.filter { $0 != owner }
         for node in others {

@@ -2,18 +2,19 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// Joiners at this server: served one after the other.
+    /// Join requests pending at this server, which are served one at a time.
     struct AdmissionQueue: Hashable, Sendable {
-        /// One place per joiner, first come first served.
+        /// One entry per joiner, in FIFO order.
         var queue: [Admission] = []
-        /// Finished grants, so that a repeated request gets the same answer.
+        /// Issued grants, cached so that a retransmitted request gets the same response.
         var grants: [IssuedGrant] = []
-        /// As many as joiners; they ask again.
+        /// Pending removals, with the same limit as `queue`. Dropped requests are retransmitted.
         var leavers: [Leaver] = []
         /// The latest finished removals. A late copy of such a request must not remove a machine
         /// that has rejoined since.
         var departures: [Visit] = []
-        /// Each starts programs and writes to the datastore, and any member can ask for it.
+        /// Rate-limits removals: each spawns processes and writes to the datastore, and any member
+        /// can request one.
         var removals = RateLimit()
 
         /// The nonces of each joiner in the order of their first arrival, least recent joiner first.
@@ -24,21 +25,22 @@ extension ClusterCoordinator {
             var nonces: [[UInt8]]
         }
 
-        /// A mesh joins a handful of machines at once; others come back in a few seconds.
+        /// Only a few machines join at once. The others retry after a few seconds.
         static let queueLimit = 8
-        /// A rack that is given up; then one in each interval.
+        /// Enough to decommission a rack at once; after that, one removal per interval.
         static let removalBurst = 64
         static let removalInterval = Duration.seconds(5)
         /// 16 grants of at most 9 KB, for two minutes each.
         static let grantLimit = 16
-        /// 1,000 machines do not join within the life of a delayed frame; 64 may.
+        /// Up to 64 machines may join while a delayed frame is in flight, but not 1,000.
         static let visitLimit = 64
-        /// A joiner draws a new nonce each time it comes back to a server.
+        /// A joiner generates a new nonce each time it returns to a server.
         static let nonceLimit = 8
 
         var expiry: BootInstant? { grants.map { $0.expires }.min() }
 
-        /// The leaver whose turn it is; the others ask again, which brings the next look.
+        /// Dequeues the next removal if the rate limit allows. Retransmissions trigger the next
+        /// check.
         mutating func takeLeaver(at now: BootInstant) -> Leaver? {
             guard !leavers.isEmpty,
                 removals.allows(at: now, interval: Self.removalInterval, burst: Self.removalBurst)
@@ -47,8 +49,8 @@ extension ClusterCoordinator {
             return leavers.removeFirst()
         }
 
-        /// Whether the joiner has asked with a newer nonce since: a delayed copy must not be served,
-        /// because the joiner would not take the answer any more.
+        /// Whether the joiner has since sent a newer nonce. A delayed request must not be served,
+        /// because the joiner would reject the response.
         func isStale(_ nonce: [UInt8], of joiner: NodeID) -> Bool {
             guard let visit = visits.first(where: { $0.joiner == joiner }) else { return false }
             return visit.nonces.contains(nonce) && visit.nonces.last != nonce
@@ -75,7 +77,7 @@ extension ClusterCoordinator {
         var expires: BootInstant
     }
 
-    /// Queues a request, or answers it at once.
+    /// Queues a request, or responds immediately.
     mutating func take(
         _ request: JoinRequest, from peer: ClusterPeer, at now: Now,
         into actions: inout [ClusterAction]
@@ -134,7 +136,7 @@ extension ClusterCoordinator {
         return nil
     }
 
-    /// The host finished one admission.
+    /// Handles the host's result for one admission.
     mutating func finishAdmission(
         _ report: HostReport, at now: Now, into actions: inout [ClusterAction]
     ) {
@@ -157,7 +159,7 @@ extension ClusterCoordinator {
         case .postponed(let joiner, let nonce, let reason):
             answer(joiner, .wait(nonce: nonce, reason), into: &actions)
         case .refused(let joiner, let nonce, let reason):
-            // Releases without pod routes do not take a reason that they do not know for an answer.
+            // Releases without pod routes reject a response with an unknown reason code.
             let told = reason == .withoutPodRoutes ? .badRequest : reason
             answer(joiner, .refusal(nonce: nonce, told), into: &actions)
         case .mustConfirm(let joiner, let nonce, let memberID):

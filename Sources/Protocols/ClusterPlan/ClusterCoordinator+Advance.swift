@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// Compares what is wanted with what there is and orders the next step.
+    /// Reconciles the desired state with the actual state and issues the next command.
     mutating func advance(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
@@ -23,7 +23,7 @@ extension ClusterCoordinator {
         case .requesting(let attempt):
             advanceRequest(attempt, at: now, random: &random, into: &actions)
         case .starting(let cluster, _):
-            // A join may take minutes; nobody waits for one into what is over.
+            // A join can take minutes, so abort it if the cluster has been superseded.
             _ = supersede(cluster, at: now, into: &actions)
         case .restarting(let cluster, _):
             guard !supersede(cluster, at: now, into: &actions) else { return }
@@ -42,12 +42,12 @@ extension ClusterCoordinator {
         }
     }
 
-    /// Orders a command that answers; at most one is out at a time.
+    /// Issues a command that expects a report. At most one is outstanding.
     mutating func order(
         _ command: HostCommand, at now: Now, into actions: inout [ClusterAction]
     ) {
         var expires = now.boot + ClusterTiming.commandLimit
-        // Founding may take until its own deadline.
+        // A bootstrap may run until its own deadline.
         if case .found(_, _, let deadline) = command { expires = max(expires, deadline) }
         pending = PendingCommand(command: command, expires: expires)
         actions.append(.host(command))
@@ -67,7 +67,7 @@ extension ClusterCoordinator {
         return identity
     }
 
-    /// This machine's as the one that founds: what it decides holds for everybody.
+    /// This machine's identity as the founder, whose settings apply to the whole cluster.
     private var founderIdentity: HostIdentity? {
         var identity = hostIdentity
         identity?.routesPods = peers.values.allSatisfy { $0.routesPods || !$0.isAlive }
@@ -83,7 +83,8 @@ extension ClusterCoordinator {
             advance(at: now, random: &random, into: &actions)
             return
         }
-        // The registers wait for the data of an abandoned start that came not as far as data.
+        // Consensus waits for an abandoned start's data to be archived, even if the start created
+        // none.
         if founding.phase == .fenced, !founding.isOwner, emptiedFor != founding.generation {
             let reason = "the bootstrap on this machine was abandoned"
             order(
@@ -115,7 +116,7 @@ extension ClusterCoordinator {
             {
                 abandon(run.generation, "another bootstrap was certified", at: now, into: &actions)
             }
-            // A certificate that overtakes our own health report is settled by that report.
+            // If the certificate arrives before the local health report, wait for that report.
             return
         }
         if founding.generation > run.generation {
@@ -128,8 +129,8 @@ extension ClusterCoordinator {
             return
         }
         if deadline != run.deadline {
-            // The start that this run belongs to has ended. Where one voter is enough, its hold is
-            // renewed at the same instant, and nobody else says so.
+            // This run's start period has ended. With a quorum of one, the hold is renewed at the
+            // same instant, so nothing else reports the timeout.
             guard run.cluster != nil || now.boot < run.deadline else {
                 halt(run, "the datastore was not ready in time", into: &actions)
                 return
@@ -139,7 +140,7 @@ extension ClusterCoordinator {
             stage = .founding(renewed)
             if now.boot < deadline {
                 actions.append(.host(.extendDeadline(deadline)))
-                // The new start knows nothing of what runs already.
+                // The new start period is unaware that the datastore is already running.
                 if let cluster = run.cluster {
                     actions.append(.foundingReady(caHash: cluster.caHash, facts: run.facts))
                 }
@@ -150,15 +151,15 @@ extension ClusterCoordinator {
         }
     }
 
-    /// Whether another machine is in the certified cluster already. Its founder released it then,
-    /// so uncertified data of it here is from before: the disk went back in time, and what is on
-    /// it would come up as a second cluster of one server.
+    /// Whether another machine has already joined the certified cluster. If so, the founder has
+    /// released it, and uncertified local data means that the disk was rolled back. Starting that
+    /// data would create a second, single-server cluster.
     private func othersServe(_ cluster: ClusterIdentity) -> Bool {
         roleFacts.contains { $0.key != configuration.node && $0.value.cluster == cluster }
     }
 
-    /// Stops the datastore and keeps its data. The same claim may go on later, and what it proposed
-    /// as ready may be certified even now: another start must show the same authority.
+    /// Stops the datastore and keeps its data. The claim may resume later and its READY proposal
+    /// may still be certified, so a restart must use the same CA.
     private mutating func halt(
         _ run: FoundingRun, _ reason: String, into actions: inout [ClusterAction]
     ) {
@@ -168,7 +169,7 @@ extension ClusterCoordinator {
         stage = run.cluster.map { .halted($0) } ?? .inspecting
     }
 
-    /// Stops the datastore and renames what it left.
+    /// Stops the datastore and moves its data to a backup directory.
     private mutating func abandon(
         _ generation: UInt32, _ reason: String, at now: Now,
         into actions: inout [ClusterAction]
@@ -185,7 +186,7 @@ extension ClusterCoordinator {
         guard pending == nil, notBefore == nil else { return }
         if let ready = founding.readyCluster {
             if founding.isOwner, ready == cluster, !othersServe(cluster) {
-                // Silence just after a start says nothing about others.
+                // Right after startup, the other servers may not have been discovered yet.
                 if let startedAt, now.boot < startedAt + ClusterTiming.hearing { return }
                 actions.append(.host(.release(cluster)))
                 enter(.restarting(cluster, .server), at: now)
@@ -212,12 +213,12 @@ extension ClusterCoordinator {
             into: &actions)
     }
 
-    /// Gives way to a certified cluster of a later generation; refuses to guess about any other
-    /// difference. Returns whether the stage changed.
+    /// Yields to a certified cluster of a later generation, and raises an alarm on any other
+    /// mismatch. Returns whether the stage changed.
     private mutating func supersede(
         _ cluster: ClusterIdentity, at now: Now, into actions: inout [ClusterAction]
     ) -> Bool {
-        // Only a reset ends a generation that was ready, and then what it founded ends, too.
+        // Only a reset ends a ready generation, and it discards that generation's cluster.
         if founding.generation > cluster.generation, founding.readyCluster == nil {
             abandon(cluster.generation, "the bootstrap was reset", at: now, into: &actions)
             return true
@@ -242,7 +243,7 @@ extension ClusterCoordinator {
         return true
     }
 
-    /// Changes the stage and forgets what belonged to the old one.
+    /// Changes the stage and clears the previous stage's state.
     mutating func enter(_ next: Stage, at now: Now) {
         stage = next
         pending = nil

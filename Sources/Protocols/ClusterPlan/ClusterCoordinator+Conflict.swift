@@ -1,19 +1,19 @@
 import MeshBase
 
-/// A second cluster under the same mesh: nobody joins it, and everybody says so.
+/// Split-brain reporting: no node joins a second cluster in the mesh, and every node reports it.
 extension ClusterCoordinator {
-    /// This machine holds a datastore that the mesh did not found.
+    /// Publishes that this machine has a datastore that the mesh did not bootstrap.
     mutating func tellConflict(_ caHash: Bytes32, into actions: inout [ClusterAction]) {
         publish(ClusterFactKey.conflict, caHash.bytes, into: &actions)
     }
 
-    /// No such datastore is on this machine any more.
+    /// Clears this machine's conflict entry.
     mutating func withdrawConflict(into actions: inout [ClusterAction]) {
         guard conflicts[configuration.node] != nil else { return }
         publish(ClusterFactKey.conflict, [], into: &actions)
     }
 
-    /// - Parameter value: 32 bytes, or none when the conflict is over.
+    /// - Parameter value: the 32-byte CA hash, or empty when the conflict is resolved.
     mutating func takeConflict(
         _ owner: NodeID, _ value: [UInt8]?, at now: BootInstant, into actions: inout [ClusterAction]
     ) throws(DecodingFailure) {
@@ -25,7 +25,7 @@ extension ClusterCoordinator {
         guard conflicts[owner] != caHash else { return }
         conflicts[owner] = caHash
         if owner != configuration.node {
-            // Any member can say so, as often as it likes. `status` goes on showing it.
+            // Any member can publish conflicts at any rate. `status` still shows suppressed alarms.
             let interval = Duration.seconds(60)
             guard conflictAlarms.allows(at: now, interval: interval, burst: 16) else { return }
             conflictAlarms.charge(at: now, interval: interval)
@@ -37,7 +37,7 @@ extension ClusterCoordinator {
         }
     }
 
-    /// Words about the conflict of the machine with the lowest id; empty when there is none.
+    /// Describes the conflict on the node with the lowest ID; empty if there is none.
     var conflictText: String {
         let certified = founding.readyCluster?.caHash
         let owners = conflicts.keys.sorted()

@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// Folds the whole state in, in an order that no dictionary decides.
+    /// Hashes the entire state, independently of dictionary order.
     package func fingerprint(into print: inout Fingerprint) {
         mixFounding(into: &print)
         for id in peers.keys.sorted() {
@@ -184,7 +184,7 @@ extension ClusterCoordinator {
 }
 
 extension HostCommand {
-    /// A number per case, the same in every process.
+    /// A per-case number that is stable across processes.
     fileprivate var ordinal: Int {
         switch self {
         case .inspect: 0

@@ -2,11 +2,11 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// What this node knows, for judging the cluster.
+    /// Collects this node's inputs for evaluating cluster health.
     ///
     /// - Parameters:
-    ///   - presence: what liveness says in detail; without it, what ``ClusterPeer/isAlive`` says.
-    ///   - revoked: machines whose certificates the root took back.
+    ///   - presence: detailed liveness; defaults to ``ClusterPeer/isAlive``.
+    ///   - revoked: nodes that were revoked with the admin key.
     package func evidence(
         presence: [NodeID: MachinePresence] = [:], revoked: Set<NodeID> = [], at now: BootInstant
     ) -> ClusterEvidence {
@@ -27,7 +27,7 @@ extension ClusterCoordinator {
             machines[configuration.node]?.isReady = condition == .working
             machines[configuration.node]?.standing = standing(at: now).now
         }
-        // Whoever has just started has not met everybody.
+        // Right after startup, some peers have not been discovered yet.
         let hasMetAll = startedAt.map { now >= $0 + ClusterTiming.hearing } ?? true
         let list = memberList
         let members = list.members.map { member in
@@ -77,7 +77,7 @@ extension ClusterCoordinator {
         }
     }
 
-    /// What this machine is in the datastore, once it was.
+    /// This machine's role in the datastore, once it has joined.
     var ownRole: DatastoreRole? {
         switch stage {
         case .running(_, let role), .restarting(_, let role): role
@@ -88,9 +88,9 @@ extension ClusterCoordinator {
         }
     }
 
-    // MARK: - What this machine says about itself
+    // MARK: - Published join status
 
-    /// What to publish now, and when that changes by time alone.
+    /// Returns the status to publish now, and when it will next change without any input.
     func standing(at now: BootInstant) -> (now: ClusterStanding, until: BootInstant?) {
         let (obstacle, due) = obstacle
         if obstacle == .none, isSucceeding {
@@ -103,7 +103,7 @@ extension ClusterCoordinator {
         )
     }
 
-    /// What keeps this machine from its part, and from when on that is worth a word.
+    /// What blocks this machine from joining, and when to start reporting it.
     private var obstacle: (ClusterObstacle, due: BootInstant?) {
         if founding.phase == .alarm { return (.alarm, nil) }
         switch stage {
@@ -127,8 +127,8 @@ extension ClusterCoordinator {
         }
     }
 
-    /// Publishes what others cannot see. Machines without a trouble and without a wish that matters to
-    /// others say nothing: a mesh may have a thousand agents.
+    /// Publishes state that peers cannot observe. A node with no obstacle and no relevant role
+    /// preference publishes nothing, because a mesh may have a thousand agents.
     mutating func publishStanding(at now: Now, into actions: inout [ClusterAction]) {
         guard takesPart, founding.phase == .ready || founding.phase == .alarm else {
             outsideSince = nil

@@ -2,13 +2,14 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// One joiner's conversation with one server at a time.
+    /// The state of a join, which contacts one server at a time.
     struct JoinAttempt: Hashable, Sendable {
         var cluster: ClusterIdentity
         var identity: HostIdentity?
         var signingRequest: [UInt8]?
         var target: NodeID?
-        /// Servers that did not help, in the order asked; all are asked again after the last.
+        /// Servers that did not admit this node, in the order tried. The list resets after the last
+        /// one.
         var tried: [NodeID] = []
         var nonce: [UInt8] = []
         var replaces: UInt64 = 0
@@ -22,13 +23,13 @@ extension ClusterCoordinator {
             self.cluster = cluster
         }
 
-        /// What the last server said, or why none was asked.
+        /// The last server's response, or why no request was sent.
         enum Answer: Hashable, Sendable {
             case none
             case noServer
             case wait(PostponeReason)
             case refused(RefusalReason)
-            /// A lost member of this machine makes room first.
+            /// This machine's previous member is being removed first.
             case replaces
 
             var text: String {
@@ -48,7 +49,7 @@ extension ClusterCoordinator {
             return known.flatMap { $0 }
         }
 
-        /// Leaves the current server; what it granted is void, since its nonce is.
+        /// Drops the current server. Its nonce, and therefore any grant from it, becomes invalid.
         mutating func leaveTarget() {
             if let target { tried.append(target) }
             target = nil
@@ -126,7 +127,7 @@ extension ClusterCoordinator {
         order(command, at: now, into: &actions)
     }
 
-    /// Living servers that say they are ready, in node order; this one as it sees itself.
+    /// Live servers that report ready, sorted by node ID. Uses local state for this node.
     private func readyServers(of cluster: ClusterIdentity) -> [NodeID] {
         let others = roleFacts.filter { node, fact in
             node != configuration.node && fact.cluster == cluster && fact.role == .server
@@ -135,15 +136,15 @@ extension ClusterCoordinator {
         return credibleServers(among: others.keys + (isReadyServer ? [configuration.node] : []))
     }
 
-    /// Those of the certified cluster. A server that was not heard from since this node started has
-    /// only a stored fact, and is listed only while there is no other.
+    /// The ready servers of the certified cluster. A server not seen since startup has only a
+    /// stored fact, and is listed only if there is no other.
     package var readyServers: [NodeID] {
         let servers = founding.readyCluster.map(readyServers(of:)) ?? []
         let present = servers.filter { peers[$0]?.isPresent == true }
         return present.isEmpty ? servers : present
     }
 
-    /// The other ready servers, and the owner while it has not said anything; in node order.
+    /// The other ready servers, plus the founder until it publishes a role, sorted by node ID.
     func serversToAsk(in cluster: ClusterIdentity) -> [NodeID] {
         var servers = readyServers(of: cluster)
         if let owner = founding.owner, peers[owner]?.isAlive == true,
@@ -154,12 +155,12 @@ extension ClusterCoordinator {
         return servers.filter { $0 != configuration.node }.sorted()
     }
 
-    /// Their addresses.
+    /// The IPv4 addresses of the servers to contact.
     var serverAddresses: [IPAddress] {
         (founding.readyCluster.map(serversToAsk) ?? []).compactMap { peers[$0]?.ipv4 }
     }
 
-    /// The owner first: the fewer servers admit, the less they collide. Then in node order.
+    /// Prefers the founder, since admissions on different servers conflict, then goes by node ID.
     private func nextServer(for attempt: inout JoinAttempt) -> NodeID? {
         var servers = serversToAsk(in: attempt.cluster)
         if let owner = founding.owner, let index = servers.firstIndex(of: owner) {
@@ -171,9 +172,9 @@ extension ClusterCoordinator {
         return servers.first
     }
 
-    // MARK: - Answers
+    // MARK: - Responses
 
-    /// The running attempt, when `sender` and `nonce` are the ones it waits for.
+    /// Returns the current attempt if `sender` and `nonce` match it.
     private func attempt(_ nonce: [UInt8], _ sender: NodeID) -> JoinAttempt? {
         guard case .requesting(let attempt) = stage, attempt.target == sender,
             attempt.nonce == nonce
@@ -235,7 +236,7 @@ extension ClusterCoordinator {
         return nil
     }
 
-    /// Only an attempt without any data gets here, so a member of this name is indeed lost.
+    /// Only a node without local data gets here, so the member with its name is known to be lost.
     mutating func takeConfirm(
         _ nonce: [UInt8], _ memberID: UInt64, from sender: NodeID, at now: Now,
         random: inout SeededGenerator

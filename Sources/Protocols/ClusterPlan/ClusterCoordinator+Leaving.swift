@@ -1,11 +1,11 @@
 import MeshBase
 import NetAddress
 
-/// Why a machine cannot leave the datastore now, in words for a person.
+/// Why `cluster leave` was rejected.
 package enum ClusterLeaveProblem: Error, Hashable, Sendable {
-    /// It is no member and no agent that runs.
+    /// This machine is not a running server or agent.
     case notInside
-    /// Without this server the datastore would be gone.
+    /// Removing this server would destroy the datastore.
     case lastServer
 
     package var text: String {
@@ -16,8 +16,8 @@ package enum ClusterLeaveProblem: Error, Hashable, Sendable {
     }
 }
 
-/// Leaving for good: a server that stays removes the leaver from the datastore, then the leaver
-/// stops its own part, renames its data and remembers that it has left.
+/// Leaving permanently: another server removes this machine from the datastore. The machine then
+/// stops its datastore, archives the data and records that it has left.
 extension ClusterCoordinator {
     struct Departure: Hashable, Sendable {
         var cluster: ClusterIdentity
@@ -33,7 +33,7 @@ extension ClusterCoordinator {
         var rejoinReason: String?
     }
 
-    /// A machine that asks this server to remove it from the datastore.
+    /// A pending request to remove a machine from the datastore.
     struct Leaver: Hashable, Sendable {
         var identity: HostIdentity
         var nonce: [UInt8]
@@ -41,7 +41,7 @@ extension ClusterCoordinator {
         var reason: String
     }
 
-    /// Begins to leave; `cluster status` tells how far it is.
+    /// Starts to leave. `cluster status` shows the progress.
     package mutating func leave(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) throws(ClusterLeaveProblem) {
@@ -67,7 +67,7 @@ extension ClusterCoordinator {
         _ current: Departure, at now: Now, into actions: inout [ClusterAction]
     ) {
         guard pending == nil, notBefore == nil else { return }
-        // After a reset nobody is left who could remove it, or needs to.
+        // After a reset, the old cluster is gone and no removal is needed.
         if current.isRemoved || founding.generation > current.cluster.generation {
             let generation = current.cluster.generation
             if let reason = current.rejoinReason {
@@ -110,7 +110,7 @@ extension ClusterCoordinator {
         }
     }
 
-    /// A machine says that it leaves; the tunnel says that it is that machine.
+    /// Handles a leave request. The tunnel has authenticated the sender.
     mutating func takeLeave(
         _ nonce: [UInt8], from peer: ClusterPeer, into actions: inout [ClusterAction]
     ) -> ClusterDropReason? {

@@ -2,17 +2,18 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// Whether `node` is a member of the datastore at `address`, as far as this machine can know.
+    /// Whether `node` is known to be a datastore member at `address`.
     ///
-    /// What its own datastore says counts, else what the certified founder published, what those
-    /// published whom it lists, and so on: everybody else can list whom they like.
+    /// Uses the local datastore's member list if available. Otherwise it trusts the founder's
+    /// published list and, transitively, the lists of the members in it. Other nodes can publish
+    /// anything.
     package func lists(_ node: NodeID, at address: IPAddress) -> Bool {
         guard node != configuration.node else { return isServer }
         return listedMembers.contains { $0.ipv4 == address && node.bears(memberName: $0.name) }
     }
 
-    /// Of machines that say they are servers, the founder and those that are listed. Where there is
-    /// none such, as after the founder's withdrawal, all that may serve.
+    /// Filters self-declared servers down to the founder and the listed members. If none remains,
+    /// as after the founder is revoked, returns all that are allowed to be servers.
     func credibleServers(among claimants: [NodeID]) -> [NodeID] {
         let allowed = claimants.filter { peers[$0]?.mayServe ?? true }.sorted()
         guard allowed.count > 1 else { return allowed }
@@ -24,8 +25,8 @@ extension ClusterCoordinator {
         return listed.isEmpty ? allowed : listed
     }
 
-    /// Whether the name that `peer` has in the datastore may be another machine's. Six digits of an id
-    /// can be found by trying, so then only the listed address tells who is meant.
+    /// Whether the datastore name of `peer` may belong to another machine. Six ID digits can be
+    /// brute-forced, so on a collision only the listed address identifies the member.
     func isNameContested(of peer: ClusterPeer) -> Bool {
         let name = datastoreName(of: peer)
         let listedAddress = observed.last?.members.first { $0.name == name }?.ipv4
@@ -37,12 +38,12 @@ extension ClusterCoordinator {
         }
     }
 
-    /// The digits alone can be found by trying.
+    /// Also checks the address, because the digits alone can be brute-forced.
     private func isMachine(_ node: NodeID, listedAs member: DatastoreMember) -> Bool {
         node.bears(memberName: member.name) && member.ipv4 == peers[node]?.ipv4
     }
 
-    /// Whether the data of a server is on this machine.
+    /// Whether this machine stores server data.
     private var isServer: Bool {
         switch stage {
         case .founding, .halted: true
@@ -74,8 +75,7 @@ extension ClusterCoordinator {
 }
 
 extension NodeID {
-    /// Whether a name in the datastore ends with the digits of this machine; the host name before
-    /// them may change.
+    /// Whether a datastore name ends in this node's ID digits. The hostname part may change.
     func bears(memberName name: String) -> Bool {
         NodeID.digits(inMemberName: name) == bytes.prefix64 >> 40
     }
@@ -88,8 +88,8 @@ extension NodeID {
 }
 
 extension HostIdentity {
-    /// Whether the datastore's member of this name is this machine. Its address proves nothing: others
-    /// may claim it.
+    /// Whether the named member is this machine. The address alone is not proof, because other
+    /// nodes can claim it.
     package func isMember(named name: String, at address: IPAddress?) -> Bool {
         name == self.name || node.bears(memberName: name) && address == ipv4
     }

@@ -39,7 +39,8 @@ extension ClusterCoordinator {
         return (members, isVouchedFor ? .earlierRun : .absentServers)
     }
 
-    /// Since Kubernetes 1.32 an agent sees no machine but itself, and servers' facts say more.
+    /// Since Kubernetes 1.32, an agent can list only its own Node, so it relies on the servers'
+    /// facts.
     var seesOthers: Bool {
         guard case .running(_, .agent) = stage, let last = observed.last else { return true }
         return !last.members.isEmpty
@@ -55,7 +56,7 @@ extension ClusterCoordinator {
     /// Whether another server that is alive reports a working datastore.
     var hasOtherReadyServer: Bool { readyServersMembers != nil }
 
-    /// The node behind a member. A member keeps its name while its address is being settled.
+    /// The node that runs a member. Falls back to the name while the address is unsettled.
     func machine(behind member: DatastoreMember) -> NodeID? {
         let atAddress = peers.values.filter { $0.isAtAddress(member.ipv4, of: member.name) }
         return atAddress.map(\.id).min()

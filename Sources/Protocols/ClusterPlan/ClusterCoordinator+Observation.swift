@@ -2,13 +2,13 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// What the datastore last said about itself.
+    /// The latest probe results of the local datastore.
     struct ObservedDatastore: Hashable, Sendable {
         var probeAt: BootInstant?
         var last: Observation?
         var changedAt: BootInstant?
         var failures = 0
-        /// When it answered last; a start that succeeded counts.
+        /// When the datastore last responded or started successfully.
         var answeredAt: BootInstant?
         /// Members that have not become voters, with the time when that was first seen.
         var incomplete: [Incomplete] = []
@@ -29,7 +29,7 @@ extension ClusterCoordinator {
             }
         }
 
-        /// Membership is moving: look again soon.
+        /// Schedules an immediate probe after a membership change.
         mutating func noteChange(at instant: BootInstant) {
             changedAt = instant
             probeAt = instant
@@ -51,7 +51,7 @@ extension ClusterCoordinator {
         return configuration.kind.name(ofMachine: hostname, node: configuration.node)
     }
 
-    /// A healthy voting member: it may admit joiners.
+    /// Whether this node is a healthy voting member, and so may admit joiners.
     var isReadyServer: Bool {
         guard case .running(_, .server) = stage, let last = observed.last, last.isHealthy else {
             return false
@@ -69,7 +69,7 @@ extension ClusterCoordinator {
     ) {
         guard pending == nil else { return }
         let isProbeDue = observed.probeAt.map { $0 <= now.boot } ?? false
-        // Machines that ask without a pause must not keep a server from looking at its datastore.
+        // A steady stream of requests must not starve the health probe.
         if isProbeDue, let last = observed.answeredAt, now.boot - last > ClusterTiming.silenceLimit
         {
             order(.probe, at: now, into: &actions)
@@ -123,22 +123,22 @@ extension ClusterCoordinator {
         publishFacts(cluster, role, into: &actions)
     }
 
-    /// The machine behind a client of the datastore; `nil` for machines outside the mesh.
+    /// Maps a datastore client to its node; `nil` for machines outside the mesh.
     private func agent(of client: DatastoreClient) -> ClusterAgent? {
         let known = peers.values.filter { peer in
             peer.isAtAddress(client.ipv4, of: client.name)
                 || datastoreName(of: peer) == client.name
         }
-        // A machine whose certificate was taken back is known by what it said before.
+        // A revoked node is identified by the role fact that it published earlier.
         let former = roleFacts.filter { peers[$0.key] == nil && $0.value.name == client.name }
         return (known.map(\.id).min() ?? former.keys.min())
             .map { ClusterAgent(name: client.name, node: $0) }
     }
 
-    /// Whether this machine's part of the datastore answered lately.
+    /// Whether the local datastore responded recently.
     func answers(at now: BootInstant) -> Bool {
         guard observed.last?.isHealthy ?? true else { return false }
-        // A server that admits somebody probes late; that says nothing.
+        // An admission delays the probe, which is not a sign of failure.
         guard observed.failures > 0 || pending?.command == .probe else { return true }
         return observed.answeredAt.map { now - $0 <= ClusterTiming.silenceLimit } ?? false
     }
@@ -173,9 +173,9 @@ extension ClusterCoordinator {
         }
     }
 
-    /// Tells the mesh that this node serves nobody any more.
+    /// Publishes that this node is no longer ready.
     mutating func withdrawFacts(into actions: inout [ClusterAction]) {
-        // What an earlier life of this node published counts until it says something else.
+        // A fact from a previous run stays in effect until it is overwritten.
         let known =
             published[ClusterFactKey.role].flatMap { try? RoleFact(decoding: $0) }
             ?? roleFacts[configuration.node]

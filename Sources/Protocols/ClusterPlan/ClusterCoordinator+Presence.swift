@@ -1,7 +1,7 @@
 import MeshBase
 
-/// What this run of the node has seen of other machines. Stored facts and members that were never
-/// heard from describe an earlier time, so they never justify a removal.
+/// Peer liveness as observed since this node started. Stored facts and members that were never seen
+/// describe an earlier time, so they never justify a removal.
 extension ClusterCoordinator {
     /// The latest period during which a machine was alive in the mesh.
     struct Sighting: Hashable, Sendable {
@@ -23,7 +23,8 @@ extension ClusterCoordinator {
         startedAt.map { now >= $0 + duration } ?? false
     }
 
-    /// Whether `peer` is alive. One that was never heard from counts until `gracePeriod` after the start.
+    /// Whether `peer` may be alive. A peer not yet seen counts as alive for `gracePeriod` after
+    /// startup.
     func mayBeAlive(_ peer: ClusterPeer, gracePeriod: Duration, at now: BootInstant) -> Bool {
         peer.isPresent || peer.isAlive && !hasRun(for: gracePeriod, at: now)
     }

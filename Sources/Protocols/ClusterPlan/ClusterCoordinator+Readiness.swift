@@ -50,7 +50,7 @@ extension ClusterCoordinator {
         }
     }
 
-    /// Tracks the outage, and revokes a "ready" fact that this run has not observed to be true.
+    /// Tracks the outage, and retracts a "ready" fact that this run has not confirmed.
     mutating func updateReadiness(at now: BootInstant, into actions: inout [ClusterAction]) {
         guard !isServing else {
             outage = nil

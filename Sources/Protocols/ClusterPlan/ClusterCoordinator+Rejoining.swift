@@ -55,8 +55,8 @@ extension ClusterCoordinator {
             cluster: cluster, role: role, nonce: random.bytes(JoinMessage.nonceCount),
             rejoinReason: reason)
         enter(.leaving(departure), at: now)
-        // This member must not vote for its own removal. `stop` has no answer, but commands run in
-        // order, so the answer to this one shows that the datastore has stopped.
+        // This member must not vote on its own removal. `stop` has no report, but commands run in
+        // order, so the report for `inspect` shows that the datastore has stopped.
         order(.inspect, at: now, into: &actions)
     }
 }

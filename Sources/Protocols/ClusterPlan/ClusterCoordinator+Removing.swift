@@ -1,17 +1,17 @@
 import MeshBase
 import NetAddress
 
-/// Why a machine is not taken out of the datastore from here, in words for a person.
+/// Why `cluster remove` was rejected.
 package enum ClusterRemoveProblem: Error, Hashable, Sendable {
-    /// Only a healthy voting member changes who the members are.
+    /// Only a healthy voting member can change the membership.
     case notServing
-    /// No member and no agent is called that.
+    /// No member or agent has that name.
     case unknown
-    /// Several are.
+    /// Several machines match the name.
     case ambiguous([String])
-    /// This machine leaves by itself.
+    /// The target is this machine, which must use `cluster leave`.
     case itself
-    /// The mesh hears it.
+    /// The target is still reachable in the mesh.
     case alive(String)
 
     package var text: String {
@@ -26,12 +26,12 @@ package enum ClusterRemoveProblem: Error, Hashable, Sendable {
     }
 }
 
-/// Taking a machine out that cannot leave by itself any more: the place of a dead server becomes free.
+/// Removing a machine that can no longer leave by itself, which frees a dead server's slot.
 extension ClusterCoordinator {
-    /// Orders the removal of a dead member or agent; when it is done, it is in no list any more.
+    /// Starts to remove a dead member or agent from the datastore.
     ///
-    /// - Parameter text: its name in the datastore, or its host name when only one bears it.
-    /// - Returns: its name in the datastore.
+    /// - Parameter text: its datastore name, or its hostname if that is unique.
+    /// - Returns: its datastore name.
     package mutating func remove(
         machine text: String, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
@@ -53,7 +53,7 @@ extension ClusterCoordinator {
         guard !isAlive else { throw .alive(name) }
         let peer = bearers.min { $0.id < $1.id }
         let node = peer?.id ?? last.agents.first { $0.name == name }?.node ?? NodeID(.zero)
-        // What is not known of it compares equal to nobody's.
+        // Unknown fields get placeholders that match no other machine.
         let identity = HostIdentity(
             name: name, node: node, ipv4: member?.ipv4 ?? peer?.ipv4 ?? .v4(0),
             ipv6: peer?.ipv6 ?? .v6(0, 0), dnsName: "")

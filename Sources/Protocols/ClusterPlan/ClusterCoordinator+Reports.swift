@@ -2,10 +2,10 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// What came of a host command, or happened to the datastore on its own.
+    /// Handles the result of a host command, or an unsolicited datastore event.
     ///
-    /// A report that answers nothing that is outstanding is late (its command was interrupted) and
-    /// is dropped; `exited` needs no command.
+    /// A report that matches no outstanding command belongs to an interrupted one and is dropped.
+    /// `exited` needs no command.
     package mutating func hostReported(
         _ report: HostReport, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
@@ -129,7 +129,7 @@ extension ClusterCoordinator {
         }
     }
 
-    /// A step failed without saying how far it came; where that matters, the disk is asked.
+    /// Handles a command that failed at an unknown point, inspecting the disk again where needed.
     private mutating func takeFailure(
         _ reason: String, at now: Now, random: inout SeededGenerator
     ) {
@@ -169,7 +169,7 @@ extension ClusterCoordinator {
 }
 
 extension HostReport {
-    /// Whether this report can be the answer to `command`.
+    /// Whether this report is a valid result of `command`.
     func answers(_ command: HostCommand) -> Bool {
         switch (command, self) {
         case (.inspect, .inspected), (.setAside, .asideSet), (.makeRequest, .requestMade),

@@ -1,5 +1,4 @@
-/// How many machines hold the datastore.
 extension ClusterCoordinator {
-    /// What the founder had certified with READY, else what the policy says.
+    /// The target number of servers: the value certified with READY, or else the policy's.
     package var wantedServers: Int { founding.facts.servers ?? configuration.serverLimit }
 }

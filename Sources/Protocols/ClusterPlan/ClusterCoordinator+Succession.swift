@@ -1,16 +1,15 @@
 import MeshBase
 
-/// An agent takes the place of a server that left or was removed: it stops, renames its data and joins
-/// again, and the servers admit it as one of them in place of the agent that it was. Should another
-/// machine have been faster, it is an agent again.
+/// Promoting an agent to replace a server that left or was removed. The agent stops, archives its
+/// data and rejoins as a server. If another machine takes the slot first, it rejoins as an agent.
 extension ClusterCoordinator {
-    /// Begins when this agent has been the one whose turn it is for long enough.
+    /// Starts the promotion once this agent has been the candidate for long enough.
     mutating func succeedIfDue(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
         guard case .running(let cluster, .agent) = stage, configuration.role == .auto,
             founding.readyCluster == cluster, observed.last != nil,
-            // Asked with every input; what follows looks at every machine.
+            // Cheap check first: this runs on every input, and the next line scans all machines.
             knownMembers.count < wantedServers,
             evidence(at: now.boot).succession == .heir(configuration.node)
         else {

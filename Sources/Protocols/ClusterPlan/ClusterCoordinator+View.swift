@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// What this node knows about the cluster, for people and programs.
+    /// This node's view of the cluster, for status output.
     package var view: ClusterView {
         ClusterView(
             phase: viewPhase, role: viewRole, isServing: isServing, members: viewMembers,
@@ -104,7 +104,7 @@ extension ClusterCoordinator {
             uniquingKeysWith: min)
     }
 
-    /// The cluster that facts must speak of to be shown here.
+    /// The cluster that a fact must refer to in order to be shown.
     var shownCluster: ClusterIdentity? {
         switch stage {
         case .running(let cluster, _), .restarting(let cluster, _), .starting(let cluster, _):

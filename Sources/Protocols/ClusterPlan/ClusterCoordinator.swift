@@ -2,12 +2,12 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Founds, joins and watches the datastore of one node, without doing any of it itself.
+/// A state machine without I/O that bootstraps, joins and monitors one node's datastore.
 ///
-/// Inputs come from the founding registers (`foundingChanged`), the mesh (`membershipChanged`,
-/// `factChanged`), other coordinators (`receive`) and this machine (`hostReported`). Every input is
-/// first taken into the state; then ``advance(at:random:into:)`` compares what is wanted with what
-/// there is and orders at most one next step. So no event can be missed: a lost one only delays.
+/// Inputs come from bootstrap consensus (`foundingChanged`), the mesh (`membershipChanged`,
+/// `factChanged`), other coordinators (`receive`) and the host (`hostReported`). Each input updates
+/// the state; ``advance(at:random:into:)`` then reconciles the desired and actual state and issues
+/// at most one command. The design is level-triggered, so a lost event only causes a delay.
 ///
 ///     inspecting -> empty -> founding -> running (founder)
 ///                        \-> requesting -> starting -> running (joined) <-> restarting
@@ -15,24 +15,23 @@ import NetAddress
 ///     running -> leaving -> retired
 ///     running, restarting -> leaving -> settingAside (to rejoin)
 ///
-/// Nothing that could let another machine in (authority, address, grant) leaves the owner before
-/// `ready` is certified: only `running` servers of the certified cluster answer requests and
-/// publish facts.
+/// The founder discloses nothing that lets another machine join (CA, address, grant) before `ready`
+/// is certified: only `running` servers of the certified cluster serve requests and publish facts.
 package struct ClusterCoordinator: Sendable {
     package let configuration: ClusterConfiguration
 
     var founding = FoundingSummary(phase: .none)
-    /// As many as the mesh has; the caller bounds it.
+    /// All nodes of the mesh. The caller bounds the count.
     var peers: [NodeID: ClusterPeer] = [:]
     /// At most one per peer.
     var sightings: [NodeID: Sighting] = [:]
     /// One small fact per owner; the ledger bounds the owners.
     var roleFacts: [NodeID: RoleFact] = [:]
     var memberFacts: [NodeID: MemberListFact] = [:]
-    /// What machines say about their wishes and troubles.
+    /// The role preference and join obstacle that each node published.
     var standings: [NodeID: ClusterStanding] = [:]
     var conflictAlarms = RateLimit()
-    /// Machines with a datastore that this mesh did not found, and its authority.
+    /// The CA hash of each node's datastore that this mesh did not bootstrap.
     var conflicts: [NodeID: Bytes32] = [:]
     var stage = Stage.inspecting
     var pending: PendingCommand?
@@ -42,41 +41,41 @@ package struct ClusterCoordinator: Sendable {
     /// What was published last, so that only changes are published.
     var published: [String: [UInt8]] = [:]
     var notBefore: BootInstant?
-    /// When this life of the node began: whoever has just started has not heard the others yet.
+    /// When this run started. Peers may be undiscovered shortly afterward.
     var startedAt: BootInstant?
-    /// Starts as a new member that failed in a row.
+    /// Consecutive failures to start as a new member.
     var startFailures = 0
-    /// The generation in which the data of earlier ones was last moved away.
+    /// The generation in which older data was last archived.
     var emptiedFor: UInt32 = 0
-    /// Since when this machine wants a part in the certified cluster and has none.
+    /// When this machine began waiting to join the certified cluster.
     var outsideSince: BootInstant?
-    /// When what is published about this machine changes by time alone.
+    /// When the published join status next changes without any input.
     var standingDue: BootInstant?
-    /// Since when this agent is the one that takes a missing server's place.
+    /// When this agent became the candidate to replace a missing server.
     var heirSince: BootInstant?
-    /// It was an agent and joins again to take that place.
+    /// Whether this former agent is rejoining as a server.
     var isSucceeding = false
-    /// Words about the last thing that went wrong.
+    /// The most recent error message.
     var trouble = ""
 
     package init(configuration: ClusterConfiguration) {
         self.configuration = configuration
     }
 
-    /// Whether this node has anything to do with the datastore.
+    /// Whether this node participates in the cluster.
     package var takesPart: Bool {
         configuration.kind != .none && configuration.role != .none
     }
 
     // MARK: - Inputs
 
-    /// The founding registers moved. May be called with an unchanged summary.
+    /// Handles a change in bootstrap consensus. May be called with an unchanged summary.
     package mutating func foundingChanged(
         _ summary: FoundingSummary, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
         if summary.generation > founding.generation {
-            // What failed belongs to the former generation; who founds the next one may be this node.
+            // Reset the backoff, because this node may be the founder of the new generation.
             startFailures = 0
             notBefore = nil
         }
@@ -84,7 +83,7 @@ package struct ClusterCoordinator: Sendable {
         step(at: now, random: &random, into: &actions)
     }
 
-    /// Every known machine of the mesh, this one included.
+    /// Replaces the list of known nodes, which includes this one.
     package mutating func membershipChanged(
         _ list: [ClusterPeer], at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
@@ -94,7 +93,7 @@ package struct ClusterCoordinator: Sendable {
         step(at: now, random: &random, into: &actions)
     }
 
-    /// A fact in the ledger bucket `cluster` changed; `nil` when it was withdrawn.
+    /// Handles a change in the ledger bucket `cluster`. `value` is `nil` for a deleted entry.
     package mutating func factChanged(
         owner: NodeID, key: String, value: [UInt8]?, at now: Now,
         random: inout SeededGenerator, into actions: inout [ClusterAction]
@@ -125,7 +124,7 @@ package struct ClusterCoordinator: Sendable {
         step(at: now, random: &random, into: &actions)
     }
 
-    /// A message of the join protocol, authenticated as `sender`'s by its tunnel.
+    /// Handles a join protocol message. The tunnel has authenticated `sender`.
     package mutating func receive(
         _ message: [UInt8], from sender: NodeID, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
@@ -162,14 +161,14 @@ package struct ClusterCoordinator: Sendable {
         step(at: now, random: &random, into: &actions)
     }
 
-    /// Time passed.
+    /// Handles expired timers.
     package mutating func timeout(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
         step(at: now, random: &random, into: &actions)
     }
 
-    /// What follows every input.
+    /// Runs after every input.
     mutating func step(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
@@ -179,7 +178,7 @@ package struct ClusterCoordinator: Sendable {
         publishStanding(at: now, into: &actions)
     }
 
-    /// When `timeout` wants to be called next; `nil` for not at all. Call it once after `init`.
+    /// When to call `timeout` next; `nil` if no timer is pending. Read it once after `init`.
     package var deadline: BootInstant? {
         guard takesPart else { return nil }
         if case .inspecting = stage, pending == nil { return notBefore ?? .zero }
@@ -209,16 +208,16 @@ package struct ClusterCoordinator: Sendable {
 
 extension ClusterCoordinator {
     enum Stage: Hashable, Sendable {
-        /// What is on this machine's disk is not known yet.
+        /// The local disk has not been inspected yet.
         case inspecting
         /// No datastore is on this machine.
         case empty
-        /// This node owns the claim; its datastore starts or waits for the certificate.
+        /// This node owns the claim, and its datastore is starting or awaiting the certificate.
         case founding(FoundingRun)
-        /// Half-founded data is on disk and nothing runs.
+        /// Uncertified bootstrap data is on disk, and the datastore is stopped.
         case halted(ClusterIdentity)
         case requesting(JoinAttempt)
-        /// The grant is with the host.
+        /// The host is starting the datastore from the grant.
         case starting(ClusterIdentity, DatastoreRole)
         case restarting(ClusterIdentity, DatastoreRole)
         case running(ClusterIdentity, DatastoreRole)
@@ -239,68 +238,68 @@ extension ClusterCoordinator {
 
     struct PendingCommand: Hashable, Sendable {
         var command: HostCommand
-        /// An executor that never answers must not stop the node for ever.
+        /// Keeps a hung executor from blocking the node forever.
         var expires: BootInstant
     }
 }
 
-/// Intervals of the coordinator, each with its reason.
+/// The coordinator's timeouts and intervals.
 enum ClusterTiming {
-    /// Longer than any step takes: founding and joining give up after two minutes themselves.
+    /// Longer than any command: bootstrap and join time out by themselves after two minutes.
     static let commandLimit = Duration.seconds(180)
-    /// Between two copies of the same request: a few round trips of a slow path.
+    /// The retransmission interval: a few round trips on a slow path.
     static let requestInterval = Duration.seconds(2)
-    /// A server that stays silent so long is asked no more; the next one is.
+    /// How long to wait for a server's response before trying the next server.
     static let serverSilence = Duration.seconds(10)
-    /// The datastore refuses a second change for about five seconds after the first.
+    /// The datastore rejects a second membership change for about five seconds after the first.
     static let retryRange = Duration.seconds(1)...Duration.seconds(5)
-    /// Waiting for somebody else's place is not urgent.
+    /// Waiting for a server slot is not urgent.
     static let fullRetryRange = Duration.seconds(20)...Duration.seconds(40)
-    /// While members come and go.
+    /// Applies while the membership is changing.
     static let busyProbeInterval = Duration.seconds(2)
-    /// A probe starts two short processes; five per minute are not felt.
+    /// A probe spawns two short processes, which is negligible at this rate.
     static let calmProbeInterval = Duration.seconds(10)
     /// How long after the last change the short interval applies.
     static let calmAfter = Duration.seconds(60)
-    /// One lost probe is no news.
+    /// Tolerates an occasional lost probe.
     static let probeFailureLimit = 3
-    /// A calm probe interval and the time that a healthy datastore takes to answer. Others learn
-    /// within 15 s that it does not.
+    /// One idle probe interval plus a healthy datastore's response time. Peers learn of a failure
+    /// within 15 s.
     static let silenceLimit = Duration.seconds(12)
-    /// K3s evicts a stalled learner after as long.
+    /// Matches the time after which K3s evicts a stalled learner.
     static let stalledMemberLimit = Duration.seconds(300)
-    /// A joiner gives up by itself after as long, so nobody is at work on such a member.
+    /// Matches the joiner's own timeout, after which the member is abandoned.
     static let unstartedMemberLimit = Duration.seconds(120)
-    /// A removal waits for the datastore, which may be electing.
+    /// A removal may have to wait for a leader election.
     static let departureSilence = Duration.seconds(40)
-    /// Ready servers are met in less, where they are.
+    /// Enough time to discover a ready server, if one exists.
     static let serverSearchLimit = Duration.seconds(15)
-    /// Servers are admitted one after the other, a minute each.
+    /// Servers are admitted one at a time, and each takes about a minute.
     static let postponementLimit = Duration.seconds(180)
-    /// A joiner starts and catches up in less, also on a slow disk.
+    /// Enough time for a joiner to start and catch up, even on a slow disk.
     static let slowMemberLimit = Duration.seconds(60)
-    /// A server that was reinstalled or exchanged is back before; then its place is its own.
+    /// Lets a reinstalled or replaced server reclaim its slot before an agent is promoted.
     static let successionDelay = Duration.seconds(120)
     static let restartRange = Duration.seconds(1)...Duration.seconds(5)
-    /// The fourth failure in a row pauses for longer than an unstarted member may occupy the one
-    /// place for joiners, so that others get their turn.
+    /// The fourth consecutive failure backs off for longer than an unstarted member may hold the
+    /// join slot, so other joiners get a turn.
     static let startBackoffFactor = 4
     static let startBackoffLimit = Duration.seconds(300)
-    /// An agent takes nobody's place.
+    /// An agent holds no slot, so it can retry sooner.
     static let agentBackoffLimit = Duration.seconds(20)
     /// 5 s * 4^4 is past the limit.
     static let startFailureLimit = 5
     static let foundingRetry = Duration.seconds(5)
-    /// Machines find each other and exchange their ledgers in less, where they can.
+    /// Enough time for reachable peers to discover each other and sync their ledgers.
     static let hearing = Duration.seconds(10)
-    /// Machines that are powered on together have booted and started their datastores in less.
+    /// Enough time for machines powered on together to boot and start their datastores.
     static let bootLimit = Duration.seconds(180)
-    /// The mesh detects that a node is down in less, also on a busy machine.
+    /// Enough time for the mesh to detect a dead node, even on a busy machine.
     static let detectionLimit = Duration.seconds(60)
     /// One exit may be a `kill`, and a second may follow from the first.
     static let crashLoopCount = 3
-    /// After a start, facts from the disk are refreshed and a cloned identity is detected in less.
+    /// Enough time after startup to refresh stored facts and detect a cloned identity.
     static let rejoinDelay = Duration.seconds(15)
-    /// Grants are short-lived; a joiner asks every two seconds.
+    /// Grants can be short-lived because a joiner retransmits every two seconds.
     static let grantLifetime = Duration.seconds(120)
 }

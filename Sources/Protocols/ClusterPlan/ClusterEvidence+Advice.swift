@@ -1,6 +1,6 @@
 import MeshBase
 
-/// A step that removes a member or discards data. A remedy names one only as its last resort.
+/// A step that removes a member or discards data. A remedy suggests one only as a last resort.
 package enum DestructiveStep: Hashable, Sendable {
     /// `cluster remove`
     case remove

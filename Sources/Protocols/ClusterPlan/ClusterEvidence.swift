@@ -1,32 +1,32 @@
 import MeshBase
 
-/// Whether a machine of the mesh answers.
+/// The liveness of a node in the mesh.
 package enum MachinePresence: Hashable, Sendable {
     case here
-    /// It said good-bye: somebody stopped its node.
+    /// The node announced a graceful shutdown.
     case stopped
-    /// It was there and does not answer any more.
+    /// The node was reachable and stopped responding.
     case silent
-    /// Nothing was heard of it since this node started.
+    /// The node has not been seen since this node started.
     case unheard
 }
 
-/// Everything from which one machine judges the cluster at one moment: what the datastore lists, what
-/// machines say of themselves, and who answers.
+/// A snapshot of the inputs for evaluating cluster health: the datastore's member list, each node's
+/// published state, and liveness.
 package struct ClusterEvidence: Hashable, Sendable {
     package struct Machine: Hashable, Sendable {
-        /// Its host name; with digits of its id where several machines bear that.
+        /// The hostname, with ID digits appended if several machines share it.
         package var name: String
         package var presence: MachinePresence
-        /// What it is in the datastore; `nil` while it did not say.
+        /// The published role; `nil` if there is none yet.
         package var role: DatastoreRole?
-        /// Whether its part of the datastore works.
+        /// Whether its local datastore works.
         package var isReady: Bool
-        /// `nil` for released members, which do not publish it.
+        /// `nil` for older releases, which do not publish it.
         package var standing: ClusterStanding?
         /// See ``ClusterPeer/mayServe``.
         package var mayServe: Bool
-        /// Whether it was not heard from since a recent start of this node, or shut down recently.
+        /// Whether it has not been seen since this node's recent start, or shut down recently.
         package var mayBeBooting: Bool
 
         package init(
@@ -45,13 +45,13 @@ package struct ClusterEvidence: Hashable, Sendable {
     }
 
     package struct Member: Hashable, Sendable {
-        /// In the datastore; empty before its first start.
+        /// The datastore name; empty before the member's first start.
         package var name: String
-        /// The machine behind it, where one of the mesh has its address.
+        /// The node that has the member's address, if any.
         package var node: NodeID?
         package var isVoter: Bool
         package var isStarted: Bool
-        /// It has neither started nor caught up for longer than joining takes.
+        /// Whether it has failed to start or catch up for longer than a join takes.
         package var isStalled: Bool
 
         package init(
@@ -66,22 +66,22 @@ package struct ClusterEvidence: Hashable, Sendable {
         }
     }
 
-    /// The machine that judges.
+    /// The local node.
     package var node: NodeID
     package var founding: FoundingSummary.Phase
-    /// Every known one of the mesh, the judging one included.
+    /// All known machines, including this one.
     package var machines: [NodeID: Machine]
     package var members: [Member]
     package var agents: [ClusterAgent]
-    /// How many servers are wanted.
+    /// The target number of servers.
     package var serverLimit: Int
-    /// Machines whose certificates the mesh's root took back.
+    /// Nodes that were revoked with the admin key.
     package var revoked: Set<NodeID>
-    /// The last trouble of this machine's datastore, in its own words; it decides nothing.
+    /// The local datastore's last error message, for display only.
     package var detail: String
-    /// Whether the datastore that this machine is to found did not start.
+    /// Whether this machine is the founder and its datastore failed to start.
     package var isFoundingInVain = false
-    /// Whether one server's data can become a cluster again without the others.
+    /// Whether the cluster can be restored from a single server's data.
     package var isRestorable: Bool
     package var condition = LocalCondition.working
     /// Whether this machine's datastore exited or failed to start several times in a row.
@@ -118,45 +118,45 @@ package struct ClusterEvidence: Hashable, Sendable {
 extension ClusterEvidence {
     package var voters: [Member] { members.filter { $0.isVoter && $0.isStarted } }
 
-    /// Whether the member's machine answers and its datastore works, as far as anybody said.
+    /// Whether the member's node is reachable and has not reported a datastore failure.
     package func answers(_ member: Member) -> Bool {
         guard let machine = member.node.flatMap({ machines[$0] }) else { return false }
         return machine.presence == .here && (machine.isReady || machine.role != .server)
     }
 
-    /// Voters that answer.
+    /// The number of responsive voters.
     package var answering: Int { voters.count { answers($0) } }
 
-    /// Whether the datastore can decide; `true` while nobody knows its members.
+    /// Whether the datastore has a quorum; `true` while its members are unknown.
     package var hasQuorum: Bool { voters.isEmpty || answering * 2 > voters.count }
 
-    /// Voters whose machines answer, whatever their datastores do.
+    /// The number of voters whose nodes are reachable, regardless of datastore health.
     var present: Int { voters.count { $0.node.flatMap { machines[$0] }?.presence == .here } }
 
-    /// Whether the machines that do not answer are enough to explain a lost quorum.
+    /// Whether unreachable machines alone explain a lost quorum.
     var isLostByAbsence: Bool { present * 2 <= voters.count }
 
-    /// Servers whose machines do not answer.
+    /// The unreachable servers.
     var absentees: [NodeID] {
         members.compactMap(\.node).filter { machines[$0]?.presence != .here }
     }
 }
 
-// MARK: - Succession
+// MARK: - Agent promotion
 
-/// Who takes the place of a server that left or was removed.
+/// Which agent, if any, replaces a server that left or was removed.
 package enum ServerSuccession: Hashable, Sendable {
-    /// There are as many servers as are wanted, or nobody knows yet.
+    /// The cluster has enough servers, or its members are not known yet.
     case complete
-    /// Members change only while all voters answer and nobody is joining.
+    /// Membership changes only while all voters respond and no node is joining.
     case postponed
-    /// No agent may and wants to become a server.
+    /// No agent is eligible.
     case nobody
     case heir(NodeID)
 }
 
 extension ClusterEvidence {
-    /// One agent at a time, the one with the lowest id: everybody comes to the same answer.
+    /// Selects the eligible agent with the lowest ID, so that all nodes agree on one candidate.
     package var succession: ServerSuccession {
         guard founding == .ready, !members.isEmpty, members.count < serverLimit else {
             return .complete

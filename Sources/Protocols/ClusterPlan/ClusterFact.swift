@@ -1,19 +1,19 @@
 import MeshBase
 import NetAddress
 
-/// The keys under which a node publishes facts in the ledger bucket `cluster`. Other keys, and what
-/// later releases put behind the fields of these, are skipped.
+/// The keys of a node's facts in the ledger bucket `cluster`. Unknown keys and trailing fields from
+/// later releases are ignored.
 package enum ClusterFactKey {
     /// A ``RoleFact``.
     package static let role = "role"
     /// A ``MemberListFact``.
     package static let members = "members"
-    /// 32 bytes: the authority of a datastore that the mesh did not found, seen on the publisher.
+    /// The 32-byte CA hash of a datastore on the publisher that the mesh did not bootstrap.
     package static let conflict = "conflict"
 }
 
-/// What a node is in the datastore, told by itself. A hint whom to ask: authority comes from the
-/// certified outcome and from the datastore's certificates.
+/// A node's self-reported role. It is only a hint for choosing a server: trust comes from the
+/// certified outcome and the datastore's certificates.
 package struct RoleFact: Hashable, Sendable {
     package var cluster: ClusterIdentity
     package var role: DatastoreRole
@@ -60,7 +60,7 @@ package struct MemberListFact: Hashable, Sendable {
     package var cluster: ClusterIdentity
     package var members: [DatastoreMember]
 
-    /// 32 members of at most 91 bytes stay under the ledger's 4 KiB for a value; etcd advises
+    /// 32 members of at most 91 bytes fit the ledger's 4 KiB value limit. etcd recommends at most
     /// seven.
     package static let memberLimit = 32
 

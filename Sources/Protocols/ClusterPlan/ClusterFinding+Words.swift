@@ -1,6 +1,6 @@
-/// The words of findings, made from their cases and nowhere else.
+/// All user-facing text for findings is generated here.
 extension ClusterFinding {
-    /// Stable names for programs.
+    /// A stable, machine-readable identifier.
     package var code: String {
         switch issue {
         case .quorumLost: "quorum-lost"
@@ -24,7 +24,7 @@ extension ClusterFinding {
         }
     }
 
-    /// One sentence without a full stop: what is wrong, and where.
+    /// One sentence, without a final period, that states what is wrong and where.
     package var text: String {
         let words =
             switch issue {
@@ -60,7 +60,7 @@ extension ClusterFinding {
         return detail.isEmpty ? words : "\(words) (\(detail))"
     }
 
-    /// What to do about it: the harmless step first, then the last resort, if there is one.
+    /// The suggested fix: the safe step first, then the last resort, if there is one.
     package var remedy: String {
         ([firstStep] + [lastResort.map(advice)].compactMap { $0 }).joined(separator: "; ")
     }
@@ -148,7 +148,7 @@ extension MachinePresence {
 }
 
 extension ClusterObstacle {
-    /// What follows a machine's name.
+    /// The text that follows a machine's name.
     fileprivate var words: String {
         switch self {
         case .none: "has joined the datastore"

@@ -1,25 +1,25 @@
 import MeshBase
 
-/// Something that a person should know about the cluster. Programs look at ``issue``; words for
-/// people are made from it in one place.
+/// A cluster health issue to report to the operator. Code inspects ``issue``; the text is derived
+/// from it.
 package struct ClusterFinding: Hashable, Sendable {
     package enum Level: Int, Hashable, Sendable, Comparable {
-        /// Worth knowing: nothing has to be done now.
+        /// Informational: no action is needed now.
         case note
-        /// Something is broken, and the cluster goes on without it.
+        /// A component has failed, but the cluster still works.
         case problem
-        /// The cluster does not work, or this machine has no part in it.
+        /// The cluster is down, or this machine is not part of it.
         case outage
 
         package static func < (left: Level, right: Level) -> Bool { left.rawValue < right.rawValue }
     }
 
     package enum Issue: Hashable, Sendable {
-        /// Of so many voting servers so many answer, which is no majority.
+        /// The responsive servers are not a majority of the voters.
         case quorumLost(answering: Int, voters: Int)
-        /// The machine of a server does not answer.
+        /// A server's node is unreachable.
         case serverAbsent(MachinePresence)
-        /// The machine answers, and its datastore does not work.
+        /// A server's node is reachable, but its datastore is not working.
         case serverFails
         /// The datastore on this machine has not responded since it started.
         case starting
@@ -27,41 +27,40 @@ package struct ClusterFinding: Hashable, Sendable {
         case notListed
         /// This machine is being removed from the datastore.
         case leaving
-        /// It was admitted as a server, and never started or never caught up.
+        /// A server was admitted but never started or caught up.
         case serverStalled
-        /// It calls itself a server, and the datastore lists it as an agent.
+        /// The node reports that it is a server, but the datastore lists it as an agent.
         case serverListedAsAgent
-        /// A member of the datastore that is no machine of the mesh.
+        /// A datastore member matches no node in the mesh.
         case memberUnknown
-        /// The root took the machine's certificate back, and the datastore still lists it.
+        /// The node was revoked, but the datastore still lists it.
         case memberRevoked
         case agentAbsent(MachinePresence)
         case agentFails
-        /// It wants a part in the datastore and does not get it.
+        /// The node is unable to join the datastore.
         case joinFails(ClusterObstacle)
-        /// This machine has the claim to found, and its datastore does not start.
+        /// This machine is the founder, and its datastore fails to start.
         case foundingFails
-        /// The root took the certificate of this very machine back.
+        /// This machine was revoked.
         case revoked
-        /// Fewer servers than are wanted.
+        /// The cluster has fewer servers than its target.
         case serversMissing(present: Int, wanted: Int, ServerSuccession)
     }
 
     package var issue: Issue
-    /// The machine that it is about; `nil` for the cluster as a whole, and for members that are no
-    /// machine of the mesh.
+    /// The affected node; `nil` for cluster-wide issues and for members outside the mesh.
     package var machine: NodeID?
-    /// What people call the machine: its host name, or what the datastore calls it.
+    /// The display name: the hostname, or else the datastore name.
     package var name: String
-    /// What the datastore calls it, where `cluster remove` needs that name.
+    /// The datastore name, if `cluster remove` needs it.
     package var memberName: String?
-    /// Whether it is about the machine that says so.
+    /// Whether the finding is about the local machine.
     package var isOwn: Bool
-    /// What the machine's own datastore said last; only about itself.
+    /// The local datastore's last error; empty for other machines.
     package var detail: String = ""
-    /// The host names of servers that do not answer, where the others lack a quorum.
+    /// The hostnames of the unreachable servers when the quorum is lost.
     package var absentees: [String] = []
-    /// The destructive step that the remedy may name, if the evidence justifies one.
+    /// The destructive step that the remedy may suggest, if the evidence justifies one.
     package var lastResort: DestructiveStep?
 }
 
@@ -77,10 +76,10 @@ extension ClusterFinding {
     }
 }
 
-// MARK: - Judging
+// MARK: - Evaluation
 
 extension ClusterEvidence {
-    /// What is wrong, the worst first; equal evidence gives equal findings in equal order.
+    /// The findings, most severe first. The result and its order are deterministic.
     package var findings: [ClusterFinding] {
         var result: [ClusterFinding] = []
         if revoked.contains(node) { result.append(about(node, .revoked)) }
@@ -110,7 +109,7 @@ extension ClusterEvidence {
 
     private var quorumFindings: [ClusterFinding] {
         guard !hasQuorum, isLostByAbsence || condition != .starting else { return [] }
-        // Those that are there cannot work without the others, and are not to blame.
+        // Reachable servers cannot work without a quorum, so do not count them as failed.
         let answering = isLostByAbsence ? present : answering
         var finding = ClusterFinding(
             issue: .quorumLost(answering: answering, voters: voters.count), machine: nil, name: "",
@@ -130,7 +129,7 @@ extension ClusterEvidence {
             finding.issue = .serverStalled
             return [finding]
         }
-        // Without a quorum no datastore works: those of machines that answer are not to blame.
+        // No datastore works without a quorum, so do not report the reachable servers.
         guard machine.role == .server, !machine.isReady, hasQuorum || !isLostByAbsence else {
             return []
         }
@@ -168,7 +167,7 @@ extension ClusterEvidence {
         }
     }
 
-    /// Machines without a part in the datastore that say what keeps them from it.
+    /// Findings for machines that have not joined and have published an obstacle.
     private var joinFindings: [ClusterFinding] {
         let inside = Set(members.compactMap(\.node) + agents.map(\.node))
         return machines.keys.sorted().compactMap { id in
@@ -176,14 +175,14 @@ extension ClusterEvidence {
                 let obstacle = machine.standing?.obstacle, obstacle != .none,
                 obstacle != .becomesServer
             else { return nil }
-            // Those inside are judged by what the datastore and their role say.
+            // Joined machines are evaluated from the member list and their role facts.
             let isAlarm = obstacle == .alarm || obstacle == .foreignDatastore
             return inside.contains(id) && !isAlarm ? nil : about(id, .joinFails(obstacle))
         }
     }
 
     private func stranger(_ memberName: String, node: NodeID?) -> ClusterFinding {
-        // A member is called `host-` and six digits of its node id.
+        // A member's name is `host-` plus six digits of its node ID.
         let digits = memberName.suffix(6)
         let isRevoked =
             node.map(revoked.contains) ?? false

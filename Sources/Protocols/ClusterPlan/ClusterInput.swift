@@ -1,7 +1,6 @@
 import MeshBase
 
-/// Everything that can happen to a ``ClusterCoordinator``, as a value: so it can be written down
-/// and fed again.
+/// An input to a ``ClusterCoordinator``, as a value that can be recorded and replayed.
 package enum ClusterInput: Hashable, Sendable {
     case founding(FoundingSummary)
     case peers([ClusterPeer])
@@ -14,7 +13,7 @@ package enum ClusterInput: Hashable, Sendable {
     case timeout
 }
 
-/// Why an operator's wish is not granted.
+/// Why an operator's command was rejected.
 package enum ClusterRefusal: Error, Hashable, Sendable {
     case leaving(ClusterLeaveProblem)
     case rejoining(ClusterRejoinProblem)
@@ -30,8 +29,8 @@ package enum ClusterRefusal: Error, Hashable, Sendable {
 }
 
 extension ClusterCoordinator {
-    /// - Returns: what a machine that is removed is called in the datastore.
-    /// - Throws: why an operator's wish is not granted; nothing changed then.
+    /// - Returns: for a removal, the machine's datastore name.
+    /// - Throws: if an operator's command is rejected. The state is then unchanged.
     @discardableResult package mutating func take(
         _ input: ClusterInput, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
@@ -72,15 +71,15 @@ extension ClusterCoordinator {
     }
 }
 
-// MARK: - Without secrets
+// MARK: - Redaction
 
-/// Sealed grants are for one machine's eyes; the planner looks at nothing but their length. So zeros
-/// in their place change no step.
+/// Sealed grants are secret. The coordinator uses only their length, so zeroing them does not
+/// affect a replay.
 extension ClusterInput {
     package var withoutSecrets: ClusterInput {
         switch self {
         case .message(let bytes, let sender):
-            // What is no message says nothing, and what it is nobody knows.
+            // Undecodable bytes have no effect and may contain anything, so drop them.
             .message(
                 (try? JoinMessage(decoding: bytes))?.withoutSecrets.encoded ?? [], from: sender)
         case .report(.admitted(let joiner, let nonce, let role, let sealed)):

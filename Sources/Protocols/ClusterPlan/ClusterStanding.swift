@@ -1,40 +1,40 @@
 import MeshBase
 
-/// Why a machine that wants a part in the datastore has none, or what is wrong with it there.
+/// Why a machine cannot join the datastore, or what is wrong with its membership.
 package enum ClusterObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case none = 0
-    /// No ready server answers.
+    /// No ready server responds.
     case noServer = 1
-    /// It is to be a server, and all places are taken.
+    /// It must be a server, and all server slots are in use.
     case noPlace = 2
-    /// Servers put it off again and again.
+    /// The servers keep postponing its request.
     case postponed = 3
-    /// It is to be a server, and the admin key did not name it.
+    /// It must be a server, but was not made a voter with the admin key.
     case notNamed = 4
     /// Another member of the datastore has its address.
     case addressInUse = 5
     case refused = 6
-    /// The datastore's program does not start there.
+    /// Its datastore process fails to start.
     case startFails = 7
-    /// A datastore that the mesh did not found is there.
+    /// It has a datastore that the mesh did not bootstrap.
     case foreignDatastore = 8
-    /// The founding stopped there because something that it relies on was broken.
+    /// Its bootstrap stopped because a safety check failed.
     case alarm = 9
-    /// No trouble: it was an agent and joins again as a server.
+    /// Not an error: the agent is rejoining as a server.
     case becomesServer = 10
-    /// What a later release calls by a number that this one does not know.
+    /// An unknown code from a later release.
     case other = 255
 }
 
-/// What a machine says about its wishes and troubles, beside its ``RoleFact``: released members
-/// refuse longer role facts and skip keys that they do not know.
+/// A node's role preference and join obstacle. This is separate from ``RoleFact`` because older
+/// releases reject longer role facts but ignore unknown keys.
 ///
 ///     1   layout version, 1
 ///     1   role preference (``RolePreference``)
 ///     1   obstacle
-///     n   of later releases; passed over
+///     n   fields of later releases; ignored
 package struct ClusterStanding: Hashable, Sendable {
-    /// `nil` when a later release says something else.
+    /// `nil` for an unknown value from a later release.
     package var preference: RolePreference?
     package var obstacle: ClusterObstacle
 

@@ -2,31 +2,31 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What the operator lets this machine be (`--role`).
+/// The role that the operator configured (`--role`).
 package enum RolePreference: UInt8, Hashable, Sendable, CaseIterable {
-    /// Server while servers are wanted, agent afterwards.
+    /// A server while slots are free, otherwise an agent.
     case auto = 0
-    /// Waits for a free server's place rather than become an agent.
+    /// Waits for a free server slot instead of becoming an agent.
     case server = 1
-    /// Never founds and never holds datastore data.
+    /// Never bootstraps the cluster or stores a replica.
     case agent = 2
     /// Mesh only.
     case none = 3
 }
 
-/// What a machine is in the datastore.
+/// A machine's role in the datastore.
 package enum DatastoreRole: UInt8, Hashable, Sendable {
     case server = 1
     case agent = 2
 }
 
-/// What does not change while the daemon runs.
+/// Settings that are fixed while the daemon runs.
 package struct ClusterConfiguration: Hashable, Sendable {
     package var kind: DatastoreKind
     package var role: RolePreference
     package var node: NodeID
     package var staticPublicKey: StaticPublicKey
-    /// S of the genesis policy: how many servers the datastore gets.
+    /// The target number of servers (S in the bootstrap policy).
     package var serverLimit: Int
     package var hostname: String
     /// The DNS zone of the mesh, without a leading dot: `mesh.internal`.
@@ -46,25 +46,25 @@ package struct ClusterConfiguration: Hashable, Sendable {
     }
 }
 
-/// A machine of the mesh as the planner sees it; this machine is one of them.
+/// A node as the coordinator sees it, including the local node.
 package struct ClusterPeer: Hashable, Sendable {
     package var id: NodeID
     package var staticKey: StaticPublicKey
     /// `nil` while the address is unclaimed or contested: such a machine gets no join grant.
     package var ipv4: IPAddress?
     package var ipv6: IPAddress
-    /// What the machine calls itself; several may bear one name.
+    /// The configured hostname, which need not be unique.
     package var hostname: String
     /// Its name in the mesh's zone.
     package var dnsLabel: String
-    /// A hint for choosing whom to ask; it grants nothing.
+    /// A hint for choosing a server to contact. It grants no access.
     package var isAlive: Bool
     /// Whether ``isAlive`` was observed since this node started. Until then a peer counts as alive.
     package var isObserved: Bool
-    /// Whether it may become a server: in the founding mode `voters` only machines that the admin
-    /// key named may, everywhere else all may.
+    /// Whether it may become a server. In bootstrap mode `voters`, only nodes designated with the
+    /// admin key may; in other modes, all may.
     package var mayServe: Bool
-    /// Whether its release takes packets of pods that come as they are.
+    /// Whether its release accepts unencapsulated pod traffic.
     package var routesPods: Bool
 
     package init(
@@ -87,8 +87,7 @@ package struct ClusterPeer: Hashable, Sendable {
     var isPresent: Bool { isAlive && isObserved }
 }
 
-/// Which founding a datastore belongs to: the generation of the claim and the hash of the
-/// certificate authority that the certified outcome names.
+/// Identifies a cluster by the generation of its claim and the CA hash in the certified outcome.
 package struct ClusterIdentity: Hashable, Sendable {
     package var generation: UInt32
     package var caHash: Bytes32
@@ -99,7 +98,7 @@ package struct ClusterIdentity: Hashable, Sendable {
     }
 }
 
-/// The state of the founding registers, as far as the planner needs it.
+/// The bootstrap consensus state that the coordinator needs.
 package struct FoundingSummary: Hashable, Sendable {
     package enum Phase: String, Hashable, Sendable {
         case none, refused, waiting, claiming, starting, ready, fenced, alarm
@@ -107,18 +106,18 @@ package struct FoundingSummary: Hashable, Sendable {
 
     package var phase: Phase
     package var generation: UInt32
-    /// The node that the certified claim of this generation names.
+    /// The owner of this generation's certified claim.
     package var owner: NodeID?
-    /// The owner's own deadline while `starting`; past it the datastore must not run.
+    /// The owner's deadline while `starting`. The datastore must not run past it.
     package var startDeadline: BootInstant?
     /// Present when `ready` is certified.
     package var caHash: Bytes32?
-    /// What was certified with it.
+    /// The facts certified with `ready`.
     package var facts: GenesisFacts
     package var isOwner: Bool
-    /// The operator chose between two certified foundings of this generation.
+    /// Whether the operator chose between two certified clusters of this generation.
     package var isChosen = false
-    /// Words for a person.
+    /// A human-readable status.
     package var reason: String
 
     package init(
@@ -136,17 +135,17 @@ package struct FoundingSummary: Hashable, Sendable {
         self.reason = reason
     }
 
-    /// The cluster that is certified as ready; `nil` before.
+    /// The cluster certified as ready, if any.
     package var readyCluster: ClusterIdentity? {
         guard phase == .ready, let caHash else { return nil }
         return ClusterIdentity(generation: generation, caHash: caHash)
     }
 }
 
-/// A member of the datastore, for people and programs.
+/// A datastore member, for status output.
 package struct ClusterMember: Hashable, Sendable {
     package var name: String
-    /// The mesh node behind the member, when its address or name is known here.
+    /// The node that runs the member, if its address or name is known.
     package var node: NodeID?
     package var ipv4: IPAddress?
     package var isVoter: Bool
@@ -166,13 +165,13 @@ package struct ClusterAgent: Hashable, Sendable {
 
 /// What `cluster status` prints.
 package struct ClusterView: Hashable, Sendable {
-    /// `ready` is the founder, `joined` are the others.
+    /// The founder reports `ready`; all other nodes report `joined`.
     package enum Phase: String, Hashable, Sendable {
         case none, refused, waiting, claiming, starting, ready, joining, joined, fenced, alarm
     }
 
     package var phase: Phase
-    /// What this machine is in the datastore; `nil` while undecided or outside.
+    /// This machine's role; `nil` if it is undecided or has not joined.
     package var role: DatastoreRole?
     /// Whether the datastore was observed to work since it started, with this machine as a member.
     package var isServing: Bool
@@ -180,31 +179,31 @@ package struct ClusterView: Hashable, Sendable {
     package var members: [ClusterMember]
     /// Sorted by name.
     package var agents: [ClusterAgent]
-    /// Words for a person: what is happening and what it waits for.
+    /// A human-readable description of the current step and what it is waiting for.
     package var reason: String
-    /// From the moment an address goes into a certificate it must not change any more.
+    /// Whether the address is in a certificate, after which it must not change.
     package var isAddressFixed: Bool
-    /// What is wrong, the worst first; whoever knows who answers fills them in.
+    /// The findings, most severe first. The caller, which knows peer liveness, fills them in.
     package var findings: [ClusterFinding] = []
 }
 
-/// What the coordinator wants done. The interpreter executes the list in order.
+/// A side effect that the coordinator requests. The caller executes actions in order.
 package enum ClusterAction: Hashable, Sendable {
     /// Run off the control thread; the outcome returns through `hostReported`.
     case host(HostCommand)
     /// A message of at most 1,200 bytes for the coordinator of `to`; it may be lost.
     case send(to: NodeID, [UInt8])
-    /// A public fact of this node for the ledger bucket `cluster`; never a secret. It comes back
-    /// on every node through `factChanged`.
+    /// A fact for the ledger bucket `cluster`; never a secret. Every node receives it through
+    /// `factChanged`.
     case publish(key: String, value: [UInt8])
-    /// The datastore of this owner is healthy: propose `outcome = ready` with this hash and these
+    /// The founder's datastore is healthy: propose `outcome = ready` with this hash and these
     /// facts.
     case foundingReady(caHash: Bytes32, facts: GenesisFacts)
-    /// The datastore of this owner did not start.
+    /// The founder's datastore failed to start.
     case foundingFailed(reason: String)
-    /// Something that needs a person.
+    /// A problem that needs an operator.
     case alarm(String)
-    /// A message or fact that was refused and changed nothing.
+    /// A message or fact was rejected and had no effect.
     case dropped(ClusterDropReason)
 }
 

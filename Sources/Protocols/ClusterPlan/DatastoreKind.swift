@@ -1,26 +1,26 @@
 import MeshBase
 
-/// A datastore that a mesh can found, as far as the options, the node and its planner have to know it.
-/// Its driver in ClusterHost defines the value, and runs it.
+/// Describes a supported datastore to the options, the node and the coordinator. Its driver in
+/// ClusterHost defines the value and runs the datastore.
 package struct DatastoreKind: Hashable, Sendable {
-    /// In founding logs.
+    /// The name in bootstrap logs.
     package let name: String
-    /// What `--cluster` says.
+    /// The value of `--cluster`.
     package var choice: String
-    /// Whether the absolute path of an operator's program stands behind the choice: `exec:/PATH`.
+    /// Whether the value is followed by the absolute path of an executable: `exec:/PATH`.
     package var takesPath = false
-    /// That program.
+    /// The path of that executable.
     package var path: String?
-    /// The options of `up` that are about this datastore and not about every one.
+    /// The options of `up` that are specific to this datastore.
     package var options: Set<String> = []
     package var isKubernetes = false
-    /// Whether its driver has been tested only against a stand-in.
+    /// Whether its driver has been tested only against a mock.
     package var isExperimental = false
-    /// Whether `cluster restore` can go back to a snapshot of it.
+    /// Whether `cluster restore` supports it.
     package var isRestorable = false
-    /// How many characters a machine's name may have in it, suffix included.
+    /// The maximum length of a machine's datastore name, including the suffix.
     package var nameLimit = EtcdPlan.nameLimit
-    /// Where the others have to reach a server and an agent by TCP, as its manual lists them.
+    /// The TCP ports that servers and agents must expose, according to the datastore's manual.
     package var serverPorts: [UInt16] = []
     package var agentPorts: [UInt16] = []
 
@@ -33,10 +33,10 @@ package struct DatastoreKind: Hashable, Sendable {
 }
 
 extension DatastoreKind {
-    /// What follows the choice wherever it is offered.
+    /// The suffix shown after the name in lists of choices.
     package var remark: String { isExperimental ? " (experimental)" : "" }
 
-    /// This datastore, with its program, if it is what `--cluster` says.
+    /// Returns this kind, with its path, if it matches the `--cluster` value `text`.
     package func chosen(by text: String) -> DatastoreKind? {
         guard takesPath else { return text == choice ? self : nil }
         guard text.hasPrefix("\(choice):/") else { return nil }
@@ -45,17 +45,17 @@ extension DatastoreKind {
         return kind
     }
 
-    /// What a machine is called in the datastore: `host-1a2b3c`, the host name cut where this kind wants
-    /// it shorter.
+    /// Returns a machine's datastore name, such as `host-1a2b3c`. Truncates the hostname to fit
+    /// `nameLimit`.
     package func name(ofMachine hostname: String, node: NodeID) -> String {
         let name = EtcdPlan.memberName(hostname: hostname, node: node)
         let excess = name.utf8.count - nameLimit
         return excess > 0 ? String(name.dropLast(7 + excess)) + name.suffix(7) : name
     }
 
-    /// Where a machine of the datastore has to be reached by the others.
+    /// Returns the ports that other machines must be able to reach for `role`.
     ///
-    /// - Parameter usesVXLAN: whether flannel's packets between pods arrive here.
+    /// - Parameter usesVXLAN: whether this machine receives flannel's VXLAN traffic.
     package func ports(of role: DatastoreRole, usesVXLAN: Bool = false) -> [ServicePort] {
         let ports = role == .server ? serverPorts : agentPorts
         return ports.map { .tcp($0) } + (isKubernetes && usesVXLAN ? [.udp(8472)] : [])

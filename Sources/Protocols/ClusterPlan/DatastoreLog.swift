@@ -12,7 +12,7 @@ package enum DatastoreLog {
         exitCause(among: log.split(whereSeparator: \.isNewline))
     }
 
-    /// The same for the journal of a unit, in which systemd may have started it again since.
+    /// Finds the exit cause in the journal of a unit, which systemd may have restarted since.
     ///
     /// - Parameter lines: the messages, oldest first.
     package static func exitCause(inJournal lines: [Substring], unit: String) -> String? {
@@ -69,7 +69,7 @@ package enum DatastoreLog {
             || klogSeverity(line) == "F"
     }
 
-    /// Whether a logger wrote the line, which is not so in a stack trace.
+    /// Whether the line is a log entry rather than part of a stack trace.
     private static func isEntry(_ line: Substring) -> Bool {
         ["time=", "level=", "{"].contains { line.hasPrefix($0) } || klogSeverity(line) != nil
             || line.first?.isNumber == true
@@ -98,7 +98,7 @@ package enum DatastoreLog {
 }
 
 extension Substring {
-    /// The line as other machines may see it. An error about a proxy quotes the proxy's URL.
+    /// The line without credentials, safe to publish. A proxy error includes the proxy's URL.
     fileprivate var redacted: String {
         var words = split(separator: " ", omittingEmptySubsequences: false)
         if words.count > 1, words[0].hasPrefix("time=") { words.removeFirst() }

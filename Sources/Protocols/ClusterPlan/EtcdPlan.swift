@@ -10,28 +10,28 @@ extension DatastoreKind {
     }()
 }
 
-/// How etcd is named, configured and read: pure text in and out. Written for 3.4, in the options
-/// that 3.5 and 3.6 kept.
+/// Pure functions that generate etcd's names and configuration and parse its output. They target
+/// 3.4 and use only options that 3.5 and 3.6 kept.
 package enum EtcdPlan {
     /// etcd's registered ports.
     package static let clientPort = 2379
     package static let peerPort = 2380
-    /// Milliseconds. A follower waits between one and two election timeouts before it stands for
-    /// election; two rounds of the longer wait are 12 s, so a killed leader leaves the datastore
-    /// writable within 15 s even when the first vote is split. 400 ms between heartbeats tolerates
-    /// the same round-trip time. All members must agree, so these are constants.
+    /// In milliseconds. A follower waits one to two election timeouts before it campaigns. Two
+    /// rounds take at most 12 s, so the datastore is writable within 15 s of losing its leader,
+    /// even after a split vote. A 400 ms heartbeat tolerates a 400 ms round-trip time. All members
+    /// must use the same values, so these are constants.
     package static let heartbeatInterval = 400
     package static let electionTimeout = 3000
-    /// A host name of 63 bytes, a dash and six digits.
+    /// A 63-byte hostname, a dash and six digits.
     package static let nameLimit = 70
     /// The prefix under which agents register themselves in the datastore.
     package static let agentPrefix = "/edgevpn-swift/agents/"
     /// More agents than a mesh of the planned size (1,000 nodes) has.
     package static let agentLimit = 4096
-    /// etcd refuses more members long before; this bounds what a reader builds.
+    /// Bounds the parser's output. Real etcd clusters are far smaller.
     package static let memberLimit = 64
 
-    /// `host-1a2b3c`: host names may repeat, node ids do not.
+    /// Returns a name such as `host-1a2b3c`. Hostnames may repeat, but node IDs do not.
     package static func memberName(hostname: String, node: NodeID) -> String {
         var label = [UInt8]()
         for byte in hostname.utf8.prefix(63) {
@@ -61,7 +61,7 @@ package enum EtcdPlan {
         return SocketAddress(String(url.dropFirst(8))).flatMap { $0.ip.isIPv4 ? $0.ip : nil }
     }
 
-    /// What etcd's configuration file is made of.
+    /// The inputs to etcd's configuration file.
     package struct Configuration: Hashable, Sendable {
         package var name: String
         package var address: IPAddress
@@ -139,10 +139,10 @@ package enum EtcdPlan {
     }
 }
 
-// MARK: - Reading etcdctl
+// MARK: - Parsing etcdctl output
 
 extension EtcdPlan {
-    /// Reads `etcdctl member list` in its simple format; `nil` when a line has another shape.
+    /// Parses `etcdctl member list` in its simple format. Returns `nil` if a line is malformed.
     ///
     ///     9b3a086a2dfd84a0, started, name, https://10.1.0.1:2380, https://10.1.0.1:2379, false
     package static func members(inList text: String) -> [DatastoreMember]? {
@@ -163,8 +163,8 @@ extension EtcdPlan {
         return members.isEmpty ? nil : members
     }
 
-    /// Reads `etcdctl member add`: the new member's id and the `name=url` list, which is the
-    /// membership as of the change itself.
+    /// Parses `etcdctl member add`: the new member's ID and the `name=url` list, which is the
+    /// membership at the time of the change.
     package static func addition(
         inOutput text: String
     ) -> (id: UInt64, initialCluster: String, count: Int)? {
@@ -183,8 +183,8 @@ extension EtcdPlan {
         return (id, cluster, cluster.split(separator: ",").count)
     }
 
-    /// Reads `etcdctl get --prefix` over ``agentPrefix``: a line with the key, a line with the
-    /// name. Foreign lines are skipped: any client may write there.
+    /// Parses `etcdctl get --prefix` for ``agentPrefix``: a key line followed by a name line. Skips
+    /// other lines, because any client can write there.
     package static func agents(inOutput text: String) -> [ClusterAgent] {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         var agents: [ClusterAgent] = []
@@ -226,16 +226,19 @@ extension EtcdPlan {
         case confirm(UInt64)
     }
 
-    /// Longer than etcd takes to start again; short of an operator's patience.
+    /// Longer than an etcd restart, but short enough for an operator to wait.
     package static let silenceLimit = Duration.seconds(30)
 
-    /// A member of the joiner's own name that never started is a left-over of an earlier try and
-    /// goes. One that did start goes only when the joiner names its id: ids are never reused, so a
-    /// delayed request cannot remove a member that joined after it was sent.
+    /// Returns the next step for a join request.
     ///
-    /// - Parameters:
-    ///   - silence: for how long members with the joiner's host name have taken no connection. The
-    ///     joiner replaces its predecessor after ``silenceLimit``, unless that node is alive in the mesh.
+    /// An existing member with the joiner's name is removed only after the joiner confirms its ID.
+    /// IDs are never reused, so a delayed request cannot remove a member that joined later. An
+    /// unstarted member at the joiner's address is left over from an earlier attempt and is
+    /// removed.
+    ///
+    /// - Parameter silence: how long members with the joiner's hostname have been unreachable. The
+    ///   joiner replaces its predecessor after ``silenceLimit``, unless that node is alive in the
+    ///   mesh.
     package static func admissionStep(
         _ admission: Admission, members: [DatastoreMember], silence: [UInt64: Duration] = [:]
     ) -> AdmissionStep {
@@ -257,7 +260,7 @@ extension EtcdPlan {
         }
         if members.count >= admission.serverLimit {
             if admission.preference == .server { return .postpone(.full) }
-            // A place that may become free again is not yet a reason to be an agent for ever.
+            // Do not make the joiner a permanent agent while a slot may still become free.
             let isSettled = members.allSatisfy { $0.isStarted && !$0.isLearner }
             return isSettled ? .grantAgent : .postpone(.anotherJoining)
         }

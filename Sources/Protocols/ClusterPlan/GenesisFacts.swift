@@ -1,20 +1,20 @@
 import Cryptography
 import MeshBase
 
-/// What is certified together with READY, besides the authority: the facts of the outcome
+/// The values certified with READY in addition to the CA hash
 /// (docs/development/protocols/founding.md).
 ///
 ///     each    tag (1), length (1), value; each tag once, ascending
 ///     tag 1   hash (32) of the settings that all servers share
-///     tag 2   how many servers the datastore gets (1), where it is not what the policy says
-///     tag 3   index (1) of the mesh's IPv4 plan, where it is not the token's
+///     tag 2   number of servers (1), if it differs from the policy
+///     tag 3   index (1) of the mesh's IPv4 address range, if it differs from the token's
 package struct GenesisFacts: Hashable, Sendable {
-    /// ``K3sPlan/hash(ofSettings:)`` of the founder's; `nil` where a datastore has none, and in
-    /// records of releases that did not certify them.
+    /// ``K3sPlan/hash(ofSettings:)`` of the founder's settings; `nil` if the datastore has none, or
+    /// if an older release wrote the record.
     package var settings: Bytes32?
-    /// Odd.
+    /// Always odd.
     package var servers: Int?
-    /// An index into the plans that the mesh may use.
+    /// An index into the address ranges that the mesh may use.
     package var addressPlan: Int?
 
     private static let settingsTag: UInt8 = 1
@@ -44,7 +44,7 @@ package struct GenesisFacts: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Facts of a later release are passed over, so that its clusters can be joined.
+    /// Ignores unknown tags, so that this node can join a later release's cluster.
     package init(certified bytes: [UInt8]) {
         var reader = ByteReader(bytes)
         while let tag = try? reader.readByte(), let value = try? reader.readShortBytes() {

@@ -4,14 +4,14 @@ import NetAddress
 
 /// What this machine puts into its certificate and its datastore configuration.
 package struct HostIdentity: Hashable, Sendable {
-    /// The member's name in the datastore: host name and six digits of the node id.
+    /// The datastore name: the hostname plus six digits of the node ID.
     package var name: String
     package var node: NodeID
     package var ipv4: IPAddress
     package var ipv6: IPAddress
     package var dnsName: String
-    /// Whether pods may be reached by routes of the mesh: of a joiner, whether its release knows
-    /// them; of a founder, whether everybody's does.
+    /// Whether pod traffic can use mesh routes. For a joiner, its own release supports them; for a
+    /// founder, every node's release does.
     package var routesPods = true
 
     package init(
@@ -25,23 +25,23 @@ package struct HostIdentity: Hashable, Sendable {
     }
 }
 
-/// A joiner that waits for its admission.
+/// A pending join request.
 package struct Admission: Hashable, Sendable {
-    /// 16 bytes that the grant repeats, so that an old grant cannot answer a new request.
+    /// 16 bytes that the grant echoes, so that an old grant cannot satisfy a new request.
     package var nonce: [UInt8]
     package var joiner: HostIdentity
     /// The grant is sealed to this key.
     package var joinerKey: StaticPublicKey
-    /// What this kind of datastore needs to know; for etcd a DER certificate signing request, of
-    /// which only the key counts, since names come from `joiner`.
+    /// The datastore-specific request. For etcd it is a DER CSR, of which only the key is used; the
+    /// names come from `joiner`.
     package var request: [UInt8]
     package var preference: RolePreference
-    /// No more servers than this.
+    /// The maximum number of servers.
     package var serverLimit: Int
     /// The member that the joiner declares lost; 0 when it declares none.
     package var replaces: UInt64
     package var cluster: ClusterIdentity
-    /// Names, in the datastore, of living machines with the joiner's host name.
+    /// The datastore names of live machines with the joiner's hostname.
     package var livingNamesakes: Set<String> = []
     /// Names, in the datastore, of machines that have another hostname now.
     package var renamedMachines: Set<String> = []
@@ -63,15 +63,15 @@ package struct Admission: Hashable, Sendable {
     }
 }
 
-/// A sealed grant on its way to the machine that opens it.
+/// A received grant, passed to the host to be unsealed.
 package struct GrantDelivery: Hashable, Sendable {
     package var sealed: [UInt8]
-    /// What the opened grant must repeat.
+    /// The nonce that the unsealed grant must contain.
     package var nonce: [UInt8]
     package var identity: HostIdentity
-    /// The certified cluster: the grant's authority must have this hash.
+    /// The certified cluster. The grant's CA must have this hash.
     package var cluster: ClusterIdentity
-    /// What was certified with it: what the grant says must agree.
+    /// The certified facts, which the grant must match.
     package var facts: GenesisFacts
 
     package init(
@@ -86,43 +86,43 @@ package struct GrantDelivery: Hashable, Sendable {
     }
 }
 
-/// One step on this machine. Commands are executed one after the other; `stop` also interrupts the
-/// one that is running.
+/// An operation on this machine. Commands run sequentially, and `stop` also interrupts the running
+/// one.
 package enum HostCommand: Hashable, Sendable {
-    /// Answered by `inspected`.
+    /// Reports `inspected`.
     case inspect
-    /// Create authority and certificates, start a new datastore that cannot outlive the daemon or
-    /// `deadline`. Data of the same generation is taken up again. Answered by `founded` or
-    /// `foundingFailed`.
+    /// Creates the CA and certificates, and starts a new datastore that cannot outlive the daemon
+    /// or `deadline`. Reuses data of the same generation. Reports `founded` or `foundingFailed`.
     case found(HostIdentity, generation: UInt32, deadline: BootInstant)
-    /// The owner's hold was renewed: the running datastore may live until then. No answer.
+    /// Lets the running datastore live until the renewed deadline. No report.
     case extendDeadline(BootInstant)
-    /// READY is certified: note it on disk, then let the datastore outlive the daemon. No answer
-    /// unless it fails (`exited`).
+    /// Records on disk that READY is certified, then lets the datastore outlive the daemon. Reports
+    /// only a failure (`exited`).
     case release(ClusterIdentity)
-    /// Stop the datastore. No answer.
+    /// Stops the datastore. No report.
     case stop(reason: String)
-    /// Rename, never delete, what belongs to `generation`, and log `reason`. Answered by `asideSet`.
+    /// Renames, but never deletes, the data of `generation`, and logs `reason`. Reports `asideSet`.
     case setAside(generation: UInt32, reason: String = "")
-    /// Make a key once and a signing request. Answered by `requestMade` or `failed`.
+    /// Creates a signing request, and a key if there is none. Reports `requestMade` or `failed`.
     case makeRequest(HostIdentity)
-    /// Serve one joiner. Answered by `admitted`, `postponed`, `refused` or `mustConfirm`.
+    /// Serves one joiner. Reports `admitted`, `postponed`, `refused` or `mustConfirm`.
     case admit(Admission)
-    /// Open the grant and start as a new member. Answered by `running` or `startFailed`.
+    /// Unseals the grant and starts as a new member. Reports `running` or `startFailed`.
     case startJoined(GrantDelivery)
-    /// Open the grant and become a client. Answered by `running` or `startFailed`.
+    /// Unseals the grant and starts as an agent. Reports `running` or `startFailed`.
     case startAgent(GrantDelivery)
-    /// Adopt the running datastore or start it with its own data; `servers` say that they are ready.
-    /// Answered by `running` or `startFailed`.
+    /// Adopts the running datastore, or starts it with its existing data. `servers` are the servers
+    /// that report ready. Reports `running` or `startFailed`.
     case restartExisting(servers: [IPAddress] = [])
-    /// Look at health, members and agents. Answered by `observed` or `unobservable`.
+    /// Queries health, members and agents. Reports `observed` or `unobservable`.
     case probe
-    /// Remove a member that never came up, unless it votes by now. Answered by `evicted`.
+    /// Removes a member that never came up, unless it has become a voter. Reports `evicted`.
     case evict(memberID: UInt64)
-    /// Remove a machine that leaves, as member or agent, under its name or its address. Answered by
-    /// `expelled` or `failed`. `reason` is for the log.
+    /// Removes a departing member or agent by name or address, and logs `reason`. Reports
+    /// `expelled` or `failed`.
     case expel(HostIdentity, nonce: [UInt8], reason: String = "")
-    /// This machine has left: stop, rename the data, remember it. Answered by `retired` or `failed`.
+    /// Stops the datastore, renames its data and records that this machine has left. Reports
+    /// `retired` or `failed`.
     case retire(generation: UInt32)
 }
 
@@ -157,9 +157,9 @@ package struct DatastoreClient: Hashable, Sendable {
     }
 }
 
-/// What the datastore says about itself.
+/// The result of a datastore probe.
 package struct Observation: Hashable, Sendable {
-    /// This machine's endpoint answers and there is a leader.
+    /// Whether the local endpoint responds and there is a leader.
     package var isHealthy: Bool
     package var members: [DatastoreMember]
     package var agents: [ClusterAgent]
@@ -177,26 +177,26 @@ package struct Observation: Hashable, Sendable {
     }
 }
 
-/// What a datastore left on this machine's disk.
+/// The datastore state found on this machine's disk.
 package enum LocalDatastore: Hashable, Sendable {
     case none
-    /// Founded here, but READY was not noted.
+    /// Bootstrapped here, but READY was not recorded.
     case founding(ClusterIdentity)
     /// A member of a certified cluster.
     case server(ClusterIdentity)
     case agent(ClusterIdentity)
-    /// A datastore that this mesh did not found, with the hash of its authority.
+    /// A datastore that this mesh did not bootstrap, with its CA hash.
     case foreign(caHash: Bytes32)
-    /// This machine has left for good.
+    /// This machine has left permanently.
     case retired
 }
 
 package enum StartFailure: String, Hashable, Sendable {
-    /// Worth another try with what is on disk.
+    /// Retry with the existing data.
     case transient
-    /// The cluster no longer knows this member: set the data aside and join again.
+    /// This member was removed from the cluster: archive the data and rejoin.
     case removed
-    /// The grant did not open, names another cluster or machine, or never let this one in.
+    /// The grant could not be unsealed, is for another cluster or machine, or was never accepted.
     case badGrant
     /// The member's data is missing or was rolled back: join again if the others have a quorum.
     case dataLost
@@ -204,20 +204,20 @@ package enum StartFailure: String, Hashable, Sendable {
     case inProgress
 }
 
-/// Why a joiner has to come back.
+/// Why a joiner must retry later.
 package enum PostponeReason: UInt8, Hashable, Sendable, CaseIterable {
     case busy = 1
     /// Another member has not caught up yet.
     case anotherJoining = 2
-    /// The datastore refuses changes while it is not healthy.
+    /// The datastore rejects membership changes while it is unhealthy.
     case unhealthy = 3
-    /// All places for servers are taken.
+    /// All server slots are in use.
     case full = 4
-    /// The asked node is not a ready server (any more).
+    /// The contacted node is not, or no longer, a ready server.
     case notServing = 5
     /// The joiner's IPv4 address is not settled yet.
     case addressUnsettled = 6
-    /// A reason of a later release; nobody sends it.
+    /// An unknown reason from a later release. Never sent.
     case other = 255
 
     package var text: String {
@@ -240,11 +240,11 @@ package enum RefusalReason: UInt8, Hashable, Sendable, CaseIterable {
     /// Another live member has the joiner's address.
     case addressInUse = 2
     case badRequest = 3
-    /// The joiner wants to be a server, and the admin key did not name it.
+    /// The joiner requests the server role, but was not made a voter with the admin key.
     case notNamed = 4
-    /// The cluster's pods are reached by routes that the joiner's release does not know.
+    /// The cluster uses pod routes, which the joiner's release does not support.
     case withoutPodRoutes = 5
-    /// A reason of a later release; nobody sends it.
+    /// An unknown reason from a later release. Never sent.
     case other = 255
 
     package var text: String {
@@ -263,10 +263,10 @@ package enum RefusalReason: UInt8, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// What came of a command, or what happened on its own.
+/// The result of a command, or an unsolicited event.
 package enum HostReport: Hashable, Sendable {
     case inspected(LocalDatastore)
-    /// `facts` are what the founder wants certified with READY.
+    /// `facts` are the values to certify with READY.
     case founded(ClusterIdentity, facts: GenesisFacts = GenesisFacts())
     case foundingFailed(generation: UInt32, reason: String)
     case asideSet
@@ -274,7 +274,7 @@ package enum HostReport: Hashable, Sendable {
     case admitted(joiner: NodeID, nonce: [UInt8], role: DatastoreRole, sealed: [UInt8])
     case postponed(joiner: NodeID, nonce: [UInt8], PostponeReason)
     case refused(joiner: NodeID, nonce: [UInt8], RefusalReason)
-    /// A started member with the joiner's name exists; only the joiner can say that it is lost.
+    /// A started member has the joiner's name. Only the joiner can confirm that it is lost.
     case mustConfirm(joiner: NodeID, nonce: [UInt8], memberID: UInt64)
     case running(ClusterIdentity, DatastoreRole)
     case startFailed(StartFailure, reason: String)
@@ -283,8 +283,8 @@ package enum HostReport: Hashable, Sendable {
     case evicted(memberID: UInt64)
     case expelled(NodeID, nonce: [UInt8])
     case retired
-    /// A command without a more precise answer failed.
+    /// A command without a more specific failure report failed.
     case failed(reason: String)
-    /// The datastore process ended without having been told to.
+    /// The datastore process exited unexpectedly.
     case exited(reason: String)
 }

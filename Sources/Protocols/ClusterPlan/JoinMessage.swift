@@ -1,17 +1,17 @@
 import MeshBase
 
-/// The join protocol between coordinators. Every message fits one control frame.
+/// The join protocol between coordinators. Every message fits in one control frame.
 ///
-///     request   joiner -> server   repeated until answered, always with the same nonce
-///     part      server -> joiner   a piece of the sealed grant; all pieces again on each request
-///     wait      server -> joiner   come back later
-///     refusal   server -> joiner   not like this
-///     confirm   server -> joiner   a member of your name lives; is it lost?
-///     leave     leaver -> server   remove me; repeated until answered
-///     left      server -> leaver   removed
+///     request   joiner -> server   retransmitted with the same nonce until there is a response
+///     part      server -> joiner   a fragment of the sealed grant; each request resends all
+///     wait      server -> joiner   retry later
+///     refusal   server -> joiner   request rejected
+///     confirm   server -> joiner   a member has the joiner's name; confirm that it is lost
+///     leave     leaver -> server   removal request; retransmitted until there is a response
+///     left      server -> leaver   removal complete
 ///
-/// Layout: version (1), type (1), nonce (16), then the fields of the type. What a later release puts
-/// behind them is skipped.
+/// Layout: version (1), type (1), nonce (16), then the type's fields. Trailing fields from later
+/// releases are ignored.
 package enum JoinMessage: Hashable, Sendable {
     case request(JoinRequest)
     case part(GrantPart)
@@ -23,9 +23,9 @@ package enum JoinMessage: Hashable, Sendable {
 
     package static let version: UInt8 = 1
     package static let nonceCount = 16
-    /// A control frame's body.
+    /// The size of a control frame's body.
     package static let limit = 1200
-    /// A P-256 request with three names has about 300 bytes; host names may add 200.
+    /// A P-256 CSR with three names is about 300 bytes, and long hostnames may add 200.
     package static let requestLimit = 800
     /// Leaves room for the header of a part in a control frame.
     package static let partSize = 1100
@@ -165,7 +165,7 @@ extension JoinMessage {
     }
 }
 
-/// Cuts a sealed grant into messages; `nil` when it is empty or larger than the bound.
+/// Splits a sealed grant into fragments. Returns `nil` if it is empty or too large.
 package func grantParts(
     _ sealed: [UInt8], nonce: [UInt8], role: DatastoreRole
 ) -> [GrantPart]? {

@@ -1,12 +1,13 @@
 import MeshBase
 
-/// What lets one agent in, and only until it is deleted: a bootstrap token of Kubernetes (its
+/// A Kubernetes bootstrap token, which admits one agent until it is deleted (Kubernetes
 /// documentation, "Authenticating with Bootstrap Tokens").
 package struct K3sBootstrapToken: Hashable, Sendable {
     /// `[a-z0-9]{6}.[a-z0-9]{16}`. Secret.
     package let text: String
 
-    /// `nil` for anything else; K3s' full form, `K10<hash>::<token>`, is accepted.
+    /// Parses a token, also in K3s' full form `K10<hash>::<token>`. Returns `nil` if it is
+    /// malformed.
     package init?(_ text: some StringProtocol) {
         var rest = Substring(text)
         if rest.hasPrefix("K10"), let colons = rest.firstRange(of: "::") {
@@ -23,14 +24,14 @@ package struct K3sBootstrapToken: Hashable, Sendable {
         self.text = String(rest)
     }
 
-    /// What a token is described as, so that it is found when its machine goes.
+    /// The token's description, used to find it when its machine is removed.
     package static func description(of node: String) -> String { "edgevpn-swift agent \(node)" }
 }
 
 extension K3sToken {
-    /// What an agent's token file holds.
+    /// Returns the contents of an agent's token file.
     ///
-    /// - Parameter secret: a bootstrap token, or what all agents of an older K3s share.
+    /// - Parameter secret: a bootstrap token, or the shared agent secret of an older K3s.
     package static func agents(caHash: Bytes32, secret: String) -> String {
         K3sBootstrapToken(secret) == nil
             ? K3sToken(caHash: caHash, user: "node", secret: secret).text

@@ -1,13 +1,13 @@
 import Cryptography
 import MeshBase
 
-/// The settings that all servers must share: a server that joins with another value is refused
-/// ("critical configuration value mismatch"), and one whose file is edited later would quietly
-/// differ from its next start on. So the founder's are certified with READY.
+/// The settings that all servers must share. K3s rejects a joining server with a different value
+/// ("critical configuration value mismatch"), but a later edit to a server's file would diverge
+/// silently at its next start. The founder's settings are therefore certified with READY.
 extension K3sPlan {
-    /// Of the components, K3s compares only whether `servicelb` is disabled; but servers that
-    /// disagree about the others install and remove them in turn. K3s also compares
-    /// `supervisor-metrics`, which a joining server gets from ``K3sClusterConfig``.
+    /// In `disable`, K3s compares only `servicelb`, but servers that disagree on other components
+    /// keep installing and removing them. K3s also compares `supervisor-metrics`, which a joining
+    /// server gets from ``K3sClusterConfig``.
     package static let criticalKeys: Set<String> = [
         "cluster-cidr", "service-cidr", "cluster-dns", "cluster-domain", "flannel-backend",
         "flannel-external-ip", "flannel-ipv6-masq", "egress-selector-mode", "embedded-registry",
@@ -17,30 +17,30 @@ extension K3sPlan {
     /// Fifteen keys with a short value each.
     package static let settingsLimit = 2048
 
-    /// The critical settings of configuration files, in the order in which K3s reads them: a later
-    /// file wins, unless it adds to a list (`key+:`). Only top-level values count; lists are written
-    /// back in flow style.
+    /// Extracts the critical settings from configuration files, given in K3s' load order. A later
+    /// file wins unless it appends to a list (`key+:`). Only top-level keys count, and lists are
+    /// returned in flow style.
     package static func criticalSettings(inFiles texts: [String]) -> [String] {
         criticalValues(inFiles: texts).sorted { $0.key < $1.key }
             .map { "\($0.key): \(line(of: $0.value))" }
     }
 
-    /// What a founder has certified: what the operator configured, and flannel's backend where that
-    /// was left open.
+    /// Returns the settings that a founder certifies: the operator's, plus a default flannel
+    /// backend.
     ///
-    /// - Parameter routesPods: whether every machine knows routes to pods.
+    /// - Parameter routesPods: whether every node supports pod routes.
     package static func foundingSettings(inFiles texts: [String], routesPods: Bool) -> [String] {
-        // `host-gw` refuses to start with another address than its interface's.
+        // `host-gw` fails to start with an address other than its interface's.
         let usesOwnAddress =
             criticalValues(inFiles: texts)["flannel-external-ip", default: ["false"]] == ["false"]
         return criticalSettings(
             inFiles: (routesPods && usesOwnAddress ? [routingBackend] : []) + texts)
     }
 
-    /// The settings that a server is held to: the certified ones, unless the operator has moved the
-    /// cluster between VXLAN and routes. Pods keep their networks with both.
+    /// Returns the settings that a server must use: the certified ones, unless the operator has
+    /// switched the cluster between VXLAN and routes. Pod networks are the same with both.
     ///
-    /// - Parameter later: the files behind the drop-in, where nothing stands by accident.
+    /// - Parameter later: the files loaded after the drop-in, whose overrides are deliberate.
     package static func settingsInForce(certified: [String], later: [String]) -> [String] {
         let key = "flannel-backend"
         let founded = criticalValues(inFiles: certified)[key] ?? ["vxlan"]
@@ -50,12 +50,11 @@ extension K3sPlan {
         return criticalSettings(inFiles: certified + ["\(key): \(line(of: wanted))"])
     }
 
-    /// Names the first key in which what K3s would read differs from what the founder had
-    /// certified; `nil` when all agree. An operator may change what is disabled later, but for
-    /// `servicelb`, which K3s compares between servers.
+    /// Returns the first key whose effective value differs from the certified one, or `nil`. An
+    /// operator may change `disable` later, except for `servicelb`, which K3s compares between
+    /// servers.
     ///
-    /// - Parameters:
-    ///   - texts: all files in K3s' order, with the drop-in at its place among them.
+    /// - Parameter texts: all files in K3s' load order, including the drop-in.
     package static func strayKey(inFiles texts: [String], certified settings: [String]) -> String? {
         let found = criticalValues(inFiles: texts)
         let wanted = criticalValues(inFiles: [settings.joined(separator: "\n")])
@@ -66,7 +65,7 @@ extension K3sPlan {
         }
     }
 
-    /// Reads settings that came in a grant: only critical keys, one short line each.
+    /// Parses the settings in a grant. Accepts only critical keys, one short line each.
     package static func settings(granted text: String) -> [String]? {
         let lines = text.split(separator: "\n").map(String.init)
         let isFine = lines.allSatisfy { line in
@@ -77,8 +76,8 @@ extension K3sPlan {
         return isFine && text.utf8.count <= settingsLimit ? lines : nil
     }
 
-    /// What the founder has certified: SHA-256 of "edgevpn-swift critical settings v1" behind its
-    /// length and of the lines, each with its end, as a server's grant holds them.
+    /// Returns the certified hash: SHA-256 of the length-prefixed label "edgevpn-swift critical
+    /// settings v1" and the newline-terminated lines, as they appear in a server's grant.
     package static func hash(ofSettings text: String) -> Bytes32 {
         var writer = ByteWriter(capacity: 64 + text.utf8.count)
         writer.write(shortText: "edgevpn-swift critical settings v1")
@@ -86,15 +85,15 @@ extension K3sPlan {
         return sha256(writer.bytes)
     }
 
-    // MARK: - Reading
+    // MARK: - Parsing
 
-    /// Of these K3s takes several values, also in one text with commas between them.
+    /// Keys that accept several values, including as one comma-separated string.
     private static let listKeys: Set<String> = [
         "cluster-cidr", "service-cidr", "cluster-dns", "disable",
     ]
 
-    /// The items of each key; a scalar is one item. A key without any, as in `disable: []`, takes back
-    /// what earlier files said.
+    /// The items of each key; a scalar is one item. An empty value, as in `disable: []`, clears the
+    /// values from earlier files.
     private static func criticalValues(inFiles texts: [String]) -> [String: [String]] {
         values(of: criticalKeys, inFiles: texts)
     }
@@ -136,7 +135,7 @@ extension K3sPlan {
                 continue
             }
             guard line.first != " ", let colon = line.firstIndex(of: ":") else {
-                // Something deeper, which is no list of the last key.
+                // Skip nested content that is not a list item of the last key.
                 continue
             }
             let value = trimmed(line[line.index(after: colon)...])
@@ -148,7 +147,7 @@ extension K3sPlan {
     private static func items(of value: Substring) -> [String] {
         let value = withoutComment(value)
         if value.hasPrefix("["), value.hasSuffix("]") {
-            // A quoted text may have commas of its own; no value here has quotes in it.
+            // A quoted string may contain commas, but none of these values contains quotes.
             return value.dropFirst().dropLast().filter { $0 != "'" && $0 != "\"" }
                 .split(separator: ",").map { String(trimmed($0)) }.filter { !$0.isEmpty }
         }
@@ -160,7 +159,7 @@ extension K3sPlan {
         items.count == 1 ? items[0] : "[" + items.joined(separator: ", ") + "]"
     }
 
-    /// Without its quotes or the comment behind it.
+    /// Strips quotes and a trailing comment.
     private static func scalar(_ text: some StringProtocol) -> String {
         let value = trimmed(text)
         for quote in ["'", "\""] where value.count > 1 && value.hasPrefix(quote) {

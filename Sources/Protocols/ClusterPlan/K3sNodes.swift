@@ -3,7 +3,7 @@ import NetAddress
 
 /// A Node as Kubernetes lists it.
 package struct K3sNode: Hashable, Sendable {
-    /// The beginning of the object's uid, which no later object repeats.
+    /// A prefix of the object's UID, which is never reused.
     package var id: UInt64
     package var name: String
     package var ipv4: IPAddress?
@@ -11,8 +11,8 @@ package struct K3sNode: Hashable, Sendable {
     /// A server whose etcd member has a vote, whether or not the member is reachable.
     package var isVoter: Bool
     package var isReady: Bool
-    /// It is being deleted and waits for a finalizer: for everybody but a machine of the same name
-    /// it is gone.
+    /// Whether the Node is being deleted and waits for a finalizer. It then counts as gone, except
+    /// for a joiner with the same name.
     package var isLeaving = false
     /// The Node's `spec.podCIDRs`.
     package var podNetworks: [IPPrefix] = []
@@ -45,7 +45,7 @@ extension K3sPlan {
     /// More Nodes than a mesh of the planned size has.
     package static let nodeLimit = 4096
 
-    /// What `kubectl get nodes` is asked to print: one line of eight columns per Node.
+    /// The output format for `kubectl get nodes`: one line of eight columns per Node.
     package static let nodeColumns =
         "custom-columns=NAME:.metadata.name,UID:.metadata.uid,"
         + "IP:.status.addresses[?(@.type==\"InternalIP\")].address,"
@@ -83,9 +83,9 @@ extension K3sPlan {
         return nodes
     }
 
-    /// Reads finalizers as `kubectl` prints them, `[a b]`, and leaves one out.
+    /// Parses finalizers as `kubectl` prints them, `[a b]`, and omits `left`.
     ///
-    /// - Returns: `nil` when it is not among them, or there is something that is no finalizer's name.
+    /// - Returns: `nil` if `left` is not in the list, or if a name is invalid.
     package static func finalizers(inList text: String, without left: String) -> [String]? {
         let names = text.split { $0 == "[" || $0 == "]" || $0.isWhitespace }.map(String.init)
         let isFine = names.allSatisfy { name in
@@ -102,7 +102,7 @@ extension K3sPlan {
     package enum AdmissionStep: Hashable, Sendable {
         /// Delete this Node, its member and its node password, then decide again.
         case remove(String)
-        /// Take the one place for joining servers.
+        /// Acquire the server join lock.
         case reserve
         case grantServer
         case grantAgent
@@ -111,14 +111,15 @@ extension K3sPlan {
         case confirm(UInt64)
     }
 
-    /// - Parameters:
-    ///   - reservation: the joiner that holds the place for joining servers, by its name.
+    /// Returns the next step for a join request.
     ///
-    /// A Node of the joiner's own name goes only when the joiner names its id (its data and its
-    /// node password are lost, since it asks without any). The joiner's predecessor goes when
-    /// Kubernetes finds it not ready and its node is not alive in the mesh. An address alone proves
-    /// nothing. A Node that is being deleted blocks only a joiner of the same name:
-    /// a kubelet that finds it there would be without a Node soon.
+    /// A Node with the joiner's name is removed only after the joiner confirms its ID; a node that
+    /// requests to join has lost its data and node password. The joiner's predecessor is removed
+    /// once Kubernetes reports it not ready and it is down in the mesh. An address alone proves
+    /// nothing. A Node that is being deleted blocks only a joiner with the same name, whose kubelet
+    /// would adopt the Node and then lose it.
+    ///
+    /// - Parameter reservation: the name of the joiner that holds the server join lock.
     package static func admissionStep(
         _ admission: Admission, nodes listed: [K3sNode], reservation: String?
     ) -> AdmissionStep {

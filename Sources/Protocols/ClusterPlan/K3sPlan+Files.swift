@@ -1,15 +1,13 @@
-/// K3s' configuration files: their top-level keys with a value on the same line, which is all that is
-/// looked for here.
+/// Minimal parsing of K3s configuration files: only top-level keys with a value on the same line.
 extension K3sPlan {
-    /// A configuration file without what a `--cluster-reset` must not find: a server to join, or a
-    /// cluster to begin.
+    /// Removes the keys that conflict with `--cluster-reset`: `server` and `cluster-init`.
     package static func withoutServer(_ text: String) -> String {
         text.split(separator: "\n", omittingEmptySubsequences: false)
             .filter { !["server", "cluster-init"].contains(key(of: $0)) }
             .joined(separator: "\n")
     }
 
-    /// The value that K3s takes: that of the last file which has the key.
+    /// Returns the effective value, which comes from the last file that sets the key.
     package static func value(of wanted: String, inFiles texts: [String]) -> String? {
         for text in texts.reversed() {
             for line in text.split(separator: "\n") where key(of: line) == wanted {
@@ -30,7 +28,7 @@ extension K3sPlan {
     }
 }
 
-/// What `k3s --version` says.
+/// The version that `k3s --version` prints.
 package struct K3sVersion: Hashable, Sendable {
     package var major: Int
     package var minor: Int

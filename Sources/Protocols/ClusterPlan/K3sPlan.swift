@@ -2,23 +2,23 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// How K3s is configured and read: pure text in and out. Facts are from K3s' documentation and
-/// source; what differs between versions is noted where it matters.
+/// Pure functions that generate K3s' configuration and parse its output. They follow K3s'
+/// documentation and source; version differences are noted where they matter.
 package enum K3sPlan {
     /// Port of the supervisor and of the Kubernetes API.
     package static let apiPort = 6443
-    /// The file in `config.yaml.d` that belongs to this program; every other one is the operator's.
+    /// The file in `config.yaml.d` that this daemon manages. All others belong to the operator.
     package static let dropInName = "90-edgevpn.yaml"
 
-    /// Flannel's backend that writes a route to each machine's pods by that machine's address.
+    /// The flannel backend that routes to each machine's pods through that machine's address.
     package static let routingBackend = "flannel-backend: host-gw"
 
-    /// What ``DropIn`` is made of besides the role.
+    /// The inputs to the managed configuration file.
     package struct DropIn: Hashable, Sendable {
         package var role: DatastoreRole
         /// Only between the claim and the certified outcome.
         package var isFounding = false
-        /// `https://host:6443` of a server to join; `nil` while founding.
+        /// `https://host:6443` of a server to join; `nil` during bootstrap.
         package var server: String?
         package var identity: HostIdentity
         package var interface: String
@@ -26,9 +26,9 @@ package enum K3sPlan {
         package var dataDirectory: String?
         package var kubeconfig: String?
         package var tokenFile: String
-        /// Of servers only.
+        /// Servers only.
         package var agentTokenFile: String?
-        /// Further names and addresses of the API, for its certificate.
+        /// Additional SANs for the API server's certificate.
         package var names: [String] = []
         /// Lines of the form `key: value`, the founder's critical settings.
         package var settings: [String] = []
@@ -48,7 +48,7 @@ package enum K3sPlan {
             self.tokenFile = tokenFile
         }
 
-        /// The file's text. It names files with secrets and holds none.
+        /// The file's text. It refers to secret files but contains no secrets.
         package var text: String {
             var lines = ["# Written by edgevpn-swift; changes here are lost."]
             if isFounding { lines.append("cluster-init: true") }
@@ -62,7 +62,7 @@ package enum K3sPlan {
             if let dataDirectory { lines.append("data-dir: \(quoted(dataDirectory))") }
             if role == .server {
                 lines.append("advertise-address: \(quoted("\(identity.ipv4)"))")
-                // Beside the operator's own, which stand in files before this one.
+                // Append to the operator's SANs from earlier files.
                 lines.append("tls-san+:")
                 let own = ["\(identity.ipv4)", "\(identity.ipv6)", identity.dnsName]
                 lines += (own + names).map { "  - \(quoted($0))" }
@@ -103,7 +103,7 @@ package struct K3sToken: Hashable, Sendable {
         self.secret = secret
     }
 
-    /// `nil` for anything but the full form.
+    /// Returns `nil` unless `text` is in the full form.
     package init?(_ text: String) {
         guard text.hasPrefix("K10"), text.utf8.count > 70 else { return nil }
         let hex = text.dropFirst(3).prefix(64)
@@ -120,7 +120,7 @@ package struct K3sToken: Hashable, Sendable {
 
     package var text: String { "K10\(caHash)::\(user):\(secret)" }
 
-    /// The text of a token file with another authority's hash; one without any stays as it is.
+    /// Replaces the CA hash in a token file's text. A token without a hash is unchanged.
     package static func replacingHash(in text: String, by hash: Bytes32) -> String {
         guard text.hasPrefix("K10"), text.dropFirst(67).hasPrefix("::") else { return text }
         return "K10\(hash)" + text.dropFirst(67)

@@ -1,14 +1,14 @@
 import MeshBase
 
-/// Finds Nodes whose kubelet has stopped earlier than Kubernetes does, which needs 40 s and, when the
-/// leader of its controllers is the lost machine, another 20 s before it begins to count.
+/// Detects a stopped kubelet sooner than Kubernetes, which needs 40 s, plus 20 s if the lost
+/// machine was the controller leader.
 ///
-/// A kubelet renews its Lease every ten seconds (Kubernetes' documentation, "Node heartbeats"). Only
-/// whether the Lease changes counts, on this machine's own clock: the clocks of two machines may differ.
+/// A kubelet renews its Lease every ten seconds (Kubernetes documentation, "Node heartbeats").
+/// Clocks may be skewed, so this checks only whether the Lease changes, timed by the local clock.
 package struct KubeletHeartbeats: Sendable {
     /// Two renewals are missing and a third is late.
     package static let silence = Duration.seconds(25)
-    /// Looked at are the Nodes that bear the joiner's host name, one or two.
+    /// Only Nodes with a joiner's hostname are tracked, usually one or two.
     package static let nodeLimit = 16
 
     private struct Heartbeat {
@@ -19,10 +19,10 @@ package struct KubeletHeartbeats: Sendable {
 
     package init() {}
 
-    /// Records what a Node's Lease says now.
+    /// Records the current state of a Node's Lease.
     ///
-    /// - Parameter renewal: the Lease's `renewTime` as it is printed; `nil` when there is no Lease.
-    /// - Returns: whether it has said the same for ``silence``.
+    /// - Parameter renewal: the Lease's `renewTime` as printed; `nil` if there is no Lease.
+    /// - Returns: whether the Lease has been unchanged for ``silence``.
     package mutating func isSilent(
         _ node: String, renewal: String?, at now: BootInstant
     ) -> Bool {

@@ -1,27 +1,27 @@
 import MeshBase
 
-/// What a machine remembers on its disk of the last restore that it had to do with, so that a crash
-/// at any step leads on or back.
+/// The persisted state of the last restore that involved this machine, so that it can resume or
+/// roll back after a crash at any step.
 package struct RestoreNote: Hashable, Sendable {
     package enum Stage: String, Hashable, Sendable {
-        /// This machine restores: others stop, its own data is as it was.
+        /// This machine is restoring: the other servers are stopping, and its data is untouched.
         case stopping
-        /// This machine restores: its data may be half of each.
+        /// This machine is restoring, and its data may be partly overwritten.
         case resetting
-        /// Done, by this machine.
+        /// This machine completed the restore.
         case restored
-        /// This machine's datastore is stopped for another one's restore.
+        /// The local datastore is stopped for another machine's restore.
         case held
-        /// This machine's data was set aside for the restored cluster's.
+        /// The local data was archived in order to join the restored cluster.
         case joined
-        /// Nothing was restored, and this machine went on with its data.
+        /// The restore was canceled, and this machine resumed with its own data.
         case resumed
     }
 
     package var number: UInt32
     package var restorer: NodeID
     package var stage: Stage
-    /// The snapshot's path; empty for the data of the restoring machine.
+    /// The snapshot's path; empty when restoring from the machine's current data.
     package var snapshot = ""
     /// The servers that the operator declared to be stopped or lost.
     package var excluded: [String] = []
@@ -37,7 +37,7 @@ package struct RestoreNote: Hashable, Sendable {
         self.excluded = excluded
     }
 
-    /// Lines of `key=value`, readable for a person.
+    /// Human-readable `key=value` lines.
     package var text: String {
         """
         number=\(number)
@@ -49,7 +49,7 @@ package struct RestoreNote: Hashable, Sendable {
         """
     }
 
-    /// `nil` for anything else; lines of later releases are passed over.
+    /// Returns `nil` for malformed text. Ignores unknown keys from later releases.
     package init?(_ text: String) {
         var fields: [Substring: Substring] = [:]
         for line in text.split(separator: "\n") {
@@ -68,24 +68,28 @@ package struct RestoreNote: Hashable, Sendable {
     }
 }
 
-/// What a server does about another machine's order.
+/// A server's next step in another machine's restore.
 package enum RestoreStep: Hashable, Sendable {
     case ignore
-    /// Stop the datastore, keep it stopped, and answer; also when it was stopped before a restart.
+    /// Stop the datastore, keep it stopped and acknowledge, even if it was stopped before a
+    /// restart.
     case hold
-    /// Its data is older than the cluster's: set it aside and join.
+    /// The local data is outdated: archive it and join.
     case join
-    /// Nothing was restored: go on with the data.
+    /// The restore was canceled: resume with the local data.
     case resume
 
-    /// - Parameters:
-    ///   - owner: who published the order.
-    ///   - note: what this machine remembers.
-    ///   - cluster: the one whose data is on this machine; `nil` for an agent or an empty machine.
+    /// Returns the step to take for `order`.
     ///
-    /// Numbers only grow, so what was dealt with once is not dealt with again, and of two restores
-    /// that begin at the same moment neither stops the other: both notice and cancel. A machine in the
-    /// middle of its own reset obeys a finished restore only.
+    /// Restore numbers only increase, so no request is handled twice. Of two restores that start at
+    /// the same time, neither stops the other: both detect the conflict and cancel. A machine in
+    /// the middle of its own reset obeys only a completed restore.
+    ///
+    /// - Parameters:
+    ///   - owner: the node that published the request.
+    ///   - note: this machine's persisted state.
+    ///   - cluster: the cluster whose data is on this machine; `nil` for an agent or an empty
+    ///     machine.
     package static func next(
         _ order: RestoreOrder, of owner: NodeID, note: RestoreNote?, node: NodeID,
         cluster: ClusterIdentity?
@@ -106,7 +110,7 @@ package enum RestoreStep: Hashable, Sendable {
         return switch order.phase {
         case .stop: note?.stage == .resetting ? .ignore : .hold
         case .restored: .join
-        // What held this machine for an earlier one is over as well.
+        // This also releases a hold for an earlier restore by the same node.
         case .cancelled: note?.stage == .held && owner == note?.restorer ? .resume : .ignore
         }
     }

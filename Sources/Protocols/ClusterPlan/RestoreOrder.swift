@@ -1,23 +1,23 @@
 import Cryptography
 import MeshBase
 
-/// The keys in the ledger bucket `cluster` that belong to `cluster restore`. Releases that do not know
-/// them pass them on and do nothing: to the restoring machine they are as good as unreachable.
+/// The keys for `cluster restore` in the ledger bucket `cluster`. Older releases replicate but
+/// ignore them, so they appear unreachable to the restoring machine.
 package enum RestoreKey {
-    /// A ``RestoreOrder`` of the machine that goes back to a snapshot.
+    /// The restoring machine's ``RestoreOrder``.
     package static let order = "restore"
-    /// A ``RestoreAnswer`` of a server that was asked to stop.
+    /// The ``RestoreAnswer`` of a server that was requested to stop.
     package static let answer = "restore-answer"
 }
 
-/// What the restoring machine asks of the other servers. A later release may append fields.
+/// The restoring machine's request to the other servers. A later release may append fields.
 package struct RestoreOrder: Hashable, Sendable {
     package enum Phase: UInt8, Hashable, Sendable {
         /// Stop the datastore and keep its data.
         case stop = 1
-        /// The snapshot serves: set older data aside and join.
+        /// The restore is complete: archive older data and join.
         case restored = 2
-        /// Nothing was restored: start again with your data.
+        /// The restore was canceled: restart with the existing data.
         case cancelled = 3
     }
 
@@ -27,10 +27,10 @@ package struct RestoreOrder: Hashable, Sendable {
     package var phase: Phase
     /// The servers that hold older data.
     package var members: [NodeID]
-    /// Shows that the owner knows the servers' secret.
+    /// Proves that the publisher knows the servers' shared secret.
     package var proof: Bytes32
 
-    /// The datastore has no more members, and 32 ids stay below the ledger's limit for a value.
+    /// The datastore's member limit. 32 IDs fit in one ledger value.
     package static let memberLimit = MemberListFact.memberLimit
 
     package init(
@@ -73,9 +73,9 @@ package struct RestoreOrder: Hashable, Sendable {
         self.members = members
     }
 
-    /// The proof that only somebody can make who could administer the cluster anyway.
+    /// Computes an HMAC that only a holder of cluster admin credentials can produce.
     ///
-    /// - Parameter secret: the one that all servers share.
+    /// - Parameter secret: the servers' shared secret.
     package static func proof(
         cluster: ClusterIdentity, number: UInt32, restorer: NodeID, secret: [UInt8]
     ) -> Bytes32 {
@@ -89,7 +89,7 @@ package struct RestoreOrder: Hashable, Sendable {
     }
 }
 
-/// How far a server has come with an order to stop. A later release may append fields.
+/// A server's progress on a request to stop. A later release may append fields.
 package struct RestoreAnswer: Hashable, Sendable {
     package enum State: UInt8, Hashable, Sendable {
         case stopping = 1

@@ -1,22 +1,22 @@
 import MeshBase
 
-/// A restore as the machine sees it on which it was said. It decides; the caller publishes, stops and
-/// resets.
+/// The state machine of a restore, on the machine that runs the command. The caller does the
+/// publishing, stopping and resetting.
 ///
 ///     stopping -> resetting -> starting -> done
-///     stopping -> failed            the others go on with their data
-///     resetting -> failed           so do all
+///     stopping -> failed            the other servers resume with their data
+///     resetting -> failed           all servers resume with their data
 ///
-/// A run that goes on after a crash in the middle of the reset never gives up by itself: its machine's
-/// data may be half of each, and only an operator knows what became of machines that stay silent.
+/// A run that resumes after a crash during the reset never times out: the local data may be partly
+/// overwritten, and only an operator knows the state of unresponsive machines.
 package struct RestoreRun: Hashable, Sendable {
-    /// A server that has data of before.
+    /// A server that has data from before the restore.
     package struct Machine: Hashable, Sendable {
-        /// `nil` when the mesh does not know the machine behind the member.
+        /// `nil` if the member matches no node in the mesh.
         package var node: NodeID?
         package var name: String
         package var isAlive: Bool
-        /// The operator says that it is stopped or lost.
+        /// Whether the operator declared it stopped or lost.
         package var isExcluded: Bool
         package var answer: RestoreAnswer.State?
 
@@ -34,30 +34,30 @@ package struct RestoreRun: Hashable, Sendable {
     }
 
     package enum Action: Hashable, Sendable {
-        /// All others are stopped: remember it, then reset.
+        /// All other servers have stopped: persist the stage, then reset.
         case reset
-        /// Remember that the snapshot serves, and tell the others to join.
+        /// Persist that the restore is complete, and notify the other servers to join.
         case publishRestored
-        /// Tell the others to go on, then forget.
+        /// Notify the other servers to resume, then clear the persisted state.
         case cancel
     }
 
     package let number: UInt32
     package private(set) var machines: [Machine]
     package private(set) var stage = Stage.stopping
-    /// What happened, for a person; at most ``lineLimit``.
+    /// Progress messages; at most ``lineLimit``.
     package private(set) var lines: [String] = []
     private let mustFinish: Bool
     private let startedAt: BootInstant
 
-    /// A machine that lives and knows the order answers in a few seconds.
+    /// A live node that supports restores responds within a few seconds.
     static let silence = Duration.seconds(20)
     /// An init system gives K3s 90 s to stop.
     static let stopLimit = Duration.seconds(150)
-    /// A run has a dozen steps; the rest would be repetition.
+    /// A run has about a dozen steps, so further lines would be repeats.
     static let lineLimit = 64
 
-    /// - Parameter mustFinish: whether this machine's data has been touched already.
+    /// - Parameter mustFinish: whether the local data has already been modified.
     package init(number: UInt32, machines: [Machine], mustFinish: Bool, at now: BootInstant) {
         self.number = number
         self.machines = machines
@@ -67,7 +67,7 @@ package struct RestoreRun: Hashable, Sendable {
         if !others.isEmpty { say("stopping the datastore on \(others.joined(separator: ", "))") }
     }
 
-    /// Servers that are neither in the mesh now nor excluded: nothing is begun with them.
+    /// Returns the servers that are neither reachable nor excluded. Any of them prevents a restore.
     package static func unreachable(_ machines: [Machine]) -> [String] {
         machines.filter { !$0.isExcluded && !($0.isAlive && $0.node != nil) }.map(\.name)
     }
@@ -84,7 +84,7 @@ package struct RestoreRun: Hashable, Sendable {
         lines.append(line)
     }
 
-    /// A server answered the order.
+    /// Records a server's response.
     package mutating func answered(_ answer: RestoreAnswer, by node: NodeID) {
         guard stage == .stopping, answer.number == number,
             let index = machines.firstIndex(where: { $0.node == node }),
@@ -94,7 +94,7 @@ package struct RestoreRun: Hashable, Sendable {
         if answer.state == .stopped { say("the datastore is stopped on \(machines[index].name)") }
     }
 
-    /// Looks at who has answered by now.
+    /// Checks the responses and timeouts, and returns the next action.
     package mutating func advance(at now: BootInstant) -> Action? {
         guard stage == .stopping else { return nil }
         let waiting = machines.filter { !$0.isExcluded && $0.answer != .stopped }
@@ -122,7 +122,7 @@ package struct RestoreRun: Hashable, Sendable {
         return nil
     }
 
-    /// The reset ended.
+    /// Handles the result of the reset.
     package mutating func resetEnded(problem: String?) -> Action? {
         guard stage == .resetting else { return nil }
         if let problem { return fail(problem) }
@@ -131,7 +131,7 @@ package struct RestoreRun: Hashable, Sendable {
         return .publishRestored
     }
 
-    /// The restored datastore responds on this machine.
+    /// Completes the run once the restored datastore responds on this machine.
     package mutating func serves() {
         guard stage == .starting else { return }
         stage = .done
@@ -151,7 +151,7 @@ package struct RestoreRun: Hashable, Sendable {
         }
     }
 
-    /// Another machine's restore is in the way, or finished first.
+    /// Aborts because another machine's restore is in progress or finished first.
     package mutating func giveWay(to name: String) -> Action? {
         guard !isOver else { return nil }
         return fail("\(name) is also restoring the cluster")

@@ -1,8 +1,8 @@
 import MeshBase
 
-/// A port at which a machine serves other members.
+/// A port on which a machine serves other members.
 package struct ServicePort: Hashable, Sendable {
-    /// By their protocol numbers (IANA).
+    /// The raw values are IANA protocol numbers.
     package enum Transport: UInt8, Hashable, Sendable {
         case tcp = 6
         case udp = 17
@@ -36,17 +36,17 @@ extension [ServicePort] {
     }
 }
 
-/// Ports of a machine's part of the datastore at which its own firewall lets no member in. The machine
-/// publishes it, so that the others know why it does not answer.
+/// The datastore ports that a machine's own firewall blocks for all members. It is published so
+/// that peers can explain why the machine is unreachable.
 ///
 ///     1   layout version, 1
-///     1   how many ports
+///     1   number of ports
 ///     3   each: transport protocol, port
-///     n   of later releases; passed over
+///     n   fields of later releases; ignored
 package struct FirewallReport: Hashable, Sendable {
     /// In the ledger bucket `cluster`.
     package static let key = "firewall"
-    /// No datastore has more.
+    /// No datastore uses more ports.
     private static let portLimit = 16
 
     package var dropped: [ServicePort]

@@ -1,4 +1,4 @@
-/// Which snapshots of a plain etcd stay. K3s keeps its own in order.
+/// The retention policy for snapshots of plain etcd. K3s prunes its own.
 package enum SnapshotRetention {
     package struct File: Hashable, Sendable {
         package var name: String
@@ -14,14 +14,14 @@ package enum SnapshotRetention {
         }
     }
 
-    /// As K3s: two and a half days.
+    /// The same as K3s: two and a half days of snapshots.
     package static let countLimit = 5
-    /// etcd's default quota for a database is 2 GB; most have a hundredth of that.
+    /// etcd's default database quota is 2 GB, and most databases are a hundredth of that.
     package static let sizeLimit: UInt64 = 1 << 30
-    /// Seconds, as K3s.
+    /// In seconds, the same as K3s.
     package static let interval: UInt64 = 12 * 3_600
 
-    /// The names of what is to be deleted; never the newest.
+    /// Returns the names of the files to delete. The newest is always kept.
     package static func surplus(_ files: [File]) -> [String] {
         var kept: UInt64 = 0
         var names: [String] = []

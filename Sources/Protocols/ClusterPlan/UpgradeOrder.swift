@@ -1,33 +1,34 @@
 import Cryptography
 import MeshBase
 
-/// What the machine on which `cluster upgrade` was said asks of the others; a fact in the ledger
-/// bucket `cluster`. A later release may append fields.
+/// The request that the machine running `cluster upgrade` publishes in the ledger bucket `cluster`.
+/// A later release may append fields.
 package struct UpgradeOrder: Hashable, Sendable {
     package static let key = "upgrade"
 
     package enum Phase: UInt8, Hashable, Sendable {
-        /// All: look at the file.
+        /// Every machine verifies the file.
         case check = 1
-        /// One: put it in K3s' place and start K3s again.
+        /// The target replaces its K3s binary and restarts K3s.
         case replace = 2
-        /// Nobody has to do anything any more.
+        /// The upgrade has ended.
         case over = 3
     }
 
-    /// Which upgrade; another one has another number.
+    /// Identifies the upgrade.
     package var number: UInt64
     package var phase: Phase
-    /// Of `replace`.
+    /// The node to upgrade in phase `replace`.
     package var target: NodeID
     /// SHA-256 of the file.
     package var hash: Bytes32
-    /// Where it is on every machine.
+    /// The file's path on every machine.
     package var path: String
-    /// Shows servers that the owner knows their secret. Agents do not know it.
+    /// Proves to servers that the publisher knows their shared secret. Agents do not have the
+    /// secret.
     package var proof = Bytes32.zero
 
-    /// PATH_MAX, and room in the ledger's 4 KiB.
+    /// Within PATH_MAX and the ledger's 4 KiB value limit.
     package static let pathLimit = 3_000
 
     package init(
@@ -68,7 +69,7 @@ package struct UpgradeOrder: Hashable, Sendable {
         self.path = path
     }
 
-    /// Of everything but the phase and the target, which the ledger's signature covers.
+    /// An HMAC of all fields except the phase and the target, which the ledger's signature covers.
     package func proof(of owner: NodeID, secret: [UInt8]) -> Bytes32 {
         var writer = ByteWriter()
         writer.write(short: Array("edgevpn-swift cluster upgrade v1".utf8))
@@ -80,7 +81,7 @@ package struct UpgradeOrder: Hashable, Sendable {
     }
 }
 
-/// What came of an order on one machine. A later release may append fields.
+/// One machine's response to an upgrade request. A later release may append fields.
 package struct UpgradeAnswer: Hashable, Sendable {
     package static let key = "upgrade-answer"
 
@@ -93,10 +94,10 @@ package struct UpgradeAnswer: Hashable, Sendable {
     package var number: UInt64
     package var phase: UpgradeOrder.Phase
     package var state: State
-    /// Why it failed; else the version of the file.
+    /// The error on failure, otherwise the file's version.
     package var text: String
 
-    /// Bytes: its length is one of them.
+    /// In bytes. The length prefix is one byte.
     static let textLimit = 250
 
     package init(number: UInt64, phase: UpgradeOrder.Phase, state: State, text: String = "") {

@@ -1,10 +1,10 @@
 import MeshBase
 
-/// An upgrade as the machine sees it on which it was said: one machine after the other, servers first,
-/// and none before all servers are ready.
+/// The state machine of a rolling upgrade, on the machine that runs the command. It upgrades one
+/// machine at a time, servers first, and only while all servers are ready.
 ///
 ///     checking -> waiting -> replacing -> waiting -> ... -> done
-///     any -> failed           what was replaced stays so
+///     any -> failed           upgraded machines are not rolled back
 package struct UpgradeRun: Hashable, Sendable {
     package struct Machine: Hashable, Sendable {
         package var node: NodeID
@@ -20,17 +20,17 @@ package struct UpgradeRun: Hashable, Sendable {
 
     package enum Stage: Hashable, Sendable {
         case checking
-        /// For all servers to be ready, before this machine's turn.
+        /// Waiting for all servers to be ready before upgrading the machine at this index.
         case waiting(Int)
         case replacing(Int)
         case done
         case failed(String)
     }
 
-    /// What is known at one moment.
+    /// A snapshot of the inputs.
     package struct View: Hashable, Sendable {
         package var answers: [NodeID: UpgradeAnswer]
-        /// Machines whose part of the datastore is ready.
+        /// Machines whose datastore is ready.
         package var ready: Set<NodeID>
         package var holdsLease: Bool
 
@@ -47,18 +47,18 @@ package struct UpgradeRun: Hashable, Sendable {
     package private(set) var lines: [String] = []
     private var since: BootInstant
 
-    /// Reading a file of 70 MB from a slow card.
+    /// Enough time to read a 70 MB file from a slow SD card.
     static let checkLimit = Duration.seconds(90)
     /// K3s loads its images at the first start of a version; an init system gives it 90 s to stop.
     static let replaceLimit = Duration.seconds(900)
     static let readyLimit = Duration.seconds(300)
-    /// Two lines for each of a thousand machines are not read by anybody.
+    /// Caps the output, which has two lines per machine.
     static let lineLimit = 512
 
-    /// - Parameter machines: all of the datastore.
+    /// - Parameter machines: all servers and agents.
     package init(number: UInt64, machines: [Machine], own: NodeID, at now: BootInstant) {
         self.number = number
-        // This machine last among the servers: who watches it sees the others come back first.
+        // This machine is the last server, so the operator sees the others recover first.
         let rank = { (machine: Machine) in
             (machine.isServer ? 0 : 1, machine.node == own ? 1 : 0, machine.name)
         }
@@ -74,7 +74,7 @@ package struct UpgradeRun: Hashable, Sendable {
         }
     }
 
-    /// - Returns: what the others must be told now; `nil` for nothing new.
+    /// - Returns: the request to publish now; `nil` if it is unchanged.
     package mutating func advance(
         _ view: View, at now: BootInstant
     ) -> (phase: UpgradeOrder.Phase, target: NodeID?)? {
@@ -170,7 +170,7 @@ package struct UpgradeRun: Hashable, Sendable {
 }
 
 extension K3sVersion {
-    /// Why Kubernetes does not support the step from this version to `next`; `nil` when it does.
+    /// Returns why Kubernetes does not support an upgrade to `next`, or `nil` if it does.
     package func objection(to next: K3sVersion) -> String? {
         if next.major != major { return "\(next.text) has a different major version than \(text)" }
         if next.minor < minor {

@@ -1,8 +1,7 @@
 import MeshBase
 
-/// What one machine's part of the datastore will need an operator for: snapshots that are not taken,
-/// certificates that end. Every machine publishes its own, so that `status` and `doctor` tell it
-/// wherever they are said.
+/// A machine's maintenance status, such as missed snapshots and expiring certificates. Every
+/// machine publishes its own, so that `status` and `doctor` can show it on any node.
 package struct UpkeepReport: Hashable, Sendable {
     /// In the ledger bucket `cluster`.
     package static let key = "upkeep"
@@ -11,24 +10,24 @@ package struct UpkeepReport: Hashable, Sendable {
     package var newestSnapshot: UInt64?
     /// Whether snapshots are taken at all.
     package var takesSnapshots = true
-    /// Since when this machine has the datastore's data; `nil` on agents.
+    /// When this machine began to store datastore data; `nil` on agents.
     package var since: UInt64?
     /// The longest time between two snapshots, in seconds.
     package var interval: UInt32 = UpkeepReport.k3sInterval
-    /// When the first certificate ends that is renewed at a start of K3s.
+    /// The earliest expiry among the certificates that K3s renews at startup.
     package var certificatesEnd: UInt64?
-    /// When the first authority ends; K3s makes them for ten years and renews none.
+    /// The earliest CA expiry. K3s issues CAs for ten years and never renews them.
     package var authorityEnds: UInt64?
-    /// K3s has run for a while and has no container image, neither a stored nor a fetched one.
+    /// Whether K3s has run for a while and has no container images, imported or pulled.
     package var lacksImages = false
-    /// Of the datastore's program, such as `v1.32.4+k3s1`.
+    /// The datastore's version, such as `v1.32.4+k3s1`.
     package var version = ""
 
-    /// K3s takes one at 0:00 and at 12:00 unless it is told otherwise.
+    /// By default, K3s takes snapshots at 0:00 and 12:00.
     package static let k3sInterval: UInt32 = 12 * 3_600
     private static let versionLimit = 64
     private static let day: UInt64 = 86_400
-    /// An operator who looks once a week still sees it three times.
+    /// The warning period. An operator who checks weekly sees the warning at least three times.
     package static let notice = 30 * day
 
     package init() {}
@@ -57,7 +56,7 @@ package struct UpkeepReport: Hashable, Sendable {
         var times: [UInt64?] = []
         for _ in 0..<4 {
             let time = try reader.readUInt64()
-            // Behind the year 9999 nothing ends, and arithmetic on it stays in range.
+            // Ignore times after the year 9999, which also prevents overflow.
             times.append(time == 0 || time > 253_402_300_799 ? nil : time)
         }
         (newestSnapshot, since, certificatesEnd, authorityEnds) = (
@@ -67,9 +66,9 @@ package struct UpkeepReport: Hashable, Sendable {
     }
 }
 
-/// Something that works now and will not for ever.
+/// A condition that will cause a failure unless an operator acts.
 package struct UpkeepFinding: Hashable, Sendable {
-    /// One sentence without its end.
+    /// One sentence without a final period.
     package var problem: String
     package var remedy: String
 }
@@ -85,7 +84,7 @@ extension UpkeepReport {
         ].compactMap { $0 }
     }
 
-    /// What is to be said of machines whose K3s is not the same.
+    /// Returns a finding if the machines run different K3s versions.
     package static func versionFinding(
         _ versions: [(host: String, version: String)]
     ) -> UpkeepFinding? {
@@ -115,7 +114,7 @@ extension UpkeepReport {
                 problem: "datastore snapshots are disabled on \(host)",
                 remedy: "remove `etcd-disable-snapshots` from the K3s configuration there")
         }
-        // Two that are missed in a row are no accident.
+        // Report only after two consecutive missed snapshots.
         let limit = 2 * UInt64(interval) + 3_600
         let last = max(newestSnapshot ?? 0, since)
         guard now > last, now - last > limit else { return nil }
@@ -143,7 +142,7 @@ extension UpkeepReport {
             remedy: "K3s does not renew the CA automatically; see `k3s certificate rotate-ca`")
     }
 
-    /// `3 days`, `5 h`, `20 min`: as people say it.
+    /// Formats a duration, such as `3 days`, `5 h` or `20 min`.
     package static func words(_ seconds: UInt64) -> String {
         switch seconds {
         case (2 * day)...: "\(seconds / day) days"

@@ -1,15 +1,15 @@
 import Cryptography
 import MeshBase
 
-/// One attempt to decide a register: rounds order attempts, the proposer breaks ties (Lamport,
+/// One attempt to decide a register. Ballots are ordered by round, then by proposer (Lamport,
 /// "Paxos Made Simple", section 2.2).
 ///
-/// A proposer never uses a ballot twice, since it promises each one to itself, durably, first.
+/// A proposer never reuses a ballot, because it first persists its own promise for it.
 package struct Ballot: Hashable, Comparable, Sendable {
     package let round: UInt32
     package let node: NodeID
 
-    /// Leaves room above every round that a parser lets in.
+    /// Leaves headroom above any round that the parser accepts.
     package static let roundLimit: UInt32 = 0x7FFF_FFFF
     static let encodedCount = 36
 
@@ -34,15 +34,15 @@ package struct Ballot: Hashable, Comparable, Sendable {
     }
 }
 
-/// The two questions of a generation, each answered once.
+/// The two write-once registers of a generation.
 package enum RegisterKind: UInt8, Hashable, Sendable, CaseIterable {
-    /// Who founds.
+    /// Which node is the founder.
     case claim = 1
-    /// How it ended.
+    /// The result of the bootstrap.
     case outcome = 2
 }
 
-/// The answer of `claim[g]`.
+/// The value of `claim[g]`.
 package struct Claim: Hashable, Sendable {
     /// The one node that may start a new datastore in this generation.
     package let owner: NodeID
@@ -52,10 +52,10 @@ package struct Claim: Hashable, Sendable {
     }
 }
 
-/// The answer of `outcome[g]`.
+/// The value of `outcome[g]`.
 package enum Outcome: Hashable, Sendable {
-    /// The datastore runs; `caHash` names its certificate authority. `facts` is up to
-    /// ``factsLimit`` bytes which the founder wants fixed for ever, such as its IPv4 address.
+    /// The datastore is running, and `caHash` identifies its CA. `facts` holds up to ``factsLimit``
+    /// bytes that the founder fixes permanently, such as its IPv4 address.
     case ready(owner: NodeID, caHash: Bytes32, facts: [UInt8])
     /// The claim is void and the next generation may begin.
     case abandoned(by: NodeID)

@@ -1,15 +1,15 @@
 import MeshBase
 
-/// Signs as this node and checks the signatures of others.
+/// Signs as this node and verifies other nodes' signatures.
 ///
-/// Real Ed25519 in production (``NodeKeySigner``), a keyed hash in the simulator.
+/// Production uses Ed25519 (``NodeKeySigner``), and the simulator uses a keyed hash.
 package protocol FoundingSigner: Sendable {
     /// - Returns: 64 bytes.
     func sign(_ bytes: [UInt8]) -> [UInt8]
     func verify(_ signature: [UInt8], _ bytes: [UInt8], by node: NodeID) -> Bool
 }
 
-/// What a voter says when it accepts: this value, under this ballot, in this register.
+/// The statement that a voter signs when it accepts a value under a ballot.
 package struct VoteStatement: Hashable, Sendable {
     package let generation: UInt32
     package let ballot: Ballot
@@ -23,8 +23,8 @@ package struct VoteStatement: Hashable, Sendable {
 
     package var register: RegisterKind { value.register }
 
-    /// The bytes under a vote's signature: label, mesh id behind its length, policy hash,
-    /// generation, register, ballot and the hash of the value.
+    /// The signed bytes: label, length-prefixed mesh ID, policy hash, generation, register, ballot
+    /// and value hash.
     func signedBytes(meshID: [UInt8], policyHash: Bytes32) -> [UInt8] {
         var writer = ByteWriter(capacity: 192)
         writer.write(shortText: "edgevpn-swift founding vote v1")
@@ -53,7 +53,7 @@ package struct VoteStatement: Hashable, Sendable {
     }
 }
 
-/// One voter's signature under a statement.
+/// One voter's signature over a statement.
 package struct Vote: Hashable, Sendable {
     package let voter: NodeID
     /// 64 bytes.
@@ -87,7 +87,7 @@ package struct Vote: Hashable, Sendable {
 ///     96 each    voter, signature; ascending by voter
 package struct DecisionCertificate: Hashable, Sendable {
     package let statement: VoteStatement
-    /// Ascending by voter, without repetition.
+    /// Sorted by voter, without duplicates.
     package let votes: [Vote]
 
     static let encodedLimit =
@@ -99,10 +99,9 @@ package struct DecisionCertificate: Hashable, Sendable {
         self.votes = votes.sorted { $0.voter < $1.voter }
     }
 
-    /// Whether the certificate proves its statement to somebody who knows the policy.
+    /// Whether the certificate is valid under `policy`.
     ///
-    /// - Parameters:
-    ///   - isVoter: whether a valid membership certificate with the voter bit names this node.
+    /// - Parameter isVoter: whether the node has a valid membership certificate with the voter bit.
     package func isValid(
         meshID: [UInt8], policy: GenesisPolicy, signer: some FoundingSigner,
         isVoter: (NodeID) -> Bool
@@ -143,15 +142,15 @@ package struct DecisionCertificate: Hashable, Sendable {
     }
 }
 
-/// Verified votes for statements that are not proven yet.
+/// Verified votes for statements that have not reached a quorum.
 ///
-/// A certificate of more votes than one message holds arrives in parts, in any order and from
-/// anybody: each signature counts for itself.
+/// A certificate too large for one message arrives in parts, in any order and from any node. Each
+/// signature is verified independently.
 struct VoteTally: Sendable {
     private(set) var pending: [(statement: VoteStatement, votes: [Vote])] = []
 
-    /// One per register of this and the next generation, under two rival ballots. More can only
-    /// come from voters that keep proposing; the oldest then leaves and is asked for again.
+    /// Both registers of this generation and the next, under two competing ballots. More can come
+    /// only from voters that keep proposing; the oldest is then evicted and requested again.
     static let statementLimit = 8
 
     /// Adds verified votes; returns the certificate once there are `quorum`.

@@ -1,4 +1,4 @@
-/// Why a machine that could vote on the founder does not do so now.
+/// Why an eligible node has not become a voter yet.
 enum ElectorateObstacle: Hashable, Sendable {
     case notAllowed
     case clusterExists
@@ -9,7 +9,7 @@ enum ElectorateObstacle: Hashable, Sendable {
     case observing(Int, of: Int)
     case arrivals
 
-    /// The reason in words for a person.
+    /// A human-readable description.
     var text: String {
         switch self {
         case .notAllowed: "this node cannot become a voter"

@@ -1,7 +1,7 @@
 import MeshBase
 
 extension Founding {
-    /// A quorum accepted: remember it and tell every voter.
+    /// Records a value that a quorum accepted, and sends the certificate to every voter.
     mutating func publish(
         _ certificate: DecisionCertificate, at now: BootInstant,
         into actions: inout [FoundingAction]
@@ -11,10 +11,9 @@ extension Founding {
         for voter in reachableVoters { sendCertificate(certificate, to: voter, into: &actions) }
     }
 
-    /// A certificate was found elsewhere than in a message, such as in the ledger. It counts only
-    /// for what it proves.
+    /// Verifies and applies a certificate from outside the protocol, such as from the ledger.
     ///
-    /// - Parameter encoded: what ``DecisionCertificate/encoded`` gave.
+    /// - Parameter encoded: the output of ``DecisionCertificate/encoded``.
     package mutating func certificateFound(
         _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
@@ -33,7 +32,7 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// Votes for a statement, verified one by one.
+    /// Verifies each vote for a statement and adds it to the tally.
     mutating func receiveVotes(
         _ statement: VoteStatement, _ votes: [Vote], at now: BootInstant,
         into actions: inout [FoundingAction]
@@ -74,7 +73,7 @@ extension Founding {
         }
     }
 
-    /// Takes a valid certificate to heart.
+    /// Applies a verified certificate.
     private mutating func learn(
         _ certificate: DecisionCertificate, at now: BootInstant,
         into actions: inout [FoundingAction]
@@ -117,7 +116,7 @@ extension Founding {
         fenceIfDue(at: now, into: &actions)
     }
 
-    /// Leaves the registers of the former generation behind: nothing here votes on them again.
+    /// Moves to a new generation and discards the previous registers, which never get another vote.
     mutating func enter(
         generation: UInt32, proof: DecisionCertificate?, at now: BootInstant
     ) {
@@ -170,7 +169,7 @@ extension Founding {
     }
 
     mutating func noteContradiction(_ text: String, into actions: inout [FoundingAction]) {
-        // Every probe brings the other certificate again.
+        // Every probe resends the conflicting certificate, so raise the alarm only once.
         guard !record.hasContradiction else { return abortEverything(reason: text, into: &actions) }
         record.hasContradiction = true
         save(into: &actions)

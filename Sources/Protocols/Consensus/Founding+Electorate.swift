@@ -1,32 +1,32 @@
 import MeshBase
 
-/// What a node knows of machines that could vote and do not, and of what its voters can say.
+/// Tracks the nodes that could become voters, and the capabilities of the existing voters.
 struct Electorate: Hashable, Sendable {
-    /// A machine that holds the founding token and has no vote that is known here.
+    /// A node that has the bootstrap token and is not known to be a voter.
     struct Candidate: Hashable, Sendable {
         var heardAt: BootInstant
-        /// It says that it votes; its certificate is still on its way.
+        /// Whether it reports being a voter, although its certificate has not arrived yet.
         var votes: Bool
-        /// Its place in the order of this generation.
+        /// Its rendezvous hash, which ranks it in this generation.
         var weight: Bytes32
     }
 
     private(set) var candidates: [NodeID: Candidate] = [:]
-    /// When a machine was heard that was not known before.
+    /// When a new node was last discovered.
     private(set) var newestArrival: BootInstant
-    /// When somebody last said that the cluster exists.
+    /// When a peer last reported that the cluster exists.
     var clusterHeardAt: BootInstant?
-    /// Voters whose promises name the voters that they know.
+    /// Voters whose promises include their list of known voters.
     var namingVoters: Set<NodeID> = []
-    /// This node became a voter and has no certificate that says so.
+    /// Whether this node became a voter and still needs its voter certificate.
     var lacksCertificate = false
 
-    /// Twice the largest policy's voters. Who would be further behind in the order asks nobody here.
+    /// Twice the largest policy's voter count. Lower-ranked nodes are not tracked.
     static let candidateLimit = 128
 
     init(at now: BootInstant) { newestArrival = now }
 
-    /// - Parameter weight: computed for a machine that is new here.
+    /// - Parameter weight: called only for a new node.
     mutating func hear(
         _ node: NodeID, votes: Bool, at now: BootInstant, weight: () -> Bytes32
     ) {
@@ -47,7 +47,7 @@ struct Electorate: Hashable, Sendable {
 
     mutating func forget(_ node: NodeID) { candidates[node] = nil }
 
-    /// The order is another one in each generation.
+    /// Clears the candidates, because each generation ranks them differently.
     mutating func forgetAll() { candidates = [:] }
 
     func fingerprint(into fingerprint: inout Fingerprint) {
@@ -63,26 +63,26 @@ struct Electorate: Hashable, Sendable {
     }
 }
 
-/// Who votes when more machines hold the founding token than the policy counts on.
+/// Voter selection when more machines have the bootstrap token than the policy expects.
 ///
-/// 1. Every machine begins without a vote and says in its probes that it could have one.
-/// 2. It becomes a voter when it hears enough machines for a decision, nearly all voters and
-///    machines that it has heard of, and the policy has room for it.
-/// 3. Should there be more than T + f voters all the same, since groups met that had not heard of
-///    each other, all but f of them have to agree (``GenesisPolicy/quorum(knowing:)``).
+/// 1. Every node starts as a non-voter and advertises its eligibility in its probes.
+/// 2. It becomes a voter once it can reach a quorum and nearly all known voters and candidates, and
+///    the policy has room for it.
+/// 3. If there are still more than T + f voters, because partitioned groups merged, all but f of
+///    them must agree (``GenesisPolicy/quorum(knowing:)``).
 extension Founding {
-    /// Whether this node could vote and does not yet.
+    /// Whether this node is eligible to vote but is not a voter yet.
     package var isCandidate: Bool {
         guard let policy, configuration.mayBecomeVoter, !configuration.isVoter,
             configuration.isDurable, !record.isAmnesiac, !record.hasContradiction,
             recordProblem == nil, !isReady
         else { return false }
         if policy.quorum > 1 { return true }
-        // One vote decides, so nobody may take it by himself.
+        // With a quorum of one, a node must not make itself the voter.
         return policy.mode == .designated(node) || operatorWantsInit
     }
 
-    /// How many voters have to agree, by all that are known here.
+    /// The quorum, given the voters that this node knows.
     var quorum: Int { quorum(knowing: record.voters.count) }
 
     func quorum(knowing known: Int) -> Int {
@@ -91,15 +91,15 @@ extension Founding {
         return count + rules.quorumOffset
     }
 
-    /// How many votes prove a decision to others: who made it saw to the rest.
+    /// The number of votes in a valid certificate. The proposer enforces any larger quorum.
     var provingQuorum: Int { (policy?.quorum ?? .max) + (policy == nil ? 0 : rules.quorumOffset) }
 
-    /// Since when somebody must have been heard to be here: three probes ago, as one may get lost.
+    /// The cutoff for counting a node as present: three probe intervals ago, to tolerate loss.
     private func presence(at now: BootInstant) -> BootInstant {
         now - (settles(at: now) ? timing.slowProbeInterval : timing.probeInterval) * 3
     }
 
-    /// Machines that vote or could, were heard lately, and cannot be reached now.
+    /// Counts the voters and candidates that were seen recently but are now unreachable.
     func absentMachines(at now: BootInstant) -> Int {
         let recent = presence(at: now)
         func isAbsent(_ node: NodeID, _ heardAt: BootInstant) -> Bool {
@@ -111,7 +111,7 @@ extension Founding {
             + reports.count { $0.value.status.votes && isAbsent($0.key, $0.value.at) }
     }
 
-    /// Machines that vote or could and were heard lately, this node included.
+    /// Counts the voters and candidates that were seen recently, including this node.
     func presentMachines(at now: BootInstant) -> Int {
         let recent = presence(at: now)
         let candidates = electorate.candidates.count {
@@ -154,7 +154,7 @@ extension Founding {
         return nil
     }
 
-    /// When time alone may remove the obstacle.
+    /// When the obstacle may clear without any input.
     var electorateDue: BootInstant? {
         guard isCandidate else { return nil }
         return earlier(ahead(electorate.newestArrival + timing.settling), ahead(observationEnd))
@@ -174,7 +174,7 @@ extension Founding {
         }
     }
 
-    /// Takes what a machine says that is not known as a voter.
+    /// Records the status of a node that is not known to be a voter.
     mutating func noteCandidate(_ node: NodeID, _ status: PeerStatus, at now: BootInstant) {
         guard status.votes || status.mayFound, !isReady else { return electorate.forget(node) }
         let (meshID, generation) = (configuration.meshID, record.generation)
@@ -183,7 +183,8 @@ extension Founding {
         }
     }
 
-    /// A voter whose promises name the voters that it knows (a capability of its first contact).
+    /// Records that a voter's promises list its known voters, a capability advertised at first
+    /// contact.
     package mutating func voterNamesVoters(_ node: NodeID) {
         guard electorate.namingVoters.count < Self.furtherVoterLimit else { return }
         electorate.namingVoters.insert(node)
@@ -191,14 +192,14 @@ extension Founding {
 
     package func knowsNamingVoter(_ node: NodeID) -> Bool { electorate.namingVoters.contains(node) }
 
-    /// Whether a promise of `peer` that names no voters counts: it does not know better, or nothing
-    /// else arrives.
+    /// Whether to count a promise from `peer` without a voter list: if `peer` lacks the capability,
+    /// or after repeated failures.
     func countsPlainPromise(of peer: NodeID) -> Bool {
         !electorate.namingVoters.contains(peer) || failures > 1
     }
 }
 
 extension NodeID {
-    /// Enough of an identity to count it: 6 bytes.
+    /// A 6-byte prefix of the ID, enough to count distinct nodes.
     package var shortKey: UInt64 { bytes.prefix64 >> 16 }
 }

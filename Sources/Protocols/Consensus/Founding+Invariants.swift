@@ -1,10 +1,10 @@
 import MeshBase
 
-/// What must be true of one node after every step, whatever it was told (the invariants of
-/// docs/development/protocols/founding.md, as far as one node can see them). A node that finds one broken
-/// stops: going on could found a second cluster.
+/// The invariants of docs/development/protocols/founding.md that one node can check. They hold
+/// after every step, for any input. A node that finds a violation stops, because continuing could
+/// bootstrap a second cluster.
 extension Founding {
-    /// The one that is broken, in words.
+    /// A description of the violated invariant, if any.
     package var brokenInvariant: String? {
         if start != nil, claimOwner != node || record.startedGeneration != record.generation {
             return "I2: a datastore is running here without the claim"
@@ -28,7 +28,7 @@ extension Founding {
         return nil
     }
 
-    /// I6: what a vote says is what the disk holds.
+    /// I6: a vote must be persisted before it is sent.
     func holdDurability(of body: FoundingMessage.Body) {
         guard rules == FoundingRules() else { return }
         switch body {
@@ -42,7 +42,7 @@ extension Founding {
         }
     }
 
-    /// The simulation breaks rules on purpose and wants to see what follows; nobody else does.
+    /// Skipped only when the simulator disables rules on purpose to observe the result.
     func holdInvariants() {
         guard rules == FoundingRules() else { return }
         if let brokenInvariant { preconditionFailure(brokenInvariant) }

@@ -1,14 +1,14 @@
 import MeshBase
 
-/// What a voter said about itself, and when.
+/// A voter's last status, and when it arrived.
 struct PeerReport: Hashable, Sendable {
     var status: PeerStatus
     var at: BootInstant
 }
 
 extension Founding {
-    /// A voter's certificate was verified. Votes of nodes that were never announced this way do
-    /// not count.
+    /// Registers a voter whose certificate was verified. Votes from unregistered nodes do not
+    /// count.
     package mutating func voterSeen(
         _ voter: NodeID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
@@ -29,10 +29,10 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// Four times the largest mesh's voters; the alarm is raised long before.
+    /// Four times the largest policy's voter count. The alarm is raised long before this.
     static let furtherVoterLimit = 256
 
-    /// Who can be talked to now. Messages go to nobody else.
+    /// Sets the reachable peers. Messages are sent only to them.
     package mutating func setReachable(_ nodes: [NodeID]) {
         let sorted = Set(nodes).subtracting([node]).sorted()
         guard sorted != reachable else { return }
@@ -51,7 +51,7 @@ extension Founding {
             knowsOutcome: record.outcome.certificate != nil)
     }
 
-    /// A change of who is reachable must not turn into a flood of probes.
+    /// Keeps reachability changes from causing a flood of probes.
     private static let probeSpacing = Duration.milliseconds(200)
 
     mutating func hurryProbe(at now: BootInstant) {
@@ -72,10 +72,11 @@ extension Founding {
         for peer in probeTargets() { send(.probe(status), to: peer, into: &actions) }
     }
 
-    /// Whether who was to come in the first moments has come.
+    /// Whether the initial discovery period is over.
     func settles(at now: BootInstant) -> Bool { now >= observationEnd + timing.observation }
 
-    /// Every voter, and a few others in turn: they keep certificates, too, and may become voters.
+    /// Every voter, plus a few non-voters in rotation, because they also store certificates and may
+    /// become voters.
     private mutating func probeTargets() -> [NodeID] {
         let others = reachable.filter { !isVoter($0) }
         let share = isCandidate ? Self.candidateProbes : 4
@@ -87,7 +88,7 @@ extension Founding {
         return reachableVoters + chosen
     }
 
-    /// A site that founds has fewer machines, so each hears all of them with every probe.
+    /// A typical bootstrap has fewer machines than this, so each probe round covers all of them.
     private static let candidateProbes = 32
 
     mutating func receiveStatus(
@@ -103,7 +104,8 @@ extension Founding {
         if isProbe {
             send(.status(ownStatus), to: peer, into: &actions)
         }
-        // A node that is done probes no more; it hears of a new generation when it answers.
+        // A ready node stops probing, so its response is the only chance to send it a new
+        // generation.
         if isProbe || generation < record.generation {
             pushCertificates(
                 to: peer, generation: generation, knowsClaim: status.knowsClaim,
@@ -128,7 +130,7 @@ extension Founding {
             .sorted { $0.node < $1.node }
     }
 
-    /// Voters that answer, this node included.
+    /// Counts the responsive voters, including this node.
     func answering(at now: BootInstant) -> Int {
         reports.values.count { isFresh($0, at: now) } + (canVote ? 1 : 0)
     }

@@ -1,33 +1,33 @@
 import MeshBase
 
-/// The owner asks all voters for a hold; the answers of one nonce count together.
+/// The claim owner's hold request to all voters. Grants with the same nonce count together.
 struct HoldRequest: Hashable, Sendable {
     let nonce: UInt64
-    /// The deadline counts from here, before the first grant can have been given.
+    /// The deadline is measured from this instant, which precedes every grant.
     let askedAt: BootInstant
     var grants: Set<NodeID> = []
     var resendAt: BootInstant
     let endsAt: BootInstant
 }
 
-/// The owner's datastore runs, not yet certified.
+/// The claim owner's running, uncertified datastore.
 struct DatastoreStart: Hashable, Sendable {
     let deadline: BootInstant
     var report: ReadyReport?
 }
 
-/// What the host found out about the datastore that it started.
+/// The host's report on the datastore that it started.
 struct ReadyReport: Hashable, Sendable {
     let caHash: Bytes32
     let facts: [UInt8]
 }
 
 extension Founding {
-    /// The datastore works: propose `ready`.
+    /// Proposes `ready` once the datastore is healthy.
     ///
     /// - Parameters:
-    ///   - caHash: names the certificate authority that the datastore made.
-    ///   - facts: up to 64 bytes that the outcome fixes for ever, such as the founder's address.
+    ///   - caHash: the hash of the datastore's CA.
+    ///   - facts: up to 64 bytes that the outcome fixes permanently, such as the founder's address.
     package mutating func datastoreReady(
         caHash: Bytes32, facts: [UInt8] = [], at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [FoundingAction]
@@ -38,7 +38,7 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// The datastore did not come up; it is stopped and tried again after a pause.
+    /// Stops a datastore that failed to start, and retries after a backoff.
     package mutating func datastoreFailed(
         reason: String, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
@@ -51,7 +51,8 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// The data of an abandoned founding was renamed; this node may be considered again.
+    /// Records that an abandoned bootstrap's data was archived, which makes this node eligible
+    /// again.
     package mutating func datastoreFenced(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
     ) {
@@ -63,7 +64,7 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// Stops what must not run any longer.
+    /// Stops a datastore past its deadline, and fences data from an earlier generation.
     mutating func fenceIfDue(at now: BootInstant, into actions: inout [FoundingAction]) {
         if let start, now >= start.deadline, rules.obeysDeadline {
             stopDatastore(reason: "the bootstrap was not certified in time", into: &actions)
@@ -82,7 +83,7 @@ extension Founding {
         actions.append(.stopDatastore(reason: reason))
     }
 
-    /// Nothing that this node began may go on.
+    /// Cancels this node's proposal and hold request, and stops its uncertified datastore.
     mutating func abortEverything(reason: String, into actions: inout [FoundingAction]) {
         proposal = nil
         proposalDue = nil

@@ -9,7 +9,7 @@ struct ActiveProposal: Hashable, Sendable {
 }
 
 extension Founding {
-    /// Why this node will not found, whatever the others do.
+    /// Why this node cannot be the founder, regardless of other nodes.
     var foundingProblem: String? {
         guard let policy else { return votingProblem }
         if !configuration.mayFound { return "this node is not allowed to bootstrap a cluster" }
@@ -52,7 +52,8 @@ extension Founding {
             return "\(answering) of \(policy.voterLimit) voters are responding; waiting for the "
                 + "others"
         }
-        // More than the policy allows to be away: they may be founding on the other side of a cut.
+        // More nodes are absent than the policy tolerates. They may be bootstrapping across a
+        // partition.
         let absent = absentMachines(at: now)
         if rules.choosesVoters, absent > policy.identityLimit - policy.quorum, !operatorWantsInit {
             return "waiting for \(absent) machines that were recently online"
@@ -66,7 +67,7 @@ extension Founding {
         return nil
     }
 
-    /// What this node wants written now.
+    /// The value that this node should propose now, if any.
     func wantedValue(at now: BootInstant) -> RegisterValue? {
         guard canVote else { return nil }
         guard let owner = claimOwner else {
@@ -82,7 +83,7 @@ extension Founding {
         let isDue = takeoverDue.map { now >= $0 } ?? false
         guard operatorWantsTakeover || isDue else { return nil }
         let abandoned = RegisterValue.outcome(.abandoned(by: node))
-        // The promise to itself would keep the owner out, too.
+        // Do not propose during a hold, because this node's own promise would block the owner.
         return owner != node && keepsOut(abandoned, at: now) ? nil : abandoned
     }
 
@@ -115,8 +116,8 @@ extension Founding {
         }
     }
 
-    /// Rendezvous hashing gives every generation another order of turns, the same on every node.
-    /// It only avoids collisions; the register decides.
+    /// Staggers proposals by rendezvous rank, which is the same on every node and changes with each
+    /// generation. This only avoids collisions; safety comes from the register.
     private func turnDelay(
         for value: RegisterValue, at now: BootInstant, random: inout SeededGenerator
     ) -> Duration {
@@ -163,7 +164,7 @@ extension Founding {
                 voters: record.voters),
             resendAt: now + timing.resendInterval, endsAt: now + timing.attempt)
         highestRound = ballot.round
-        // The promise to itself makes sure that the ballot is never used again.
+        // Persisting its own promise ensures that this node never reuses the ballot.
         guard self[register].acceptor.prepare(ballot) == .yes else { return }
         saveVote(into: &actions)
         let accepted = self[register].acceptor.accepted
@@ -171,7 +172,7 @@ extension Founding {
         notePromise(by: node, accepted: accepted, known: [], at: now, into: &actions)
     }
 
-    /// Sends the question of the present stage to everyone who has not answered it.
+    /// Sends the current phase's request to every voter that has not responded.
     private func ask(into actions: inout [FoundingAction]) {
         guard let proposer = proposal?.proposer else { return }
         for voter in reachableVoters where !proposer.hasAnswer(of: voter) {
@@ -203,7 +204,7 @@ extension Founding {
         }
         guard isComplete else { return }
         let proposer = active.proposer
-        // What an earlier attempt left behind may be the end of this node's own founding.
+        // A value adopted from an earlier ballot may abandon this node's own bootstrap.
         if proposer.value.isAbandoned, start != nil {
             heardAbandonment = true
             stopDatastore(reason: "the bootstrap claim is being abandoned", into: &actions)
@@ -212,7 +213,8 @@ extension Founding {
         ask(into: &actions)
     }
 
-    /// A later attempt may hear of a newer ballot, which settles it; until then a person has to know.
+    /// Backs off and raises an alarm. A later attempt may find a newer ballot that resolves the
+    /// conflict.
     private mutating func giveUpOnRivals(
         _ proposer: Proposer, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
@@ -289,7 +291,7 @@ extension Founding {
 }
 
 extension FoundingMessage.Body {
-    /// Whether this answers what `proposer` asks now.
+    /// Whether this is a response to the current request of `proposer`.
     fileprivate func answers(_ proposer: Proposer) -> Bool {
         switch self {
         case .promise(let register, let ballot, _, _):

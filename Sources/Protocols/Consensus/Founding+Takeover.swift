@@ -1,8 +1,8 @@
 import MeshBase
 
-/// Giving up on a founder that is silent.
+/// Taking over from an unresponsive founder.
 extension Founding {
-    /// When this node gives up on a silent owner by itself.
+    /// When this node automatically takes over from an unresponsive owner.
     var takeoverDue: BootInstant? {
         guard case .minutes(let minutes) = policy?.takeover, takeoverProblem == nil,
             let owner = claimOwner, owner != node, !isReady
@@ -10,8 +10,8 @@ extension Founding {
         return ownerHeardAt + max(.seconds(60 * minutes), timing.hold * 2)
     }
 
-    /// `cluster takeover`: give up on the present owner. It takes a quorum of voters none of which
-    /// has granted the owner a hold within twice its length.
+    /// `cluster takeover`: abandons the current owner's claim. This needs a quorum of voters that
+    /// have not granted the owner a hold within twice the hold duration.
     package mutating func operatorTakeover(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
     ) throws(FoundingRefusal) {
@@ -30,7 +30,7 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// Where q = T the owner itself would have to agree.
+    /// A takeover is impossible if q = T, because the owner itself would have to agree.
     var takeoverProblem: String? {
         guard let policy, policy.quorum < policy.voterLimit else {
             return

@@ -1,7 +1,7 @@
 import MeshBase
 
 extension Founding {
-    /// How things stand at the time of the last call.
+    /// The state as of the last call.
     package var view: FoundingView {
         let (phase, reason) = standing
         return FoundingView(
@@ -27,12 +27,12 @@ extension Founding {
     /// See ``FoundingView/startDeadline``.
     package var startDeadline: BootInstant? { start?.deadline }
 
-    /// The certificate authority that a certified `ready` names.
+    /// The CA hash in the certified `ready` outcome.
     package var readyAuthority: Bytes32? {
         if case .outcome(.ready(_, let caHash, _)) = record.outcome.value { caHash } else { nil }
     }
 
-    /// What a certified `ready` fixed besides its authority.
+    /// The facts in the certified `ready` outcome.
     package var readyFacts: [UInt8] {
         if case .outcome(.ready(_, _, let facts)) = record.outcome.value { facts } else { [] }
     }
@@ -53,7 +53,7 @@ extension Founding {
         }
     }
 
-    /// A violated assumption, for as long as it is.
+    /// Describes a violated safety assumption, while the violation lasts.
     var alarm: String? {
         if record.isAmnesiac || record.hasContradiction || hasTooManyVoters || recordProblem != nil
         {
@@ -62,7 +62,7 @@ extension Founding {
         return foreignVoters.first.map { "node \($0.short) uses a different bootstrap policy" }
     }
 
-    /// The phase, and why in words for a person.
+    /// The phase and a human-readable reason.
     package var standing: (phase: FoundingView.Phase, reason: String) {
         if isReady {
             return (.ready, alarm.map { "the cluster is ready; \($0)" } ?? "the cluster is ready")
@@ -136,7 +136,7 @@ extension Founding {
         return "node \(owner.short) is bootstrapping the cluster"
     }
 
-    /// Folds in everything that decides what happens next.
+    /// Hashes all state that affects future behavior.
     package func fingerprint(into fingerprint: inout Fingerprint) {
         fingerprint.mix(record.encoded)
         fingerprint.mix(configuration.hasLocalData)
@@ -178,7 +178,7 @@ extension Founding {
         fingerprint.mix(fenceRequested)
         fingerprint.mix(wasFenced)
         fingerprint.mix(lastFailure ?? "")
-        // Logs of releases before know nothing of it.
+        // Mixed in only when set, so that logs from earlier releases still match.
         if lacksAddress { fingerprint.mix(lacksAddress) }
     }
 }

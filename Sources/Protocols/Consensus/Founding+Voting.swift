@@ -1,8 +1,8 @@
 import MeshBase
 
 extension Founding {
-    /// A message arrived from `peer`, whom the tunnel has authenticated. Bytes that are not
-    /// exactly a message of a member of this mesh change nothing.
+    /// Handles a message from `peer`, which the tunnel has authenticated. Anything other than a
+    /// valid, signed message for this mesh is dropped.
     package mutating func receive(
         _ bytes: [UInt8], from peer: NodeID, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [FoundingAction]
@@ -29,7 +29,7 @@ extension Founding {
             noteForeignPolicy(of: peer, into: &actions)
             return
         }
-        // From here on the message is a member's.
+        // The message is now authenticated.
         if peer == claimOwner { ownerHeardAt = now }
         fenceIfDue(at: now, into: &actions)
         handle(message, from: peer, at: now, random: &random, into: &actions)
@@ -40,7 +40,7 @@ extension Founding {
         of peer: NodeID, into actions: inout [FoundingAction]
     ) {
         actions.append(.dropped(.foreignPolicy))
-        // Sixteen alarms are enough to make somebody look.
+        // Sixteen alarms are enough to alert an operator.
         guard !foreignVoters.contains(peer), foreignVoters.count < 16 else { return }
         foreignVoters.append(peer)
         actions.append(
@@ -88,7 +88,7 @@ extension Founding {
         }
     }
 
-    /// Whether this voter may answer a request about `register` of `generation`.
+    /// Whether this voter may respond to a request about `register` in `generation`.
     private mutating func isBallot(
         _ ballot: Ballot, of peer: NodeID, in generation: UInt32, _ register: RegisterKind,
         at now: BootInstant, into actions: inout [FoundingAction]
@@ -103,7 +103,8 @@ extension Founding {
         return canVote(about: register, in: generation, asked: peer, at: now, into: &actions)
     }
 
-    /// Sends the proof that makes a request pointless, or asks for the one that is missing here.
+    /// Whether this node can vote on the request. If not, it sends the certificate that makes the
+    /// request obsolete, or probes for the one that it lacks.
     mutating func canVote(
         about register: RegisterKind, in generation: UInt32, asked peer: NodeID,
         at now: BootInstant, into actions: inout [FoundingAction]
@@ -133,8 +134,8 @@ extension Founding {
         _ register: RegisterKind, _ ballot: Ballot, at now: BootInstant,
         into actions: inout [FoundingAction]
     ) {
-        // Only the owner has something to write while it may not be given up on. Rivals that cannot
-        // succeed yet would keep it from getting there.
+        // During a hold, only the owner can write the outcome. Promises to other proposers would
+        // preempt its ballots.
         if register == .outcome, ballot.node != claimOwner,
             keepsOut(.outcome(.abandoned(by: ballot.node)), at: now)
         {
@@ -154,7 +155,8 @@ extension Founding {
         case .again: break
         }
         let accepted = self[register].acceptor.accepted
-        // The former release takes q promises for enough. It cannot read one that names voters.
+        // The previous release treats q promises as enough, and cannot parse a promise with a voter
+        // list.
         let namesVoters = electorate.namingVoters.contains(ballot.node) || quorum > provingQuorum
         let known = namesVoters ? record.voters.map(\.shortKey) : nil
         send(
@@ -212,7 +214,7 @@ extension Founding {
         }
     }
 
-    /// What the policy and the certified claim let into a register.
+    /// Whether the policy and the certified claim allow this value.
     func isAllowed(_ value: RegisterValue) -> Bool {
         switch value {
         case .claim(let claim):
@@ -222,7 +224,7 @@ extension Founding {
         }
     }
 
-    /// Whether a hold, given or possibly forgotten, keeps the value out now.
+    /// Whether a hold blocks the value now, including one possibly granted before a restart.
     func keepsOut(_ value: RegisterValue, at now: BootInstant) -> Bool {
         if case .claim = value { return resetBarrier.map { now < $0 } ?? false }
         return value.isAbandoned && rules.honoursHolds && now < max(grantedUntil, startBarrier)
@@ -237,7 +239,7 @@ extension Founding {
         if rules.persistsVotes { save(into: &actions) }
     }
 
-    /// Leaves the floor to a proposer that got somewhere.
+    /// Backs off while another proposer is making progress.
     private mutating func yield(to ballot: Ballot, at now: BootInstant) {
         highestRound = max(highestRound, ballot.round)
         if ballot.node != node { quietUntil = max(quietUntil, now + timing.attempt) }
@@ -267,10 +269,11 @@ extension Founding {
             into: &actions)
     }
 
-    /// One hour: no owner may keep the others from giving up on it for longer.
+    /// One hour: the longest hold that an owner may request.
     private static let holdLimit = Duration.seconds(3_600)
 
-    /// Promises to keep `abandoned` out for twice `length`, unless it is accepted here already.
+    /// Promises to reject `abandoned` for twice `length`, unless this voter has already accepted
+    /// it.
     mutating func grant(_ length: Duration, at now: BootInstant) -> Bool {
         if record.outcome.acceptor.accepted?.value.isAbandoned ?? false { return false }
         grantedUntil = max(grantedUntil, now + max(length, timing.hold) * 2)

@@ -1,35 +1,36 @@
 import MeshBase
 
-/// Decides, once for the life of a mesh, which node founds its cluster.
+/// Elects the one node that bootstraps the mesh's cluster.
 ///
-/// 1. Observe: probe the others, learn what is decided (Founding+Observation).
+/// 1. Observe: probe peers and learn existing decisions (Founding+Observation).
 /// 2. Claim: write `claim[g]` with a quorum of durable voters (Founding+Proposing, +Voting).
-/// 3. Hold: the owner gathers q fresh grants, starts its datastore and stops it by itself when the
-///    deadline passes (Founding+Ownership).
+/// 3. Hold: the owner collects q fresh grants, starts its datastore, and stops it if the deadline
+///    passes (Founding+Ownership).
 /// 4. Outcome: write `outcome[g]`: ready, which is final, or abandoned, which opens g + 1.
-/// 5. Prove: a decision travels as q signatures that anyone can check (Founding+Certificates).
+/// 5. Prove: a decision is distributed as q signatures that any node can verify
+///    (Founding+Certificates).
 ///
-/// Any two quorums share a voter that remembers, so a register has one value; a granter of a hold
-/// keeps `abandoned` out for longer than the owner's datastore runs. The rules and their limits
-/// are in docs/development/protocols/founding.md.
+/// Any two quorums share a voter with durable state, so a register has at most one value. A voter
+/// that grants a hold rejects `abandoned` for longer than the owner's datastore may run. See
+/// docs/development/protocols/founding.md for the rules and their limits.
 package struct Founding: Sendable {
     package internal(set) var configuration: FoundingConfiguration
     let policy: GenesisPolicy?
     let policyHash: Bytes32
     let signer: any FoundingSigner
     var record: FoundingRecord
-    /// Set when the restored record is not about this mesh, node and policy: it is then neither
-    /// used nor overwritten.
+    /// Set if the restored record belongs to another mesh, node or policy. The record is then
+    /// neither used nor overwritten.
     let recordProblem: String?
     var hasSaved = false
-    /// The votes that the disk holds.
+    /// The votes as last persisted.
     var savedAcceptors: [RegisterKind: Acceptor] = [:]
     /// The time of the last call, for the view.
     var latest: BootInstant
 
     // Observation
     var observingSince: BootInstant
-    /// Ascending; nodes that can be talked to now.
+    /// The reachable peers, sorted.
     var reachable: [NodeID] = [] {
         didSet { reachableSet = Set(reachable) }
     }
@@ -39,25 +40,25 @@ package struct Founding: Sendable {
     var nextProbe: BootInstant
     /// Where the next round of probes to non-voters begins.
     var probeCursor = 0
-    /// Voters that came after the alarm about too many; only for checking signatures.
+    /// Voters seen after the too-many-voters alarm. Used only to verify signatures.
     var furtherVoters: Set<NodeID> = []
-    /// Voters whose policy differs, each alarmed once.
+    /// Voters with a different policy. Each raises one alarm.
     var foreignVoters: [NodeID] = []
     var tally = VoteTally()
     var electorate: Electorate
-    /// Found in the ledger again after each start.
+    /// Not persisted here; reloaded from the ledger after each start.
     var choice: FoundingChoice?
 
     // Voting
-    /// Until then this voter keeps `abandoned` out: it granted a hold.
+    /// This voter rejects `abandoned` until then, because it granted a hold.
     var grantedUntil: BootInstant
-    /// Until then it does so because it may have granted one in an earlier life.
+    /// It also rejects `abandoned` until then, because it may have granted a hold before a restart.
     let startBarrier: BootInstant
 
     // Proposing
     var proposal: ActiveProposal?
     var proposalDue: BootInstant?
-    /// Another's turn, or a pause after a failed attempt.
+    /// No proposals until then, because another node is proposing or an attempt failed.
     var quietUntil: BootInstant = .zero
     var failures = 0
     var highestRound: UInt32 = 0
@@ -68,7 +69,7 @@ package struct Founding: Sendable {
     var hold: HoldRequest?
     var start: DatastoreStart?
     var restUntil: BootInstant = .zero
-    /// Somebody accepted `abandoned`: the owner helps to finish what it cannot prevent.
+    /// Whether a voter accepted `abandoned`. The owner then helps to complete the abandonment.
     var heardAbandonment = false
     var ownerHeardAt: BootInstant
     var fenceRequested = false
@@ -78,8 +79,8 @@ package struct Founding: Sendable {
     var lastFailure: String?
 
     /// - Parameters:
-    ///   - restored: the record that was persisted last; `nil` on the first start.
-    ///   - now: the time of the start; until 2L later this voter lets no claim be abandoned.
+    ///   - restored: the last persisted record; `nil` on the first start.
+    ///   - now: the start time. This voter rejects `abandoned` for the next 2L.
     package init(
         configuration: FoundingConfiguration, restored: FoundingRecord?, at now: BootInstant,
         signer: any FoundingSigner, recordProblem: String? = nil
@@ -101,7 +102,8 @@ package struct Founding: Sendable {
         if configuration.mayBecomeVoter, !configuration.isVoter,
             record.voters.contains(configuration.node)
         {
-            // It became one in an earlier life that ended before the certificate was on the disk.
+            // The node became a voter in a previous run, which ended before the certificate was
+            // saved.
             self.configuration.isVoter = true
             electorate.lacksCertificate = true
         }
@@ -115,8 +117,8 @@ package struct Founding: Sendable {
         if restored != nil, self.recordProblem == nil { noteSavedVotes() }
     }
 
-    /// As above, from the bytes that ``FoundingAction/persist(_:)`` gave. Bytes that are there and
-    /// cannot be read make the node an amnesiac; those of a later release stay as they are.
+    /// Restores from the bytes of ``FoundingAction/persist(_:)``. An unreadable record marks the
+    /// node's votes as lost. A record from a later release is left untouched.
     package init(
         configuration: FoundingConfiguration, restoring bytes: [UInt8]?, at now: BootInstant,
         signer: any FoundingSigner
@@ -166,10 +168,10 @@ package struct Founding: Sendable {
         return record.voters.count > limit
     }
 
-    /// As many as the record holds and a promise can name.
+    /// The most voters that fit in the record and in a promise.
     static let knownVoterLimit = FoundingRecord.voterLimit - 1
 
-    /// Why this node does not vote at all, if so.
+    /// Why this node cannot vote, if it cannot.
     var votingProblem: String? {
         if policy == nil {
             return "the token has no bootstrap policy; create one with `edgevpn-swift token new "
@@ -222,15 +224,15 @@ package struct Founding: Sendable {
         return nil
     }
 
-    /// Asked for each message, so what costs little comes first.
+    /// Evaluated for every message, so the cheap checks come first.
     var canVote: Bool { !isReady && !isCandidate && votingProblem == nil }
 
-    /// Data of a datastore that this node's founding did not make.
+    /// Whether this machine has datastore data that this node's bootstrap did not create.
     var hasForeignData: Bool {
         configuration.hasLocalData && record.startedGeneration == 0
     }
 
-    /// Data of a generation that is over, waiting to be renamed.
+    /// Whether data from an earlier generation is waiting to be archived.
     var hasDataToFence: Bool {
         record.startedGeneration != 0 && record.startedGeneration < record.generation
     }
@@ -260,21 +262,21 @@ package struct Founding: Sendable {
         return next
     }
 
-    /// `instant` if it is still to come.
+    /// Returns `instant` if it is in the future.
     func ahead(_ instant: BootInstant?) -> BootInstant? {
         instant.flatMap { $0 > latest ? $0 : nil }
     }
 
     var observationEnd: BootInstant { observingSince + timing.observation }
 
-    /// Time passed.
+    /// Handles expired timers.
     package mutating func timeout(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
     ) {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// Does everything that is due. Every verb ends here.
+    /// Performs all work that is due. Every entry point ends here.
     mutating func advance(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
     ) {
@@ -282,7 +284,7 @@ package struct Founding: Sendable {
         guard policy != nil else { return }
         if !hasSaved {
             save(into: &actions)
-            // Whatever an earlier life of this daemon left running has no fresh holds.
+            // A datastore left running by a previous run has no valid hold.
             if isOwner, !isReady, record.startedGeneration == record.generation {
                 actions.append(.stopDatastore(reason: "the node restarted"))
             }
@@ -321,16 +323,16 @@ package struct Founding: Sendable {
     }
 }
 
-// MARK: - What the operator says
+// MARK: - Operator commands
 
 extension Founding {
-    /// `cluster init` on this node: found here, without waiting for the others' turns. It still
-    /// takes a quorum of voters.
+    /// `cluster init`: proposes this node as the founder without waiting for its turn. A quorum is
+    /// still required.
     package mutating func operatorInit(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
     ) throws(FoundingRefusal) {
         if isReady { throw FoundingRefusal("the cluster already exists") }
-        // Where one vote decides, this word makes the machine the voter.
+        // With a quorum of one, this command makes the node the voter.
         if policy?.quorum == 1, configuration.mayBecomeVoter, !configuration.isVoter {
             operatorWantsInit = true
             becomeVoterIfDue(at: now, into: &actions)

@@ -1,12 +1,12 @@
 import MeshBase
 
-/// The word of the mesh root which founding stands where two groups of machines, each large enough,
-/// founded a cluster each before they heard of each other.
+/// Resolves a split brain: a statement, signed with the admin key, that selects which of two
+/// independently bootstrapped clusters to keep.
 ///
 ///     size  field
 ///     4     the generation in which both were certified
-///     32    the founder whose cluster stands
-///     64    signature of the root over the label, the mesh id behind its length, the policy hash
+///     32    the founder of the cluster to keep
+///     64    admin key signature over the label, the length-prefixed mesh ID, the policy hash
 ///           and the fields above
 package struct FoundingChoice: Hashable, Sendable {
     package let generation: UInt32
@@ -16,7 +16,7 @@ package struct FoundingChoice: Hashable, Sendable {
 
     package static let encodedCount = 100
 
-    /// - Parameter sign: signs bytes with the root key.
+    /// - Parameter sign: signs bytes with the admin key.
     package init(
         generation: UInt32, founder: NodeID, meshID: [UInt8], policyHash: Bytes32,
         sign: ([UInt8]) -> [UInt8]
@@ -70,10 +70,10 @@ package struct FoundingChoice: Hashable, Sendable {
 }
 
 extension Founding {
-    /// Whether the operator chose between two foundings of this generation.
+    /// Whether the operator chose between two clusters of this generation.
     package var isChosen: Bool { choice?.generation == record.generation }
 
-    /// Whether a statement belongs to the founding that the operator did not keep.
+    /// Whether a statement belongs to the cluster that the operator discarded.
     func isGivenUp(_ statement: VoteStatement) -> Bool {
         guard let choice, statement.generation == choice.generation else { return false }
         return switch statement.value {
@@ -83,7 +83,7 @@ extension Founding {
         }
     }
 
-    /// - Returns: whether the choice is the root's and about this generation.
+    /// Whether the choice is signed with the admin key and is for this generation.
     func isGenuine(_ choice: FoundingChoice) -> Bool {
         guard let root = configuration.root, choice.generation == record.generation else {
             return false
@@ -92,8 +92,8 @@ extension Founding {
             meshID: configuration.meshID, policyHash: policyHash, root: root, signer: signer)
     }
 
-    /// Takes the operator's choice. Who followed the other founding forgets its proofs and waits for
-    /// those of the one that stands; what was voted is not forgotten.
+    /// Applies the operator's choice. A node of the discarded cluster drops its certificates, keeps
+    /// its votes, and waits for the chosen cluster's certificates.
     mutating func receiveChoice(
         _ choice: FoundingChoice, at now: BootInstant, into actions: inout [FoundingAction]
     ) {

@@ -1,7 +1,6 @@
 import MeshBase
 
-/// Everything that can happen to a ``Founding``, as a value: so it can be written down and fed
-/// again.
+/// An input to a ``Founding``, as a value that can be recorded and replayed.
 package enum FoundingInput: Hashable, Sendable {
     case message([UInt8], from: NodeID)
     /// A certificate that was found in the ledger.
@@ -9,9 +8,9 @@ package enum FoundingInput: Hashable, Sendable {
     /// A reset that was found in the ledger.
     case reset([UInt8])
     case voterSeen(NodeID)
-    /// The voter's promises name the voters that it knows.
+    /// The voter's promises include its list of known voters.
     case namesVoters(NodeID)
-    /// Who can be talked to now.
+    /// The currently reachable peers.
     case reachable([NodeID])
     case datastoreReady(caHash: Bytes32, facts: [UInt8] = [])
     case datastoreFailed(reason: String)
@@ -25,7 +24,7 @@ package enum FoundingInput: Hashable, Sendable {
 }
 
 extension Founding {
-    /// - Throws: why an operator's wish is not granted; nothing changed then.
+    /// - Throws: if an operator's command is rejected. The state is then unchanged.
     package mutating func take(
         _ input: FoundingInput, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]

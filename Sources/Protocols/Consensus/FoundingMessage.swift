@@ -1,14 +1,14 @@
 import MeshBase
 
-/// What founding cores say to each other. The byte tables are in docs/development/protocols/founding.md.
+/// A bootstrap consensus message. See docs/development/protocols/founding.md for the body layouts.
 ///
 ///     size  field
 ///     1     layout version, 1
 ///     1     kind
 ///     32    policy hash
-///     4     generation that the sender is in
+///     4     the sender's generation
 ///     n     body
-///     64    signature over label, mesh id and everything above
+///     64    signature over the label, the mesh ID and all fields above
 package struct FoundingMessage: Hashable, Sendable {
     package var policyHash: Bytes32
     package var generation: UInt32
@@ -21,42 +21,42 @@ package struct FoundingMessage: Hashable, Sendable {
     }
 
     package enum Body: Hashable, Sendable {
-        /// How things stand here; please tell the same.
+        /// Carries the sender's status and requests the receiver's.
         case probe(PeerStatus)
         case status(PeerStatus)
         case prepare(RegisterKind, Ballot)
-        /// `known` are the voters that the sender has heard of, by their short keys; members of the
-        /// first release name none.
+        /// `known` lists the short keys of the voters that the sender knows. The first release
+        /// omits it.
         case promise(RegisterKind, Ballot, accepted: AcceptedValue?, known: [UInt64]? = nil)
         case accept(Ballot, RegisterValue)
         case accepted(RegisterKind, Ballot, valueHash: Bytes32, vote: [UInt8])
         case refusal(RegisterKind, Ballot, Refusal)
-        /// The owner asks to keep `abandoned` out for twice `milliseconds`.
+        /// The owner requests that voters reject `abandoned` for twice `milliseconds`.
         case hold(nonce: UInt64, milliseconds: UInt32)
         case holdGrant(nonce: UInt64)
         /// The voter has accepted `abandoned` already.
         case holdRefusal(nonce: UInt64)
         /// Verified votes for a statement; a part of a certificate.
         case votes(VoteStatement, [Vote])
-        /// The mesh root began a generation.
+        /// Starts a new generation, signed with the admin key.
         case reset(FoundingReset)
     }
 
     package enum Refusal: Hashable, Sendable {
         case promisedHigher(Ballot)
-        /// A hold, or the wait after a start, keeps `abandoned` out.
+        /// A hold, or the wait after a restart, blocks `abandoned`.
         case held
     }
 
-    /// Everything fits one control frame.
+    /// Every message fits in one control frame.
     package static let encodedLimit = 1_200
-    /// 9 x 96 bytes of votes, 172 of statement and count and 102 around them are 1,138 bytes.
+    /// 9 x 96 bytes of votes, 172 of statement and count, and 102 of framing total 1,138 bytes.
     package static let votesPerMessage = 9
     private static let layoutVersion: UInt8 = 1
     private static let signatureCount = 64
 }
 
-/// What a node says about itself; a hint, never a vote.
+/// A node's self-reported status. It is a hint, never a vote.
 package struct PeerStatus: Hashable, Sendable {
     package var votes: Bool
     package var mayFound: Bool
@@ -79,7 +79,7 @@ package struct PeerStatus: Hashable, Sendable {
         self.knowsOutcome = knowsOutcome
     }
 
-    /// Bits of later releases are skipped.
+    /// Ignores unknown bits from later releases.
     init(bits: UInt8) {
         votes = bits & 1 != 0
         mayFound = bits & 2 != 0
@@ -116,15 +116,15 @@ extension FoundingMessage {
         generation = try reader.readUInt32()
         guard (1...Self.generationLimit).contains(generation) else { throw .field("generation") }
         body = try Self.body(kind: kind, from: &reader)
-        // A hint may say more than this release knows. Votes and what leads to them mean exactly what
-        // is understood here, or nothing.
+        // Status messages may have trailing fields from later releases. All other messages affect
+        // votes and must parse exactly.
         switch body {
         case .probe, .status: break
         default: try reader.finish()
         }
     }
 
-    /// A mesh that abandons a founding every second gets here after 68 years.
+    /// At one abandoned bootstrap per second, this takes 68 years to reach.
     static let generationLimit: UInt32 = 0x7FFF_FFFF
 
     /// Whether `node` signed these bytes for this mesh.

@@ -1,51 +1,52 @@
 import MeshBase
 
-/// What a node remembers about the founding for as long as it has its identity.
+/// A node's persistent bootstrap state, kept for the lifetime of its identity.
 ///
-/// The store keeps it whole and checksummed. A store that finds it damaged must say so
-/// (``FoundingConfiguration/isAmnesiac``): a voter that forgot its votes may not vote again.
+/// The store writes it atomically with a checksum, and must report corruption
+/// (``FoundingConfiguration/isAmnesiac``): a voter that lost its votes must not vote again.
 ///
 ///     size       field
 ///     1          layout version, 2; 1 had no reset
-///     1 + n      mesh id
+///     1 + n      mesh ID
 ///     32         node
 ///     32         policy hash
 ///     4          generation
-///     1          flags: 1 amnesiac, 2 contradiction seen; the others are later releases'
+///     1          flags: 1 votes lost, 2 contradiction seen; others are reserved
 ///     4          generation whose datastore was started here, 0 = none
 ///     n          claim register, then outcome register
-///     2 + n      certificate of the former generation's `abandoned`
-///     0 or 68    from layout version 2 on, behind its length (2): the reset that began this one
-///     1          count of voter identities, then 32 bytes each, in the order they were met
-///     n          fields of later releases, kept as they came
+///     2 + n      certificate of the previous generation's `abandoned`
+///     0 or 68    since version 2, after its length (2): the reset that began this generation
+///     1          count of voter identities, then 32 bytes each, in order of discovery
+///     n          fields of later releases, preserved unchanged
 ///
-/// A release whose new fields must not be overlooked by a voter raises the layout version: then an
-/// earlier release leaves the record alone and does not vote.
+/// A release that adds fields that a voter must not ignore increases the layout version. An earlier
+/// release then leaves the record untouched and does not vote.
 package struct FoundingRecord: Hashable, Sendable {
     var meshID: [UInt8]
     var node: NodeID
     var policyHash: Bytes32
     package internal(set) var generation: UInt32 = 1
-    /// Set for ever once the store lost or damaged the record.
+    /// Set permanently once the store has lost or corrupted the record.
     var isAmnesiac = false
-    /// Two proofs or two votes contradicted each other: the assumptions do not hold here.
+    /// Whether two certificates or votes conflicted, which means that a safety assumption is
+    /// violated.
     var hasContradiction = false
-    /// The generation in which this node started the datastore; the data is on disk since.
+    /// The generation in which this node started the datastore, whose data is on disk.
     var startedGeneration: UInt32 = 0
     package internal(set) var claim = WriteOnceRegister()
     package internal(set) var outcome = WriteOnceRegister()
-    /// Why this generation may exist, when it is not the first.
+    /// The certificate that ended the previous generation, if any.
     package internal(set) var abandonment: DecisionCertificate?
-    /// The operator's word by which this generation exists.
+    /// The reset that began this generation, if any.
     package internal(set) var reset: FoundingReset?
-    /// Voter identities in the order they were met, at most T + f + 1.
+    /// Voter identities in order of discovery, at most T + f + 1.
     package internal(set) var voters: [NodeID] = []
 
-    /// What a later release wrote, for the day when it returns.
+    /// Data from a later release, preserved for a later upgrade.
     private var unknownFlags: UInt8 = 0
     private var unknownFields: [UInt8] = []
 
-    /// Whether a release wrote this that this one must not vote after.
+    /// Whether a later release wrote the record, in which case this release must not vote.
     static func isOfLaterRelease(_ bytes: [UInt8]) -> Bool { bytes.first ?? 0 > layoutVersion }
 
     /// T + f + 1 for the largest policy.

@@ -1,14 +1,14 @@
 import MeshBase
 
-/// The word of the mesh root that everything that was founded before `generation` is void: the
-/// operator's way out when too many voters are lost, or when a cluster is to be made anew.
+/// A statement, signed with the admin key, that voids all generations before `generation`. An
+/// operator uses it after losing too many voters, or to recreate the cluster.
 ///
-/// It overrides every decision of earlier generations, also `ready`. So only the key that signed
-/// the policy can make one, and it is in no token.
+/// It overrides every earlier decision, including `ready`. It therefore requires the key that
+/// signed the policy, which is not in any token.
 ///
 ///     size  field
-///     4     the generation that begins, 2...2^31-1
-///     64    signature of the root over the label, the mesh id behind its length, the policy hash
+///     4     the new generation, 2...2^31-1
+///     64    admin key signature over the label, the length-prefixed mesh ID, the policy hash
 ///           and the generation
 package struct FoundingReset: Hashable, Sendable {
     package let generation: UInt32
@@ -18,8 +18,8 @@ package struct FoundingReset: Hashable, Sendable {
     package static let encodedCount = 68
 
     /// - Parameters:
-    ///   - generation: one more than the generation that is to end.
-    ///   - sign: signs bytes with the root key.
+    ///   - generation: one more than the generation to end.
+    ///   - sign: signs bytes with the admin key.
     package init(
         generation: UInt32, meshID: [UInt8], policyHash: Bytes32, sign: ([UInt8]) -> [UInt8]
     ) {
@@ -76,9 +76,9 @@ package struct FoundingReset: Hashable, Sendable {
 }
 
 extension Founding {
-    /// A reset was found elsewhere than in a message: in the ledger, or given by an operator.
+    /// Applies a reset from outside the protocol: from the ledger or from an operator.
     ///
-    /// - Parameter encoded: what ``FoundingReset/encoded`` gave.
+    /// - Parameter encoded: the output of ``FoundingReset/encoded``.
     package mutating func resetFound(
         _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
@@ -100,7 +100,7 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// `cluster reset`: the same, with words for the operator when it is not taken.
+    /// `cluster reset`: applies a reset, or throws an error that explains why it was rejected.
     package mutating func operatorReset(
         _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
@@ -155,7 +155,7 @@ extension Founding {
         if start != nil { stopDatastore(reason: "the bootstrap was reset", into: &actions) }
         enter(generation: reset.generation, proof: nil, at: now)
         record.reset = reset
-        // The operator has looked: that is what a contradiction waits for.
+        // A reset is the operator intervention that a contradiction requires.
         record.hasContradiction = false
         tally.removeAll(before: record.generation)
         save(into: &actions)
@@ -163,8 +163,8 @@ extension Founding {
         fenceIfDue(at: now, into: &actions)
     }
 
-    /// Until when a voter lets no claim into a generation that began with a reset: a founder of
-    /// the former one may run under a hold that was granted here, or was and is forgotten.
+    /// After a reset, a voter rejects claims until this time. The previous founder may still be
+    /// running under a hold that this voter granted, possibly before a restart.
     var resetBarrier: BootInstant? {
         guard record.reset != nil, rules.honoursHolds else { return nil }
         return max(grantedUntil, startBarrier)

@@ -1,25 +1,25 @@
 import MeshBase
 
-/// What a founding core is told at start.
+/// The startup configuration of bootstrap consensus.
 package struct FoundingConfiguration: Sendable {
     /// 16 bytes.
     package var meshID: [UInt8]
-    /// From the token; without one founding is refused.
+    /// From the token. Without a policy, the node does not bootstrap.
     package var policy: GenesisPolicy?
     package var node: NodeID
-    /// The mesh root, whose signature resets a founding; without it nothing does.
+    /// The public admin key, which verifies resets. Without it, no reset is accepted.
     package var root: NodeID?
     /// This node's certificate has the voter bit.
     package var isVoter: Bool
-    /// The token lets this node make itself a voter when the founding needs one.
+    /// The token allows this node to become a voter when the bootstrap needs one.
     package var mayBecomeVoter = false
     /// The state directory survives a power cut.
     package var isDurable: Bool
-    /// A datastore is configured here and the role allows to found it.
+    /// A datastore is configured, and the role allows this node to bootstrap it.
     package var mayFound: Bool
-    /// Data of a datastore is on this machine already.
+    /// This machine already has datastore data.
     package var hasLocalData: Bool
-    /// The store had a record and cannot read it.
+    /// The store has a record but cannot read it.
     package var isAmnesiac: Bool
     package var timing: FoundingTiming
     package var rules: FoundingRules
@@ -43,29 +43,29 @@ package struct FoundingConfiguration: Sendable {
     }
 }
 
-/// How long things take. None of these values can make two clusters: a granter doubles the owner's
-/// ``hold`` or its own, whichever is longer.
+/// Timeouts and intervals. No value can cause a split brain: a voter honors twice the owner's
+/// ``hold`` or twice its own, whichever is longer.
 package struct FoundingTiming: Hashable, Sendable {
-    /// L: how long an owner may run an uncertified datastore after asking for holds. Granters keep
-    /// `abandoned` out for 2L, so clocks may drift by a half.
+    /// L: how long an owner may run an uncertified datastore after requesting holds. Voters reject
+    /// `abandoned` for 2L, which tolerates 50% clock drift.
     package var hold: Duration = .seconds(600)
-    /// Proposing waits this long for all T voters, then is content with q.
+    /// How long to wait for all T voters before proposing with q.
     package var observation: Duration = .seconds(10)
-    /// Between two probes while nothing is decided.
+    /// The probe interval while nothing is decided.
     package var probeInterval: Duration = .seconds(1)
-    /// Between two probes when there is nothing to hurry for.
+    /// The probe interval when nothing is urgent.
     package var slowProbeInterval: Duration = .seconds(5)
-    /// An answer older than this does not count as answering.
+    /// A voter whose last status is older than this counts as unresponsive.
     package var statusLifetime: Duration = .seconds(15)
-    /// A machine that was heard this lately and is away is waited for.
+    /// How long to wait for a node that was seen and has become unreachable.
     package var absence: Duration = .seconds(60)
-    /// Machines that start together have found each other when nobody new came for so long.
+    /// Discovery counts as complete when no new node has appeared for this long.
     package var settling: Duration = .milliseconds(700)
-    /// Between two voters' turns to propose, by rendezvous rank.
+    /// The delay between proposals of consecutive rendezvous ranks.
     package var rankDelay: Duration = .seconds(2)
-    /// Between two sendings of an unanswered request.
+    /// The retransmission interval for requests.
     package var resendInterval: Duration = .milliseconds(500)
-    /// A proposal or a request for holds that takes longer begins anew.
+    /// The timeout after which a proposal or hold request restarts.
     package var attempt: Duration = .seconds(5)
     /// The longest pause between two attempts.
     package var backoffLimit: Duration = .seconds(16)
@@ -73,65 +73,65 @@ package struct FoundingTiming: Hashable, Sendable {
     package init() {}
 }
 
-/// The rules whose absence the simulation must notice, each under its own switch. Production code
-/// uses the defaults and nothing else.
+/// Switches that disable individual safety rules, to check that the simulator detects each
+/// omission. Production code always uses the defaults.
 package struct FoundingRules: Hashable, Sendable {
     /// Added to the quorum.
     package var quorumOffset = 0
     /// Votes are durable before they are sent.
     package var persistsVotes = true
-    /// An acceptor refuses ballots below its promise.
+    /// An acceptor rejects ballots below its promise.
     package var keepsPromises = true
-    /// A proposer goes on with the newest value that it hears of.
+    /// A proposer adopts the accepted value with the highest ballot.
     package var adoptsAcceptedValues = true
     /// A proposer stops when two values were accepted under one ballot.
     package var noticesRivals = true
-    /// A new generation needs the certificate that the former one is abandoned.
+    /// A new generation requires the previous one's abandonment certificate.
     package var requiresAbandonment = true
-    /// A granter keeps `abandoned` out while its hold lasts.
+    /// A voter rejects `abandoned` while its hold lasts.
     package var honoursHolds = true
-    /// A granter that started anew assumes that it granted a hold just before.
+    /// A restarted voter assumes that it granted a hold just before the restart.
     package var waitsAfterStart = true
     /// An owner stops its datastore when its deadline passes.
     package var obeysDeadline = true
-    /// Machines with the founding token become voters only where the policy has room for them.
+    /// Nodes with the bootstrap token become voters only if the policy has room for them.
     package var choosesVoters = true
-    /// A proposer asks as many voters as all that promise have heard of.
+    /// A proposer computes its quorum from all voters listed in the promises.
     package var countsKnownVoters = true
-    /// A node that has met more than T + f voters votes no more, as releases before did.
+    /// A node that has seen more than T + f voters stops voting, as in earlier releases.
     package var refusesManyVoters = false
-    /// A node stops when it finds an invariant broken; the simulation wants to see what follows.
+    /// A node stops on a violated invariant. The simulator disables this to observe the result.
     package var checksItself = true
 
     package init() {}
 }
 
-/// Everything that a founding core can want, to be carried out in order.
+/// A side effect that bootstrap consensus requests. The caller executes actions in order.
 package enum FoundingAction: Hashable, Sendable {
     /// The whole ``FoundingRecord``. It must be durable before any later action of the same list.
     case persist([UInt8])
-    /// At most 1,200 bytes; may get lost, repeated or overtaken.
+    /// At most 1,200 bytes. May be lost, duplicated or reordered.
     case send(to: NodeID, [UInt8])
-    /// Start the datastore, new or with what this generation left. It must not run past `deadline`,
-    /// whatever becomes of the daemon, unless ready is decided first.
+    /// Start the datastore, either empty or with this generation's data. Unless ready is decided
+    /// first, it must stop by `deadline`, even if the daemon dies.
     case startDatastore(generation: UInt32, deadline: BootInstant)
     /// Stop the datastore at once; its data stays.
     case stopDatastore(reason: String)
     /// Stop the datastore and rename its data, never delete it; then call
     /// ``Founding/datastoreFenced(at:random:into:)``.
     case fenceDatastore(generation: UInt32)
-    /// This node votes from now on: make it a certificate with the voter bit, persist it, show it.
+    /// This node is now a voter: issue, persist and advertise a certificate with the voter bit.
     case becomeVoter
     /// A register is decided; publish the proof.
     case decided(DecisionCertificate)
-    /// The mesh root voided every earlier generation; publish it.
+    /// A reset voided every earlier generation; publish it.
     case reset(FoundingReset)
-    /// The mesh root said which of two foundings stands; publish it, and show the proofs again.
+    /// An operator chose between two clusters; publish the choice and republish the certificates.
     case choice(FoundingChoice)
-    /// A proof names a voter whose membership certificate has not been seen here: find it and
-    /// call ``Founding/voterSeen(_:at:random:into:)``.
+    /// A vote comes from a node whose membership certificate is unknown. Look it up and call
+    /// ``Founding/voterSeen(_:at:random:into:)``.
     case voterUnknown(NodeID)
-    /// An assumption is violated; a person has to look.
+    /// A safety assumption is violated and needs an operator.
     case alarm(String)
     case dropped(FoundingDrop)
 }
@@ -140,25 +140,25 @@ package enum FoundingAction: Hashable, Sendable {
 package enum FoundingDrop: Hashable, Sendable {
     case malformed(DecodingFailure)
     case badSignature
-    /// The sender works with another policy.
+    /// The sender uses a different policy.
     case foreignPolicy
-    /// No policy, no founding.
+    /// This node has no bootstrap policy.
     case noPolicy
     /// The sender is not known as a voter.
     case notAVoter
     /// This node does not vote.
     case notVoting
-    /// About a generation or ballot that is over.
+    /// The generation or ballot is obsolete.
     case stale
-    /// About something that this node has no proof of yet.
+    /// The message depends on a certificate that this node does not have yet.
     case ahead
-    /// Against the rules of the register.
+    /// The message violates the register's rules.
     case forbidden
-    /// A vote whose signature does not fit.
+    /// The signature on a vote is invalid.
     case badVote
 }
 
-/// Why an operator's wish is not granted.
+/// Why an operator's command was rejected.
 package struct FoundingRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 
@@ -167,43 +167,43 @@ package struct FoundingRefusal: Error, Hashable, Sendable, CustomStringConvertib
     }
 }
 
-/// How the founding stands, for people, the planner and the API.
+/// The bootstrap status, for the CLI, the coordinator and the API.
 package struct FoundingView: Hashable, Sendable {
     package enum Phase: String, Hashable, Sendable {
-        /// No datastore is wanted here and nothing is decided.
+        /// No datastore is configured and nothing is decided.
         case none
-        /// This node will not found; ``FoundingView/reason`` says what would help.
+        /// This node cannot bootstrap; ``FoundingView/reason`` suggests a fix.
         case refused
-        /// Too few voters answer, or it is another's turn.
+        /// Too few voters are responding, or it is another node's turn.
         case waiting
-        /// A claim is being decided, or its owner gathers holds.
+        /// A claim is being decided, or its owner is collecting holds.
         case claiming
-        /// The owner starts its datastore.
+        /// The owner is starting its datastore.
         case starting
         /// Ready is certified: the cluster exists.
         case ready
         /// This node's datastore is stopped: its deadline passed or its claim was abandoned.
         case fenced
-        /// An assumption is violated; this node neither votes nor founds.
+        /// A safety assumption is violated; this node neither votes nor bootstraps.
         case alarm
     }
 
     package var phase: Phase
     package var generation: UInt32
-    /// The owner that the certified claim, or the certified outcome, names.
+    /// The owner in the certified claim or outcome.
     package var owner: NodeID?
     package var isOwner: Bool
-    /// Distinct voter identities ever met, this node included.
+    /// All voter identities ever seen, including this node.
     package var votersSeen: [NodeID]
-    /// Every voter ever met and what it said last, ascending; this node included.
+    /// Every known voter with its last status, sorted, including this node.
     package var voters: [VoterView]
-    /// Voters that answered lately, this node included.
+    /// The number of responsive voters, including this node.
     package var answering: Int
-    /// The same with machines that could vote and do not yet.
+    /// The number of responsive voters and candidates.
     package var present: Int
     /// 0 without a policy.
     package var quorum: Int
-    /// Words for a person.
+    /// A human-readable status.
     package var reason: String
     /// While `starting` on the owner: the datastore must not run past it.
     package var startDeadline: BootInstant?
@@ -218,24 +218,24 @@ package struct FoundingView: Hashable, Sendable {
     package struct VoterView: Hashable, Sendable {
         package var node: NodeID
         package var answers: Bool
-        /// It says that it could be the founder.
+        /// Whether it reports that it can be the founder.
         package var mayFound: Bool
-        /// It says that data of a datastore is on its disk already.
+        /// Whether it reports existing datastore data on its disk.
         package var hasLocalData: Bool
-        /// Since its last answer; `nil` when it never answered since this node started.
+        /// The time since its last response; `nil` if there was none since this node started.
         package var silence: Duration?
     }
 
-    /// When this node gives up on the owner by itself.
+    /// When this node automatically takes over from the owner.
     package var takeoverDue: BootInstant?
     /// Why `cluster takeover` is impossible under this policy.
     package var takeoverProblem: String?
-    /// Whether this node takes part in decisions, and why not.
+    /// Why this node cannot vote; `nil` if it can.
     package var votingProblem: String?
-    /// Since this node last heard the owner.
+    /// The time since the owner's last message.
     package var ownerSilence: Duration?
 
-    /// What the ready certificate names.
+    /// The contents of the ready certificate.
     package var ready: (owner: NodeID, caHash: Bytes32, facts: [UInt8])? {
         guard
             case .outcome(.ready(let owner, let caHash, let facts)) =

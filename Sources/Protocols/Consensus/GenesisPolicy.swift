@@ -1,11 +1,11 @@
 import Cryptography
 import MeshBase
 
-/// Who may found the cluster of a mesh, and how many machines must agree to it.
+/// The bootstrap policy: which nodes may bootstrap the cluster, and how many must agree.
 ///
-/// It travels in the token, signed by the mesh root, and never changes: every machine of a mesh
-/// computes with the same numbers. Its hash is in every founding message, so that a machine with
-/// another policy can neither help nor hinder.
+/// It is part of the token, is signed with the admin key and never changes, so all nodes use the
+/// same numbers. Every bootstrap message carries its hash, so a node with a different policy cannot
+/// affect the result.
 ///
 ///     size  field
 ///     1     layout version, 1
@@ -17,41 +17,41 @@ import MeshBase
 ///     32    the designated node, in mode `designated` only
 package struct GenesisPolicy: Hashable, Sendable {
     package enum Mode: Hashable, Sendable {
-        /// Any voter may found; the token holders are trusted not to invent voters.
+        /// Any voter may bootstrap. Token holders are trusted not to create extra voters.
         case count
-        /// As `count`, but voter certificates come from an issuer that is not in the token.
+        /// Like `count`, but voter certificates come from an issuer that is not in the token.
         case voters
-        /// Only this node may found.
+        /// Only this node may bootstrap.
         case designated(NodeID)
-        /// One voter. It founds when an operator says so.
+        /// One voter, which bootstraps when an operator runs `cluster init`.
         case single
-        /// Any voter may found, but only when an operator says so on it.
+        /// Any voter may bootstrap, but only when an operator runs `cluster init` on it.
         case external
     }
 
     package enum Takeover: Hashable, Sendable {
-        /// Only an operator gives up on a founder.
+        /// Only an operator can start a takeover.
         case manual
-        /// Voters give up on a founder that they have not heard for this long.
+        /// Voters take over from a founder that has been unresponsive for this long.
         case minutes(Int)
     }
 
     package var mode: Mode
     /// T: the number of machines that may ever vote.
     package var voterLimit: Int
-    /// f: how many of them may lose their disk, and with it their memory of votes.
+    /// f: how many voters may lose their disk, and with it their votes.
     package var diskLosses: Int
-    /// S: how many servers the datastore gets.
+    /// S: the target number of servers.
     package var servers: Int
     package var takeover: Takeover
 
-    /// More voters would make certificates large and founding slow, and help nobody.
+    /// More voters would only make certificates larger and the bootstrap slower.
     package static let voterLimitMaximum = 64
     /// 30 days.
     package static let takeoverMaximum = 43_200
     private static let layoutVersion: UInt8 = 1
 
-    /// Fills in what is not given: f = 1 (0 for one voter), S = 3 from three voters on, else 1.
+    /// Defaults: f = 1 (0 for one voter); S = 3 with three or more voters, otherwise 1.
     package init(
         mode: Mode = .count, voterLimit: Int, diskLosses: Int? = nil, servers: Int? = nil,
         takeover: Takeover = .manual
@@ -63,23 +63,23 @@ package struct GenesisPolicy: Hashable, Sendable {
         self.takeover = takeover
     }
 
-    /// T + f: how many voter identities there may ever be, since a wiped machine is a new one.
+    /// T + f: the maximum number of voter identities, since a wiped machine gets a new one.
     package var identityLimit: Int { voterLimit + diskLosses }
 
-    /// q = ⌊(T+f)/2⌋ + 1, the smallest number of which any two groups among T + f share a member.
+    /// q = ⌊(T+f)/2⌋ + 1, the smallest size at which any two subsets of T + f voters intersect.
     package var quorum: Int { identityLimit / 2 + 1 }
 
-    /// How many voters decide where `known` identities have become voters, living or dead.
+    /// Returns the quorum when `known` identities, live or dead, have become voters.
     ///
-    /// Up to T + f of them it is ``quorum``. When more machines than the policy counted on got that
-    /// far, a group that is content with q could decide beside another one that it has heard of. So
-    /// all but the f whose disk may be lost have to agree.
+    /// Up to T + f, it is ``quorum``. Beyond that, two groups of q voters that know of each other
+    /// could decide independently, so all but the f voters that may have lost their disk must
+    /// agree.
     package func quorum(knowing known: Int) -> Int {
         known <= identityLimit ? quorum : max(quorum, known - diskLosses)
     }
 
-    /// Whether holding the token is enough to found. With q = 1 it is not: two machines that never
-    /// met would both be a quorum.
+    /// Whether the token alone is enough to bootstrap. It is not with q = 1, because two isolated
+    /// machines would each be a quorum.
     package var foundsFromTokenAlone: Bool {
         switch mode {
         case .count, .voters: quorum > 1
@@ -88,15 +88,15 @@ package struct GenesisPolicy: Hashable, Sendable {
         }
     }
 
-    /// Names the policy in every message and signature.
+    /// Identifies the policy in every message and signature.
     package var hash: Bytes32 {
         sha256(Array("edgevpn-swift genesis policy v1".utf8) + encoded)
     }
 }
 
-/// One thing that is wrong with a policy, and what would be right.
+/// A validation error in a policy, with a suggested fix.
 package struct PolicyProblem: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The option of `token new` that it is about.
+    /// The affected option of `token new`.
     package let option: String
     package let text: String
 
@@ -104,7 +104,7 @@ package struct PolicyProblem: Error, Hashable, Sendable, CustomStringConvertible
 }
 
 extension GenesisPolicy {
-    /// Everything that is wrong with the policy; empty when it can be used.
+    /// All validation errors; empty if the policy is valid.
     package var problems: [PolicyProblem] {
         var found: [PolicyProblem] = []
         func refuse(_ option: String, _ text: String) {
@@ -139,7 +139,7 @@ extension GenesisPolicy {
         return found
     }
 
-    /// The fixed layout shown at the type.
+    /// The layout in the type's documentation.
     ///
     /// - Precondition: ``problems`` is empty.
     package var encoded: [UInt8] {
@@ -158,7 +158,7 @@ extension GenesisPolicy {
         return writer.bytes
     }
 
-    /// Parses ``encoded``; refuses a policy that has ``problems``.
+    /// Parses ``encoded``. Rejects a policy that has ``problems``.
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         guard try reader.readByte() == Self.layoutVersion else { throw .field("layout version") }

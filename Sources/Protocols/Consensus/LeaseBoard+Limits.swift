@@ -1,6 +1,6 @@
 import MeshBase
 
-/// Requests of members without a vote, within ``LeaseRequestLimits``. Voters are believed.
+/// Applies ``LeaseRequestLimits`` to requests from non-voters. Voters are trusted.
 extension LeaseBoard {
     mutating func answerWithinLimits(
         _ body: LeaseMessage.Body, from peer: NodeID, at now: BootInstant,
@@ -23,17 +23,17 @@ extension LeaseBoard {
         _ body: LeaseMessage.Body, from peer: NodeID, at now: BootInstant
     ) -> LeaseDrop? {
         guard let (key, ballot, state) = body.proposal else { return nil }
-        // Only voters propose the next ones; anybody could make itself one otherwise.
+        // Only voters may propose a voter change, or any member could make itself a voter.
         guard case .lease(let name) = key else { return .forbidden }
         let round = UInt64(ballot.round)
         let number = state.map(offset) ?? 0
-        // What is stored may come from a voter, or from before this node's start.
+        // The stored values may come from a voter, or from before this node started.
         let slot = record?.slots[name] ?? LeaseSlot()
         requestLimits.rounds.include(UInt64(slot.promised?.round ?? 0))
         requestLimits.numbers.include(offset(of: slot.accepted?.state ?? firstState))
         let isLeap =
             !requestLimits.rounds.contains(round) || !requestLimits.numbers.contains(number)
-        // A round that has its promise may finish, and an overtaken one is told so.
+        // Let a promised round finish, and let a superseded one receive its rejection.
         if !isLeap, let promised = slot.promised, ballot <= promised { return nil }
         guard requestLimits.allowsWrite(for: peer, at: now) else { return .rateLimited }
         guard isLeap else { return nil }
@@ -49,7 +49,7 @@ extension LeaseBoard {
 }
 
 extension LeaseMessage.Body {
-    /// What a request of a round asks a voter to remember.
+    /// The state that a prepare or accept request makes a voter persist.
     fileprivate var proposal: (key: LeaseMessage.Key, ballot: Ballot, state: LeaseState?)? {
         switch self {
         case .prepare(let key, let ballot), .accept(let key, let ballot, .voters):

@@ -1,13 +1,13 @@
 import MeshBase
 
-/// One attempt to change a register: ask the voters for promises, go on with the newest value that
-/// they report, ask them to accept what follows from it.
+/// One CASPaxos round: collect promises, take the newest accepted value, and request that the
+/// voters accept the value derived from it.
 struct Round: Hashable, Sendable {
     enum Intent: Hashable, Sendable {
         /// Become the holder under the next number.
         case acquire(session: UInt64)
         case release(session: UInt64)
-        /// Write what is there under the present voters.
+        /// Rewrite the current value under the current voters.
         case settle
         case change([NodeID])
     }
@@ -18,7 +18,7 @@ struct Round: Hashable, Sendable {
     let epoch: UInt32
     var promises: Set<NodeID> = []
     var newest: (mark: LeaseMessage.Mark, value: LeaseMessage.Value)?
-    /// Set once a majority has promised: what they are asked to accept.
+    /// The value to accept. Set once a majority has promised.
     var value: LeaseMessage.Value?
     var votes: [NodeID: [UInt8]] = [:]
     var resendAt: BootInstant
@@ -97,7 +97,7 @@ extension LeaseBoard {
         }
     }
 
-    /// An answer to something that this node asked.
+    /// Handles a response to one of this node's requests.
     mutating func take(
         _ body: LeaseMessage.Body, from peer: NodeID, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [LeaseAction]
@@ -129,12 +129,12 @@ extension LeaseBoard {
         switch refusal {
         case .promisedHigher(let higher): highestRound = max(highestRound, higher.round)
         case .held:
-            // It began no later than now and lasts 2L.
+            // The hold has already begun and lasts 2L.
             if case .lease(let name) = key { bar(name, until: now + timing.hold * 2, at: now) }
         case .full: break
         case .unsettled(let name): unsettled.insert(name)
         }
-        // One refusal is not the majority's, but a fresh attempt later costs little.
+        // A majority might still accept, but retrying later is cheap.
         guard refusal != .held || rounds[key]?.intent != .settle else { return }
         rounds[key] = nil
         pause(key, at: now, random: &random)
@@ -174,7 +174,8 @@ extension LeaseBoard {
         }
     }
 
-    /// What a round writes, given what is there; `nil` when there is nothing to do.
+    /// Returns the value that a round writes, given the current one; `nil` if there is nothing to
+    /// do.
     private func next(of round: Round) -> LeaseMessage.Value? {
         let newest = rules.adoptsNewest ? round.newest?.value : nil
         switch round.intent {

@@ -1,14 +1,14 @@
 import MeshBase
 
-/// One piece of work on this node that wants a name. Its number is its own for ever; when it has
-/// lost the lease, it is over.
+/// One local client's request for a lease. Its fencing number is never reused, and the session ends
+/// when it loses the lease.
 struct Session: Hashable, Sendable {
     enum Phase: UInt64, Hashable, Sendable {
-        /// Looks whether the name is free.
+        /// Polling until the lease is free.
         case waiting
-        /// A round writes it as the holder.
+        /// A round is writing this session as the holder.
         case acquiring
-        /// It is the holder; a first majority of grants is being gathered.
+        /// The session is the holder and is collecting its first majority of grants.
         case gathering
         case held
         case releasing
@@ -18,11 +18,11 @@ struct Session: Hashable, Sendable {
     let id: UInt64
     var phase = Phase.waiting
     var number: UInt64 = 0
-    /// Whoever asked for it must ask again before; else it is given up.
+    /// The client must poll again by then, or the session is released.
     var wantedUntil: BootInstant
-    /// The work ends by then.
+    /// The client must stop its work by then.
     var deadline: BootInstant?
-    /// The latest deadline that the work was told.
+    /// The latest deadline that was returned to the client.
     var toldDeadline: BootInstant?
     var nonce: UInt64 = 0
     var askedAt = BootInstant.zero
@@ -30,12 +30,12 @@ struct Session: Hashable, Sendable {
     var free: Set<NodeID> = []
     var holder: NodeID?
     var nextStep: BootInstant
-    // What follows is for people and decides nothing.
-    /// Voters that answered since they were asked last; `nil` before they were asked.
+    // The remaining fields are for status output only.
+    /// The voters that responded to the current query; `nil` before the first query.
     var answers: Set<NodeID>?
-    /// How many answered the question before; `nil` before the second.
+    /// How many voters responded to the previous query; `nil` before the second query.
     var answering: Int?
-    /// When the holds that kept this session out have passed at the latest.
+    /// The latest expiry of the holds that blocked this session.
     var barredUntil: BootInstant?
 
     func fingerprint(into fingerprint: inout Fingerprint) {
@@ -52,11 +52,10 @@ struct Session: Hashable, Sendable {
 }
 
 extension LeaseBoard {
-    /// A piece of work wants `name` and asks how it stands. Whoever asks must ask again within L,
-    /// or the name is given up.
+    /// Requests the lease `name` and returns its status. The client must call again within L, or
+    /// the lease is released.
     ///
-    /// - Parameters:
-    ///   - session: a random number that no other piece of work uses.
+    /// - Parameter session: a random number that is unique to the client.
     package mutating func campaign(
         _ name: String, session: UInt64, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LeaseAction]
@@ -85,7 +84,7 @@ extension LeaseBoard {
         return status
     }
 
-    /// The work has ended, or nobody wants the name any more.
+    /// Releases the lease, or cancels the request for it.
     package mutating func release(
         _ name: String, session: UInt64, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LeaseAction]
@@ -102,7 +101,7 @@ extension LeaseBoard {
         case .acquiring, .gathering, .held:
             sessions[name]?[index].phase = .releasing
             sessions[name]?[index].deadline = nil
-            // The holds end by themselves when the voters cannot be told.
+            // If the voters are unreachable, the holds expire by themselves.
             sessions[name]?[index].wantedUntil = now + timing.hold * 2
             sessions[name]?[index].nextStep = now
         case .releasing, nil: break
@@ -162,7 +161,7 @@ extension LeaseBoard {
                 }
             }
         }
-        // One at a time: the first that is not over.
+        // Only the first session that is not lost makes progress.
         guard let index = sessions[name]?.firstIndex(where: { $0.phase != .lost }) else { return }
         let count = sessions[name]?.count ?? 0
         for later in (index + 1)..<max(count, index + 1) {
@@ -201,7 +200,7 @@ extension LeaseBoard {
         case .releasing:
             sessions[name]?[index].nextStep = now + timing.resend
             if session.number == 0 {
-                // The round under way may make this session the holder; it decides first.
+                // The round in progress may make this session the holder, so let it finish first.
                 if rounds[key] == nil {
                     begin(.release(session: session.id), on: key, at: now, into: &actions)
                 }
@@ -220,7 +219,7 @@ extension LeaseBoard {
         return hold.until <= now
     }
 
-    /// A voter told how the name stands.
+    /// Handles a voter's response to a query.
     mutating func seen(
         _ name: String, _ state: LeaseState, isFree: Bool, by voter: NodeID, at now: BootInstant,
         into actions: inout [LeaseAction]
@@ -241,7 +240,7 @@ extension LeaseBoard {
         begin(.acquire(session: session.id), on: .lease(name), at: now, into: &actions)
     }
 
-    /// A round came to its end.
+    /// Handles a value that a majority accepted.
     mutating func chosen(
         _ name: String, _ state: LeaseState, by intent: Round.Intent, at now: BootInstant,
         into actions: inout [LeaseAction]
@@ -263,16 +262,16 @@ extension LeaseBoard {
         }
     }
 
-    /// A voter keeps new holders out until then at the latest.
+    /// Records that a voter blocks new holders until `end` at the latest.
     mutating func bar(_ name: String, until end: BootInstant, at now: BootInstant) {
         for index in (sessions[name] ?? []).indices {
-            // Each refusal names the same end, and it comes no later for being asked again.
+            // Repeated rejections refer to the same hold, so do not extend the estimate.
             if let known = sessions[name]?[index].barredUntil, known > now { continue }
             sessions[name]?[index].barredUntil = end
         }
     }
 
-    /// A failed round is tried again after a while, at another moment than the rival's.
+    /// Retries a failed round after a random delay, to avoid colliding with a competing node.
     mutating func pause(
         _ key: LeaseMessage.Key, at now: BootInstant, random: inout SeededGenerator
     ) {
@@ -326,7 +325,7 @@ extension LeaseBoard {
         }
     }
 
-    /// A voter knows a later number.
+    /// Handles a rejected hold, which means that a voter knows a later fencing number.
     mutating func holdRefused(_ name: String, nonce: UInt64, at now: BootInstant) {
         let timing = self.timing
         guard let index = sessions[name]?.firstIndex(where: { $0.nonce == nonce }),

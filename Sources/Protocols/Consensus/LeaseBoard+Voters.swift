@@ -1,13 +1,13 @@
 import MeshBase
 
-/// Who should vote, as the node sees its mesh. Hints: the present voters decide.
+/// This node's view of who should vote. It is only a hint; the current voters decide.
 struct VoterPreferences: Hashable, Sendable {
-    /// In order of preference; all are there now.
+    /// Live candidates, in order of preference.
     var candidates: [NodeID] = []
-    /// Since when a voter is away.
+    /// When each absent voter became unreachable.
     var absent: [NodeID: BootInstant] = [:]
     var nextTry = BootInstant.zero
-    /// When a server is asked for voters that this node does not know.
+    /// When to next query a server for voter changes.
     var nextQuestion = BootInstant.zero
 
     func fingerprint(into fingerprint: inout Fingerprint) {
@@ -22,11 +22,11 @@ struct VoterPreferences: Hashable, Sendable {
 }
 
 extension LeaseBoard {
-    /// Who could vote, and who can be talked to.
+    /// Updates the voter candidates and peer liveness.
     ///
     /// - Parameters:
-    ///   - candidates: ready servers with durable state, the best first.
-    ///   - alive: every node that seems to be there, this one included.
+    ///   - candidates: ready servers with durable state, in order of preference.
+    ///   - alive: all nodes that appear to be alive, including this one.
     package mutating func electorateChanged(
         candidates: [NodeID], alive: Set<NodeID>, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [LeaseAction]
@@ -44,9 +44,9 @@ extension LeaseBoard {
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// The voters that this node would have next; `nil` when all is well.
+    /// The voter set that this node should propose; `nil` if no change is needed.
     private func wantedVoters(at now: BootInstant) -> [NodeID]? {
-        // The first voter that is there does it, so that two do not get into each other's way.
+        // Only the first live voter proposes, to avoid competing proposals.
         guard isVoter, voters.first(where: { voterPreferences.absent[$0] == nil }) == node,
             let chain, !chain.isFull
         else { return nil }
@@ -63,8 +63,8 @@ extension LeaseBoard {
         return members.filter { $0 != gone }
     }
 
-    /// From then on this voter may agree to others: whatever was granted under the voters before
-    /// the present ones has passed.
+    /// The earliest time to accept a voter change: all holds granted under the previous voter set
+    /// have expired by then.
     private var voterBarrier: BootInstant {
         rules.honoursHolds ? max(votersSince + timing.hold * 2, startBarrier) : .zero
     }
@@ -95,8 +95,8 @@ extension LeaseBoard {
         for name in names { begin(.settle, on: .lease(name), at: now, into: &actions) }
     }
 
-    /// Voters tell each other. Whoever is none asks a server now and then: all voters that it knows of
-    /// may have been replaced.
+    /// Periodically queries a server for voter changes. Voters notify only each other, and all
+    /// voters that a non-voter knows may have been replaced.
     mutating func stepInquiry(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [LeaseAction]
     ) {
@@ -116,7 +116,7 @@ extension LeaseBoard {
         return voterPreferences.nextQuestion
     }
 
-    /// Names whose value here was not yet written under the present voters.
+    /// The leases whose local value has not been rewritten under the current voters.
     private var ownUnsettled: [String] {
         (record?.slots ?? [:]).filter { $0.value.accepted != nil && $0.value.settledEpoch < epoch }
             .map(\.key)
@@ -190,11 +190,11 @@ extension LeaseBoard {
             return
         }
         learn(link, at: now, into: &actions)
-        // There may be more of them than one answer holds.
+        // There may be more voter changes than fit in one response.
         voterPreferences.nextQuestion = min(voterPreferences.nextQuestion, now + timing.resend)
     }
 
-    /// Takes a valid link to heart: whatever was under way belongs to the former voters.
+    /// Applies a verified voter change, and cancels the rounds of the previous voter set.
     mutating func learn(
         _ link: CertifiedVoters, at now: BootInstant, into actions: inout [LeaseAction]
     ) {
@@ -216,7 +216,7 @@ extension LeaseBoard {
         actions.append(.votersChanged(epoch: epoch, voters))
     }
 
-    /// Eight links bring a newcomer on in a few messages.
+    /// Sends up to eight voter changes, so a new node catches up in a few exchanges.
     func sendLinks(after epoch: UInt32, to peer: NodeID, into actions: inout [LeaseAction]) {
         for link in (chain?.links(after: epoch) ?? []).prefix(8) {
             send(.voters(link), to: peer, into: &actions)

@@ -1,9 +1,9 @@
 import MeshBase
 
-/// What a voter answers. It is durable before it leaves.
+/// The voter's side of the protocol. Votes are persisted before they are sent.
 extension LeaseBoard {
-    /// Whoever does not remember what it said in this generation says nothing more in it. Whoever
-    /// lost the list of voters, which may reach the disk late, first learns it again.
+    /// A node that lost its votes for this generation never votes in it again. A node that lost
+    /// only the voter list, which may be persisted late, must relearn it first.
     var isVoter: Bool {
         guard configuration.mayVote, let record, let chain else { return false }
         return chain.members.contains(node) && record.generation == chain.generation
@@ -52,10 +52,10 @@ extension LeaseBoard {
         }
     }
 
-    /// No holder may keep the others out for longer.
+    /// The longest hold that a holder may request.
     private static let holdLimit = Duration.seconds(600)
 
-    /// Numbers of a later founding are larger than all of an earlier one.
+    /// Fencing numbers of a later generation are larger than all those of an earlier one.
     var firstState: LeaseState {
         LeaseState(number: UInt64((chain?.generation ?? 1) - 1) << 31, holder: nil)
     }
@@ -141,13 +141,13 @@ extension LeaseBoard {
         slot.promised = ballot
         slot.accepted = LeaseSlot.Accepted(ballot: ballot, epoch: epoch, state: state)
         record?.slots[name] = slot
-        // Only the holder gives a lease up, and only when its work has ended.
+        // Only the holder releases a lease, and only after its work has stopped.
         if state.holder == nil, holds[name]?.number == state.number { holds[name] = nil }
         persist(into: &actions)
         return .accepted(key, ballot, vote: [])
     }
 
-    /// Whether a hold, granted or possibly forgotten, keeps a later number out now.
+    /// Whether a hold blocks a later number now, including one possibly granted before a restart.
     private func keepsOut(_ name: String, _ state: LeaseState, at now: BootInstant) -> Bool {
         guard rules.honoursHolds else { return false }
         if let hold = holds[name], hold.until > now, state.number > hold.number { return true }
@@ -162,7 +162,7 @@ extension LeaseBoard {
         if record?.slots[name] == nil, record?.slots.count ?? 0 >= LeaseRecord.nameLimit {
             return false
         }
-        // A name that was granted is one that is remembered, so the table of holds is bounded.
+        // Every hold has a slot in the record, which bounds the number of holds.
         if record?.slots[name] == nil { record?.slots[name] = LeaseSlot() }
         if let hold = holds[name], hold.number > number, hold.until > now { return false }
         let until = now + max(length, timing.hold) * 2

@@ -1,38 +1,38 @@
 import MeshBase
 
-/// Leases with fencing numbers, decided by a majority of certified voters after the founding.
+/// Leases with fencing numbers, decided by a majority of certified voters after the bootstrap.
 ///
-/// 1. Voters: the founder first; changed one at a time (LeaseBoard+Voters).
-/// 2. Campaign: look who holds the name; when nobody seems to, write the next number with this
-///    session as its holder by a round of CASPaxos (LeaseBoard+Sessions, +Rounds).
-/// 3. Hold: gather a majority of grants under a fresh nonce, again and again. The deadline counts
-///    from asking, and whoever works under the lease stops by then.
-/// 4. Vote: keep later numbers out while a hold lasts (LeaseBoard+Voting).
+/// 1. Voters: initially the founder, then changed one at a time (LeaseBoard+Voters).
+/// 2. Campaign: query the holder. If the lease appears free, write the next number with this
+///    session as its holder in a CASPaxos round (LeaseBoard+Sessions, +Rounds).
+/// 3. Hold: repeatedly collect a majority of grants under a fresh nonce. The deadline is measured
+///    from the request, and the holder must stop its work by then.
+/// 4. Vote: reject later numbers while a hold lasts (LeaseBoard+Voting).
 ///
-/// A number is given to one session only, numbers grow, and a later number is chosen only when
-/// every hold of an earlier one has passed. The rules are in docs/development/protocols/leases.md.
+/// Each number goes to one session, numbers only increase, and a later number is chosen only after
+/// every hold on an earlier one has expired. See docs/development/protocols/leases.md.
 package struct LeaseBoard: Sendable {
     package let configuration: LeaseConfiguration
     let signer: any FoundingSigner
     var record: LeaseRecord?
     var chain: VoterChain?
-    /// A later release's memory stays as it is until that release returns.
+    /// Whether a later release wrote the stored state, which must then not be overwritten.
     private let keepsMemory: Bool
     let startBarrier: BootInstant
     var latest: BootInstant
 
     // Voting
     var holds: [String: Hold] = [:]
-    /// When this node learned of the present voters.
+    /// When this node learned the current voter set.
     var votersSince: BootInstant
     var requestLimits = LeaseRequestLimits()
 
-    // Working
-    /// By name, the sessions of this node, in the order in which they came.
+    // Sessions and rounds
+    /// This node's sessions by lease name, in arrival order.
     var sessions: [String: [Session]] = [:]
     var rounds: [LeaseMessage.Key: Round] = [:]
     var highestRound: UInt32 = 0
-    /// Names that must be written again before the voters may change.
+    /// Leases that must be rewritten before the voters may change.
     var unsettled: Set<String> = []
 
     // Voters
@@ -47,8 +47,8 @@ package struct LeaseBoard: Sendable {
     static let sessionLimit = 256
 
     /// - Parameters:
-    ///   - record: what ``LeaseAction/persist(_:)`` gave last.
-    ///   - voters: what ``LeaseAction/persistVoters(_:)`` gave last.
+    ///   - record: the bytes of the last ``LeaseAction/persist(_:)``.
+    ///   - voters: the bytes of the last ``LeaseAction/persistVoters(_:)``.
     package init(
         configuration: LeaseConfiguration, record: [UInt8]?, voters: [UInt8]?,
         at now: BootInstant, signer: any FoundingSigner
@@ -59,10 +59,10 @@ package struct LeaseBoard: Sendable {
         keepsMemory =
             record?.first ?? 0 > LeaseRecord.layoutVersion
             || voters?.first ?? 0 > VoterChain.layoutVersion
-        // What is there and cannot be read is forgotten: never vote again under this identity.
+        // Unreadable state means lost votes, so never vote again under this identity.
         if record != nil, self.record == nil { configuration.mayVote = false }
         if voters != nil, chain == nil { configuration.mayVote = false }
-        // The record is durable before the voters are known, so one that is missing was lost.
+        // The record is persisted before the voter list, so a missing record was lost.
         if let chain, self.record == nil, !configuration.rules.persistsVotes {
             self.record = LeaseRecord(generation: chain.generation)
         }
@@ -81,28 +81,28 @@ package struct LeaseBoard: Sendable {
     package var voters: [NodeID] { chain?.members ?? [] }
     package var voterEpoch: UInt32 { epoch }
 
-    /// A cluster is ready: its founder is the first voter of this generation.
+    /// Starts a generation once its cluster is ready, with the founder as the first voter.
     package mutating func founded(
         generation: UInt32, founder: NodeID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LeaseAction]
     ) {
         guard chain?.generation ?? 0 < generation else { return }
         chain = VoterChain(generation: generation, founder: founder)
-        // Without the list of voters, what was said in this generation still holds.
+        // If only the voter list was lost, this generation's votes remain valid.
         if record?.generation != generation { record = LeaseRecord(generation: generation) }
         holds = [:]
         rounds = [:]
         unsettled = []
-        // Nothing was granted under these voters, here or by anybody: there were none.
+        // These voters are new, so no hold has been granted under them.
         votersSince = now
-        // In this order: see `init`.
+        // The order matters: see `init`.
         persist(into: &actions)
         persistVoters(into: &actions)
         actions.append(.votersChanged(epoch: epoch, voters))
         advance(at: now, random: &random, into: &actions)
     }
 
-    /// A message arrived from `peer`, whom the tunnel has authenticated.
+    /// Handles a message from `peer`, which the tunnel has authenticated.
     package mutating func receive(
         _ bytes: [UInt8], from peer: NodeID, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [LeaseAction]
@@ -203,7 +203,7 @@ package struct LeaseBoard: Sendable {
         for voter in voters where voter != node { send(body, to: voter, into: &actions) }
     }
 
-    /// Folds in everything that decides what happens next.
+    /// Hashes all state that affects future behavior.
     package func fingerprint(into fingerprint: inout Fingerprint) {
         fingerprint.mix(record?.encoded ?? [])
         fingerprint.mix(chain?.encoded ?? [])

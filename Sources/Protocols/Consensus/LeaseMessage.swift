@@ -1,28 +1,28 @@
 import MeshBase
 
-/// What lease boards say to each other inside tunnels. The byte table is in
-/// docs/development/protocols/leases.md.
+/// A lease protocol message, sent inside a tunnel. See docs/development/protocols/leases.md for the
+/// body layouts.
 ///
 ///     size  field
 ///     1     layout version, 1
 ///     1     kind
-///     4     generation of the founding
-///     4     epoch of the voters that the sender knows
+///     4     bootstrap generation
+///     4     the sender's voter epoch
 ///     n     body
 package struct LeaseMessage: Hashable, Sendable {
     package var generation: UInt32
     package var epoch: UInt32
     package var body: Body
 
-    /// What a round is about.
+    /// The register that a round writes.
     package enum Key: Hashable, Sendable {
         case lease(String)
-        /// Who votes after the present voters.
+        /// The next voter set.
         case voters
     }
 
-    /// When a value was accepted: under later voters counts more than under a higher ballot, since
-    /// whoever wrote under later voters has seen what was chosen before.
+    /// Orders accepted values by epoch, then by ballot. A writer in a later epoch has seen
+    /// everything that was chosen earlier.
     package struct Mark: Hashable, Comparable, Sendable {
         package var epoch: UInt32
         package var ballot: Ballot
@@ -44,33 +44,33 @@ package struct LeaseMessage: Hashable, Sendable {
 
     package enum Refusal: Hashable, Sendable {
         case promisedHigher(Ballot)
-        /// A hold, or the wait after a start or a change of voters, keeps the value out.
+        /// A hold, or the wait after a restart or a voter change, blocks the value.
         case held
-        /// This name must be written under the present voters first.
+        /// This lease must first be rewritten under the current voters.
         case unsettled(String)
-        /// There are as many names as a voter remembers.
+        /// The voter's table of leases is full.
         case full
     }
 
     package enum Body: Hashable, Sendable {
-        /// How does the lease stand? Nothing is remembered.
+        /// Queries the state of a lease. Nothing is persisted.
         case look(String)
         case seen(String, LeaseState, isFree: Bool)
         case prepare(Key, Ballot)
         case promise(Key, Ballot, accepted: Mark?, Value?)
         case accept(Key, Ballot, Value)
-        /// For voters with the signature that makes the certificate.
+        /// For a voter change, `vote` is the signature that goes into the certificate.
         case accepted(Key, Ballot, vote: [UInt8])
         case refusal(Key, Ballot, Refusal)
         /// The value of this ballot was chosen.
         case settled(String, Ballot)
-        /// Keep later holders out for twice `milliseconds`.
+        /// Requests that the voter reject later holders for twice `milliseconds`.
         case hold(String, number: UInt64, nonce: UInt64, milliseconds: UInt32)
         case holdGrant(String, nonce: UInt64)
         case holdRefusal(String, nonce: UInt64)
-        /// Who follows the voters that you know.
+        /// A certified voter change.
         case voters(CertifiedVoters)
-        /// Tell me the voters after my epoch.
+        /// Requests the voter changes after the sender's epoch.
         case want
     }
 
@@ -176,7 +176,7 @@ package struct LeaseMessage: Hashable, Sendable {
         epoch = try reader.readUInt32()
         guard (1...Ballot.roundLimit).contains(epoch) else { throw .field("epoch") }
         body = try Self.body(kind, from: &reader)
-        // Questions and hints may say more than this release knows; votes may not.
+        // Queries and hints may have trailing fields from later releases; votes may not.
         switch body {
         case .look, .seen, .want: break
         default: try reader.finish()

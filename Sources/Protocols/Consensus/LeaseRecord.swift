@@ -1,10 +1,11 @@
 import MeshBase
 
-/// One voter's memory of one name (Rystsov, "CASPaxos: Replicated State Machines without Logs").
+/// One voter's acceptor state for one lease (Rystsov, "CASPaxos: Replicated State Machines without
+/// Logs").
 struct LeaseSlot: Hashable, Sendable {
     var promised: Ballot?
     var accepted: Accepted?
-    /// The newest epoch under whose voters a value of this name is known to be chosen.
+    /// The latest epoch in which a value for this lease is known to have been chosen.
     var settledEpoch: UInt32 = 0
 
     struct Accepted: Hashable, Sendable {
@@ -14,7 +15,7 @@ struct LeaseSlot: Hashable, Sendable {
     }
 }
 
-/// One voter's memory of who the next voters are; it belongs to one epoch.
+/// One voter's acceptor state for the next voter set. It is valid for one epoch.
 struct VoterSlot: Hashable, Sendable {
     var promised: Ballot?
     var accepted: Accepted?
@@ -25,30 +26,31 @@ struct VoterSlot: Hashable, Sendable {
     }
 }
 
-/// What a voter remembers about leases. Names never leave it, since their numbers must not.
+/// A voter's persistent lease state. Names are never deleted, because their fencing numbers must
+/// not restart.
 ///
 ///     size   field
 ///     1      layout version, 1
-///     4      generation of the founding
-///     4      epoch to which the slot of the next voters belongs
+///     4      bootstrap generation
+///     4      epoch of the slot for the next voter set
 ///     n      that slot: flags (1: 1 promised, 2 accepted), ballot, ballot and members
 ///     2      count of names, at most 256
 ///     each   name (1 + n), flags, promised ballot, accepted ballot, its epoch (4) and state,
 ///            settled epoch (4)
-///     n      fields of later releases, kept as they came; what a voter must not overlook raises
-///            the layout version
+///     n      fields of later releases, preserved unchanged; a field that a voter must not
+///            ignore requires a new layout version
 package struct LeaseRecord: Hashable, Sendable {
     var generation: UInt32
     var voterEpoch: UInt32 = 1
     var voters = VoterSlot()
     var slots: [String: LeaseSlot] = [:]
 
-    /// 256 names of 64 bytes with all their fields are below 62 KB, which one slot of the disk
-    /// format holds.
+    /// 256 names of 64 bytes with all their fields take less than 62 KB, which fits in one slot of
+    /// the disk format.
     static let nameLimit = 256
     package static let nameByteLimit = 64
 
-    /// What a later release wrote, for the day when it returns.
+    /// Data from a later release, preserved for a later upgrade.
     private var unknownFields: [UInt8] = []
     static let layoutVersion: UInt8 = 1
 

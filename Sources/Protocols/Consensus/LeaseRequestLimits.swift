@@ -1,20 +1,20 @@
 import MeshBase
 
-/// What members without a vote may cost a voter: writes to its disk, and the ballot rounds and fencing
-/// numbers, which never go back. To refuse a request is as safe as to lose it.
+/// Limits the resources that non-voters can consume on a voter: disk writes, and the monotonic
+/// ballot rounds and fencing numbers. Rejecting a request is as safe as losing it.
 struct LeaseRequestLimits: Sendable {
-    /// The disk is written in blocks of 4 KiB, and a record twice: all members together cause 48 KiB a
-    /// second after 8 MiB at once, and one member two thirds of that.
+    /// Records are written twice, in 4 KiB blocks. All members together may cause an 8 MiB burst
+    /// and then 48 KiB/s; one member may cause two thirds of that.
     static let sharedBurst = 1_024
     static let memberBurst = 682
     private static let sharedInterval = Duration.seconds(1) / 6
     private static let memberInterval = Duration.seconds(1) / 4
 
     private var shared = RateLimit()
-    /// Only buckets that are not empty, of which the shared one allows no more than its burst.
+    /// Holds only non-empty buckets, so the shared burst bounds its size.
     private var members: [NodeID: RateLimit] = [:]
     var rounds = CounterWindow()
-    /// Counted from the first number of the generation.
+    /// Relative to the generation's first number.
     var numbers = CounterWindow()
 
     func allowsWrite(for member: NodeID, at now: BootInstant) -> Bool {
@@ -23,7 +23,8 @@ struct LeaseRequestLimits: Sendable {
                 .allows(at: now, interval: Self.memberInterval, burst: Self.memberBurst)
     }
 
-    /// Counts a record of `bytes` that was written for `member`; a refused leap counts as an empty one.
+    /// Charges `member` for writing a record of `bytes`. A rejected counter jump is charged as an
+    /// empty record.
     mutating func charge(_ member: NodeID, bytes: Int, at now: BootInstant) {
         // The file's own header has less than 64 bytes.
         let blocks = (bytes + 64) / 4_096 + 1
@@ -44,8 +45,8 @@ struct LeaseRequestLimits: Sendable {
     }
 }
 
-/// The values that a counter of 31 bits may take: any in its lower half, which honest use never
-/// leaves, and small steps above. So no message uses the counter up.
+/// The allowed values of a 31-bit counter: any in the lower half, which normal use never exceeds,
+/// and only small steps above that. No single message can exhaust the counter.
 struct CounterWindow: Sendable {
     private static let step: UInt64 = 16
 
@@ -53,10 +54,10 @@ struct CounterWindow: Sendable {
 
     func contains(_ value: UInt64) -> Bool { value <= end }
 
-    /// Makes room above a value that is in use.
+    /// Extends the window past a value that is in use.
     mutating func include(_ value: UInt64) { end = max(end, value + Self.step) }
 
-    /// Moves one step at most towards a value that was asked for: a voter that is behind catches up
-    /// while the request is repeated.
+    /// Moves at most one step toward a requested value, so a lagging voter catches up as the
+    /// request is retransmitted.
     mutating func approach(_ value: UInt64) { include(min(value, end)) }
 }

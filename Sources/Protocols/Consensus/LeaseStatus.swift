@@ -1,31 +1,31 @@
 import MeshBase
 
-/// How a session stands.
+/// The status of a lease session.
 package struct LeaseStatus: Hashable, Sendable {
     package enum Phase: String, Hashable, Sendable {
         /// Nothing can be decided now: see ``LeaseStatus/cause``.
         case unavailable
-        /// Another one holds the lease, or it is being decided.
+        /// Another session holds the lease, or a decision is in progress.
         case waiting
         case held
     }
 
-    /// What the session waits for, or why it does not.
+    /// The reason for the current phase.
     package enum Cause: Hashable, Sendable {
         case held
-        /// It had the lease, and is over.
+        /// The session held the lease and lost it.
         case lost
-        /// Nobody wants it any more.
+        /// The client released the lease.
         case released
-        /// Nobody decides about leases before a cluster is ready.
+        /// Leases are unavailable until the cluster is ready.
         case noCluster
-        /// So many pieces of work on this node want leases already.
+        /// This node has reached its session limit.
         case tooManySessions(Int)
         case holder(NodeID)
-        /// Fewer voters answer than must agree.
+        /// Fewer than a quorum of voters are responding.
         case fewVoters
-        /// A voter keeps new holders out: it started lately, or an earlier hold has not passed. That
-        /// is over at this moment at the latest.
+        /// A voter is rejecting new holders because it restarted recently or an earlier hold has
+        /// not expired. `until` is an upper bound.
         case barred(until: BootInstant)
         case deciding
     }
@@ -33,15 +33,15 @@ package struct LeaseStatus: Hashable, Sendable {
     package var phase: Phase
     package var number: UInt64
     package var cause: Cause
-    /// Who has it, this node included.
+    /// The current holder, which may be this node.
     package var holder: NodeID?
-    /// While held: the work under this number must have ended by then.
+    /// While held: the work under this number must stop by then.
     package var deadline: BootInstant?
-    /// Who decides; empty before there is a cluster.
+    /// Empty until the cluster is ready.
     package var voters: [NodeID] = []
-    /// How many of them answered lately; `nil` while nobody was asked.
+    /// The number of voters that responded recently; `nil` before the first query.
     package var answering: Int?
-    /// How many must agree.
+    /// The number of voters that must agree.
     package var quorum = 0
 
     package init(
@@ -56,12 +56,12 @@ package struct LeaseStatus: Hashable, Sendable {
     }
 }
 
-// MARK: - Words
+// MARK: - Text
 
 extension LeaseStatus {
-    /// The cause for a person.
+    /// A human-readable description of the cause.
     ///
-    /// - Parameter name: what people call a machine.
+    /// - Parameter name: returns a node's display name.
     package func text(at now: BootInstant, name: (NodeID) -> String) -> String {
         let deciders = voters.map(name).joined(separator: ", ")
         switch cause {

@@ -1,11 +1,11 @@
 import MeshBase
 
-/// What a lease board is told at start.
+/// The startup configuration of a ``LeaseBoard``.
 package struct LeaseConfiguration: Sendable {
     /// 16 bytes.
     package var meshID: [UInt8]
     package var node: NodeID
-    /// The store had a record and cannot read it, or forgets at a power cut: never vote.
+    /// False if the store has an unreadable record or does not survive a power cut.
     package var mayVote: Bool
     package var timing: LeaseTiming
     package var rules: LeaseRules
@@ -23,42 +23,44 @@ package struct LeaseConfiguration: Sendable {
 }
 
 package struct LeaseTiming: Hashable, Sendable {
-    /// L: how long a holder may go on after asking for holds. Voters keep others out for 2L, so
-    /// clocks may drift by a half.
+    /// L: how long a holder may continue after requesting holds. Voters reject other holders for
+    /// 2L, which tolerates 50% clock drift.
     package var hold: Duration = .seconds(10)
-    /// Between two requests for holds: three may get lost.
+    /// The hold renewal interval, which tolerates three lost requests.
     package var renewal: Duration = .milliseconds(2_500)
     package var resend: Duration = .milliseconds(500)
-    /// A round that takes longer begins anew.
+    /// The timeout after which a round restarts.
     package var attempt: Duration = .seconds(3)
-    /// Between two looks at a lease that somebody else holds.
+    /// The polling interval for a lease that another session holds.
     package var look: Duration = .seconds(1)
-    /// A voter that is away for longer is replaced.
+    /// A voter that is absent for longer is replaced.
     package var absence: Duration = .seconds(300)
-    /// Between two questions to a server about voters that this node may not have heard of.
+    /// The interval between queries to a server for voter changes.
     package var inquiry: Duration = .seconds(30)
 
     package init() {}
 }
 
-/// The rules whose absence the simulation must notice. Production code uses the defaults.
+/// Switches that disable individual safety rules, to check that the simulator detects each
+/// omission. Production code uses the defaults.
 package struct LeaseRules: Hashable, Sendable {
-    /// A voter keeps later holders out while its hold lasts.
+    /// A voter rejects later holders while its hold lasts.
     package var honoursHolds = true
-    /// A voter that started anew assumes that it granted a hold just before.
+    /// A restarted voter assumes that it granted a hold just before the restart.
     package var waitsAfterStart = true
-    /// A voter agrees to new voters only when all it knows is written under the present ones.
+    /// A voter accepts a voter change only after all its leases are written under the current
+    /// voters.
     package var settlesFirst = true
-    /// A proposer goes on with the newest value that it hears of.
+    /// A proposer adopts the most recently accepted value.
     package var adoptsNewest = true
     package var persistsVotes = true
-    /// A node asks servers for voters that it may not have heard of.
+    /// A node queries servers for voter changes that it may have missed.
     package var asksForVoters = true
 
     package init() {}
 }
 
-/// Who holds a lease: one session of one node.
+/// A lease holder: one session of one node.
 package struct LeaseHolder: Hashable, Sendable {
     package let node: NodeID
     package let session: UInt64
@@ -69,13 +71,13 @@ package struct LeaseHolder: Hashable, Sendable {
     }
 }
 
-/// What the register of one name says.
+/// The value of one lease's register.
 package struct LeaseState: Hashable, Sendable {
-    /// The fencing number: it grows with every new holder and never goes back.
+    /// The fencing number, which increases with every new holder.
     package var number: UInt64
     package var holder: LeaseHolder?
 
-    /// The greatest number that is read, and so the greatest that is given.
+    /// The largest number that the decoder accepts, and so the largest that is issued.
     package static let numberLimit: UInt64 = (1 << 62) - 1
 
     package init(number: UInt64, holder: LeaseHolder?) {
@@ -105,13 +107,13 @@ package struct LeaseState: Hashable, Sendable {
     }
 }
 
-/// Everything that a lease board can want, to be carried out in order.
+/// A side effect that a ``LeaseBoard`` requests. The caller executes actions in order.
 package enum LeaseAction: Hashable, Sendable {
     /// The whole ``LeaseRecord``; durable before any later action of the same list.
     case persist([UInt8])
     /// The whole chain of certified voters; durable before any later action of the same list.
     case persistVoters([UInt8])
-    /// At most 1,200 bytes; may get lost, repeated or overtaken.
+    /// At most 1,200 bytes. May be lost, duplicated or reordered.
     case send(to: NodeID, [UInt8])
     case votersChanged(epoch: UInt32, [NodeID])
     case dropped(LeaseDrop)
@@ -120,16 +122,16 @@ package enum LeaseAction: Hashable, Sendable {
 /// Why a message had no effect.
 package enum LeaseDrop: Hashable, Sendable {
     case malformed
-    /// No cluster is ready, or it is another generation's.
+    /// No cluster is ready, or the message is for another generation.
     case noCluster
-    /// About other voters than the present ones.
+    /// The message is for another voter epoch.
     case otherEpoch
     case notAVoter
     case stale
     case forbidden
     case badVote
-    /// Members without a vote have caused as many writes as they may for now.
+    /// Non-voters have reached their write rate limit.
     case rateLimited
-    /// A round or a number that would leave too few for others.
+    /// The round or fencing number jumps so far that it could exhaust the counter.
     case farAhead
 }

@@ -1,13 +1,13 @@
 import MeshBase
 
-/// The nodes whose majority decides about leases, and the proof that they are the ones.
+/// A set of lease voters with its certificate.
 ///
-/// The first voters of a generation are its founder alone, which the ready certificate names. Each
-/// later set differs by one node from the one before and carries the signatures of a majority of
-/// that one; so whoever knows the founder can check the whole chain.
+/// A generation's first set is the founder in the ready certificate. Each later set differs from
+/// the previous one by one node and is signed by a majority of it, so any node that knows the
+/// founder can verify the whole chain.
 ///
 ///     size      field
-///     4         epoch, from 2 on
+///     4         epoch, starting at 2
 ///     1 + 32 n  members, ascending, at most 7
 ///     36        ballot
 ///     1         count of votes
@@ -18,9 +18,10 @@ package struct CertifiedVoters: Hashable, Sendable {
     let ballot: Ballot
     let votes: [Vote]
 
-    /// Seven voters survive three losses; more make every decision slower.
+    /// Seven voters tolerate three failures; more would slow every decision.
     static let memberLimit = 7
-    /// One change takes at least 2L, and a voter is replaced after minutes of absence: years.
+    /// Enough for years: a change takes at least 2L, and a voter is replaced only after minutes of
+    /// absence.
     static let chainLimit = 1_024
 
     static func signedBytes(
@@ -37,7 +38,7 @@ package struct CertifiedVoters: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Whether `members` is `former` with one node more or one less.
+    /// Whether `members` differs from `former` by exactly one node.
     static func isOneStep(from former: [NodeID], to members: [NodeID]) -> Bool {
         (1...memberLimit).contains(members.count) && members == Set(members).sorted()
             && Set(former).symmetricDifference(members).count == 1
@@ -96,12 +97,12 @@ package struct CertifiedVoters: Hashable, Sendable {
     }
 }
 
-/// All voters that ever were, from the founder on.
+/// The history of voter sets, starting with the founder.
 struct VoterChain: Hashable, Sendable {
     let generation: UInt32
     let founder: NodeID
     private(set) var links: [CertifiedVoters] = []
-    /// What a later release wrote, for the day when it returns.
+    /// Data from a later release, preserved for a later upgrade.
     private var unknownFields: [UInt8] = []
     static let layoutVersion: UInt8 = 1
 
@@ -115,7 +116,7 @@ struct VoterChain: Hashable, Sendable {
     var quorum: Int { members.count / 2 + 1 }
     var isFull: Bool { links.count >= CertifiedVoters.chainLimit }
 
-    /// Appends a link that was checked.
+    /// Appends a verified link.
     mutating func append(_ link: CertifiedVoters) {
         precondition(link.epoch == epoch + 1, "voters follow each other")
         links.append(link)

@@ -1,7 +1,7 @@
 import MeshBase
 
-/// One attempt to write a register (Lamport, "Paxos Made Simple", section 2.2): ask for promises,
-/// go on with the newest value that they report, ask for acceptance.
+/// One attempt to write a register (Lamport, "Paxos Made Simple", section 2.2): collect promises,
+/// adopt the accepted value with the highest ballot, then request acceptance.
 package struct Proposer: Hashable, Sendable {
     package enum Stage: Hashable, Sendable {
         case preparing
@@ -10,24 +10,24 @@ package struct Proposer: Hashable, Sendable {
 
     package let generation: UInt32
     package let ballot: Ballot
-    /// What is proposed if the register is still free.
+    /// The value to propose if the register is still empty.
     package let wanted: RegisterValue
     package private(set) var stage = Stage.preparing
-    /// What is proposed now: ``wanted``, or what an earlier attempt left behind.
+    /// The value being proposed: ``wanted``, or one adopted from an earlier ballot.
     package private(set) var value: RegisterValue
     private var newest: AcceptedValue?
-    /// Voters accepted two values under the newest ballot: its proposer ran twice, or its disk went
-    /// back to before it used the ballot. One of the values may be chosen, and nobody can tell
-    /// which, so this attempt proposes neither.
+    /// Whether voters accepted two values under the highest ballot, because its proposer was cloned
+    /// or its disk was rolled back. Either value may have been chosen, so this attempt proposes
+    /// neither.
     package private(set) var isContradicted = false
     private var promises: Set<NodeID> = []
     private var votes: [NodeID: [UInt8]] = [:]
-    /// All voters that anybody who promised has heard of, by ``NodeID/shortKey``.
+    /// The union of the voters listed in the promises, by ``NodeID/shortKey``.
     private var known: Set<UInt64>
-    /// How many have to accept; settled when enough have promised.
+    /// The number of acceptances required. Fixed once enough voters have promised.
     private var quorum = Int.max
 
-    /// - Parameter voters: all that the proposing node has heard of.
+    /// - Parameter voters: the voters that the proposing node knows.
     package init(
         generation: UInt32, ballot: Ballot, wanted: RegisterValue, voters: some Sequence<NodeID>
     ) {
@@ -40,7 +40,7 @@ package struct Proposer: Hashable, Sendable {
 
     package var register: RegisterKind { wanted.register }
 
-    /// Whether `node` has answered the question of this stage.
+    /// Whether `node` has responded in the current stage.
     package func hasAnswer(of node: NodeID) -> Bool {
         switch stage {
         case .preparing: promises.contains(node)
@@ -51,17 +51,17 @@ package struct Proposer: Hashable, Sendable {
     /// Counts a promise.
     ///
     /// - Parameters:
-    ///   - known: the voters that the promising one has heard of.
-    ///   - quorum: how many have to agree where so many voters are known.
-    /// - Returns: whether it was the one that completes the quorum: now ask for acceptance. Never
-    ///   while the attempt ``isContradicted``.
+    ///   - known: the voters that the sender knows.
+    ///   - quorum: returns the quorum for a number of known voters.
+    /// - Returns: whether this promise completes the quorum, so that the accept stage begins.
+    ///   Always false while the attempt ``isContradicted``.
     package mutating func promised(
         by voter: NodeID, accepted: AcceptedValue?, known voters: [UInt64] = [],
         rules: FoundingRules, quorum count: (_ known: Int) -> Int
     ) -> Bool {
         guard stage == .preparing else { return false }
         promises.insert(voter)
-        // The former release names nobody, and may have come after this attempt began.
+        // The previous release sends no voter list, and may have joined after this attempt began.
         known.insert(voter.shortKey)
         known.formUnion(voters)
         if let accepted {

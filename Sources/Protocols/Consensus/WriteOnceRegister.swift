@@ -1,10 +1,10 @@
 import MeshBase
 
-/// The memory of one voter about one register (Lamport, "Paxos Made Simple", section 2.2).
+/// One voter's state for one register (Lamport, "Paxos Made Simple", section 2.2).
 ///
-/// Whoever owns it makes a change durable before anybody hears of it.
+/// The caller must persist every change before it responds.
 package struct Acceptor: Hashable, Sendable {
-    /// No ballot below this one is accepted any more.
+    /// Ballots below this one are rejected.
     package private(set) var promised: Ballot?
     /// The newest value that was accepted.
     package private(set) var accepted: AcceptedValue?
@@ -12,17 +12,17 @@ package struct Acceptor: Hashable, Sendable {
     package init() {}
 
     package enum Answer: Hashable, Sendable {
-        /// The state changed: make it durable, then say so.
+        /// The state changed: persist it, then respond.
         case yes
-        /// Said before; say it again.
+        /// A duplicate request: repeat the response.
         case again
-        /// A higher ballot has the promise.
+        /// A higher ballot was promised.
         case promisedHigher(Ballot)
         /// The same ballot came with two values: its proposer is broken or a clone.
         case contradiction
     }
 
-    /// Asks for the promise to ignore ballots below `ballot`.
+    /// Handles a request to reject ballots below `ballot`.
     package mutating func prepare(_ ballot: Ballot) -> Answer {
         if let promised {
             if promised == ballot { return .again }
@@ -32,7 +32,7 @@ package struct Acceptor: Hashable, Sendable {
         return .yes
     }
 
-    /// Asks to accept `value` under `ballot`.
+    /// Handles a request to accept `value` under `ballot`.
     package mutating func accept(
         _ ballot: Ballot, _ value: RegisterValue, rules: FoundingRules
     ) -> Answer {
@@ -67,8 +67,8 @@ package struct Acceptor: Hashable, Sendable {
     }
 }
 
-/// A register that is written at most once in the whole mesh: this voter's share of it and, when
-/// known, the proof of what was written.
+/// A register that is written at most once in the mesh: this voter's acceptor state and, once
+/// known, the certificate of the decided value.
 package struct WriteOnceRegister: Hashable, Sendable {
     package var acceptor = Acceptor()
     package var certificate: DecisionCertificate?
