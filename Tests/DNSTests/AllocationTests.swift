@@ -4,14 +4,17 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// What a query costs in heap memory: the name server's thread has nothing else to wait for.
-@Suite struct AllocationTests {
-    /// From the cache three, the question's name and the response among them; six from the zone,
-    /// whose records are put together. Without the optimiser there are many more.
-    @Test(arguments: [
-        ("www.example.com", optimised: 3, plain: 32),
-        ("node-1.mesh.internal", optimised: 6, plain: 52),
-    ])
+/// Counts heap allocations per query, which dominate the cost on the DNS server's thread.
+@Suite("Resolver allocations")
+struct AllocationTests {
+    /// A cache hit takes three allocations, including the query name and the response. A zone
+    /// answer takes six, because its records are assembled. Debug builds take many more.
+    @Test(
+        "A cache hit or zone answer stays within its allocation budget",
+        arguments: [
+            ("www.example.com", optimised: 3, plain: 32),
+            ("node-1.mesh.internal", optimised: 6, plain: 52),
+        ])
     func aHitTakesFewAllocations(_ name: String, optimised: Int, plain: Int) throws {
         #if DEBUG
             let bound = plain

@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct NameTests {
-    @Test func textAndWireAgree() throws {
+@Suite("DNS names")
+struct NameTests {
+    @Test("A name converts between text and wire format, including escapes")
+    func textAndWireAgree() throws {
         let name = try #require(DNSName("Node-1.mesh.internal."))
         #expect(
             name.wire == [6] + Array("Node-1".utf8) + [4] + Array("mesh".utf8) + [8]
@@ -18,19 +20,23 @@ import Testing
         #expect(DNSName(#"a\.b\000.c"#)?.description == #"a\.b\000.c"#)
     }
 
-    @Test func comparisonIgnoresCaseOfLettersOnly() {
+    @Test("Name comparison ignores case for ASCII letters only")
+    func comparisonIgnoresCaseOfLettersOnly() {
         #expect(DNSName("A.Example") == DNSName("a.eXAMPLE"))
         #expect(DNSName("A.Example")?.hashValue == DNSName("a.eXAMPLE")?.hashValue)
         #expect(DNSName("a[") != DNSName("a{"))
         #expect(DNSName("ab.c") != DNSName("a.bc"))
     }
 
-    @Test(arguments: ["a..b", ".a", "..", #"a\"#, #"a\25"#, #"a\256"#])
+    @Test(
+        "A name with an empty label or an invalid escape is rejected",
+        arguments: ["a..b", ".a", "..", #"a\"#, #"a\25"#, #"a\256"#])
     func malformedTextIsRefused(_ text: String) {
         #expect(DNSName(text) == nil)
     }
 
-    @Test func lengthsAreBounded() {
+    @Test("Labels are limited to 63 bytes and names to 255")
+    func lengthsAreBounded() {
         let label = String(repeating: "x", count: 63)
         #expect(DNSName(label) != nil)
         #expect(DNSName(label + "x") == nil)
@@ -40,7 +46,8 @@ import Testing
         #expect(DNSName(long.joined(separator: "."))?.prepending([1]) == nil)
     }
 
-    @Test func ancestryStopsAtLabels() throws {
+    @Test("Subdomain matching respects label boundaries")
+    func ancestryStopsAtLabels() throws {
         let zone = try #require(DNSName("mesh.internal"))
         #expect(zone.isWithin(zone))
         #expect(try #require(DNSName("a.b.MESH.internal")).isWithin(zone))
@@ -50,17 +57,20 @@ import Testing
     }
 }
 
-@Suite struct MessageTests {
-    @Test func everyRecordTypeSurvivesTheWire() throws {
+@Suite("DNS message encoding")
+struct MessageTests {
+    @Test("Every record type round-trips through the wire format")
+    func everyRecordTypeSurvivesTheWire() throws {
         let message = try sampleMessage()
         let bytes = message.encoded()
         #expect(try DNSMessage(decoding: bytes) == message)
-        // Compression leaves one spelling of the zone for all names but the SRV target.
+        // After compression, the zone name appears only in the question and the SRV target.
         let occurrences = bytes.indices.filter { bytes[$0...].starts(with: Array("mesh".utf8)) }
         #expect(occurrences.count == 2)
     }
 
-    @Test func namesInNewerTypesComeOutExpanded() throws {
+    @Test("Compressed names in opaque RDATA are expanded when decoded")
+    func namesInNewerTypesComeOutExpanded() throws {
         let name = try #require(DNSName("mesh.internal"))
         let other = try #require(DNSName("a.mesh.internal")).wire
         let cases: [(RecordType, head: [UInt8], tail: [UInt8])] = [
@@ -76,7 +86,7 @@ import Testing
             let bytes = message.encoded()
             #expect(bytes.suffix(data.count) == data[...], "\(type): no pointer in the data")
             #expect(try DNSMessage(decoding: bytes) == message)
-            // The same name behind a pointer to the question.
+            // The same name, compressed with a pointer to the question.
             let short = head + [1, 97, 0xC0, 12] + tail
             var packed = Array(bytes.dropLast(data.count + 2))
             packed += [0, UInt8(short.count)] + short
@@ -89,9 +99,11 @@ import Testing
         }
     }
 
-    @Test(arguments: [
-        (RecordType.ds, 3), (.dnskey, 3), (.nsec3, 5), (.tlsa, 2), (.caa, 1), (.rrsig, 17),
-    ])
+    @Test(
+        "RDATA that is too short for its type is rejected",
+        arguments: [
+            (RecordType.ds, 3), (.dnskey, 3), (.nsec3, 5), (.tlsa, 2), (.caa, 1), (.rrsig, 17),
+        ])
     func dataShorterThanItsTypeIsRefused(_ type: RecordType, _ count: Int) {
         var message = DNSMessage(flags: .response)
         let data = [UInt8](repeating: 1, count: count)
@@ -99,20 +111,23 @@ import Testing
         #expect(throws: DecodingFailure.self) { try DNSMessage(decoding: message.encoded()) }
     }
 
-    @Test func repeatedLabelsInsideANameAreNoTargets() throws {
+    @Test("A name with repeated labels is not compressed against itself")
+    func repeatedLabelsInsideANameAreNoTargets() throws {
         var message = DNSMessage()
         message.questions = [DNSQuestion(try #require(DNSName("9.9.9.1.9.arpa")), .ptr)]
         #expect(try DNSMessage(decoding: message.encoded()) == message)
     }
 
-    @Test func emptyTextRecordHoldsOneEmptyString() throws {
+    @Test("An empty TXT record decodes as one empty string")
+    func emptyTextRecordHoldsOneEmptyString() throws {
         var message = DNSMessage()
         message.answers = [ResourceRecord(.root, .txt([]), ttl: 1)]
         let decoded = try DNSMessage(decoding: message.encoded())
         #expect(decoded.answers.first?.data == .txt([[]]))
     }
 
-    @Test func everyTruncationIsRefused() throws {
+    @Test("A truncated message or one with trailing bytes is rejected")
+    func everyTruncationIsRefused() throws {
         let bytes = try sampleMessage().encoded()
         for count in 0..<bytes.count {
             #expect(throws: DecodingFailure.self, "cut at \(count)") {
@@ -124,18 +139,21 @@ import Testing
         }
     }
 
-    @Test(arguments: [
-        // A pointer to itself, forward, into the header, two that chase each other, reserved kinds.
-        "c00c", "c010", "c000", "c00e c00c", "01 61 c00c", "40 00", "80 00",
-    ])
+    @Test(
+        "Invalid compression pointers and label types are rejected",
+        arguments: [
+            // Pointers to itself, forward, into the header and in a loop; reserved label types.
+            "c00c", "c010", "c000", "c00e c00c", "01 61 c00c", "40 00", "80 00",
+        ])
     func pointersMustGoBack(_ name: String) throws {
         let wire = try #require([UInt8](hex: name.filter { $0 != " " }))
         let bytes = try header(questions: 1) + wire + [0, 1, 0, 1]
         #expect(throws: DecodingFailure.self) { try DNSMessage(decoding: bytes) }
     }
 
-    @Test func aLadderOfPointersIsBoundedByTheNameLength() throws {
-        // Each rung adds a label and points to the rung before it: 200 of them exceed 255 bytes.
+    @Test("A pointer chain that expands to more than 255 bytes is rejected")
+    func aLadderOfPointersIsBoundedByTheNameLength() throws {
+        // Each name adds a label and points to the previous name. 200 of them exceed 255 bytes.
         var bytes = try header(questions: 200)
         var previous: Int?
         for _ in 0..<200 {
@@ -154,7 +172,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [127, 128])
+    @Test("A name can follow at most 127 compression pointers", arguments: [127, 128])
     func aNameFollowsNoMorePointersThanItCanHaveLabels(_ count: Int) throws {
         // Each name is a pointer to the one before.
         var bytes = try header(questions: UInt16(count) + 1) + [0, 0, 1, 0, 1]
@@ -167,7 +185,8 @@ import Testing
         #expect(((try? DNSMessage(decoding: bytes)) != nil) == (count == 127))
     }
 
-    @Test func twoOptionsRecordsAreRefused() throws {
+    @Test("A message with two OPT records is rejected")
+    func twoOptionsRecordsAreRefused() throws {
         var message = DNSMessage()
         message.edns = EDNS()
         var bytes = message.encoded()
@@ -176,7 +195,8 @@ import Testing
         #expect(throws: DecodingFailure.field("OPT record")) { try DNSMessage(decoding: bytes) }
     }
 
-    @Test func optionsRecordCarriesItsFields() throws {
+    @Test("EDNS fields and the extended response code round-trip")
+    func optionsRecordCarriesItsFields() throws {
         var message = DNSMessage(flags: DNSFlags.response.with(.badVersion))
         message.edns = EDNS(payloadSize: 4096, extendedCode: 1, version: 3, dnssecOK: true)
         let decoded = try DNSMessage(decoding: message.encoded())
@@ -184,7 +204,8 @@ import Testing
         #expect(decoded.code == .badVersion)
     }
 
-    @Test func mutatedMessagesNeverTrap() throws {
+    @Test("Decoding mutated messages never traps")
+    func mutatedMessagesNeverTrap() throws {
         var random = SeededGenerator(seed: 7)
         let valid = try sampleMessage().encoded()
         var accepted = 0
@@ -201,7 +222,8 @@ import Testing
         #expect(accepted > 50, "the mutations must reach deep into the decoder")
     }
 
-    @Test func randomBytesOfEveryLengthNeverTrap() {
+    @Test("Decoding random bytes of any length never traps")
+    func randomBytesOfEveryLengthNeverTrap() {
         var random = SeededGenerator(seed: 9)
         for length in 0..<600 {
             var bytes = random.bytes(length)

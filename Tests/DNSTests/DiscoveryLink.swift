@@ -12,9 +12,9 @@ struct DiscoveryLink {
     var found: [[LocalService]] = []
     var lost: [[DNSName]] = []
     var drops: [DNSDropReason] = []
-    /// Everything sent, for looking at the wire.
+    /// Every message sent, for inspection.
     var wire: [Sent] = []
-    /// Multicast datagrams from one node to another are lost when this says so.
+    /// Returns whether multicast from one node to another is dropped.
     var isCut: (Int, Int) -> Bool = { _, _ in false }
 
     struct Flight {

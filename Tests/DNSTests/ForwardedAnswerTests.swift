@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct ForwardedAnswerTests {
-    @Test func privateAddressesOfPublicNamesAreTakenOut() throws {
+@Suite("Forwarded answers")
+struct ForwardedAnswerTests {
+    @Test("Private addresses are removed from answers for public names")
+    func privateAddressesOfPublicNamesAreTakenOut() throws {
         for text in [
             "10.0.0.1", "172.31.0.1", "192.168.1.1", "127.0.0.1", "169.254.1.1", "0.0.0.0",
             "100.64.0.1", "::1", "fd00::1", "fe80::1", "::ffff:192.168.0.1", "64:ff9b::a00:1",
@@ -25,13 +27,15 @@ import Testing
         }
     }
 
-    @Test func publicAddressesStay() throws {
+    @Test("The rebinding filter allows public addresses")
+    func publicAddressesStay() throws {
         for text in ["172.32.0.1", "100.128.0.1", "2001:db8::1", "11.0.0.1", "64:ff9b::808:808"] {
             #expect(!isLocalOnly(try #require(IPAddress(text))), "\(text)")
         }
     }
 
-    @Test func addressHintsAreFilteredToo() throws {
+    @Test("HTTPS records with private address hints are removed")
+    func addressHintsAreFilteredToo() throws {
         var bench = try ResolverBench()
         try bench.query("evil.example", .https)
         let query = try bench.takeUpstreamQuery()
@@ -47,7 +51,8 @@ import Testing
         #expect(try bench.takeReply().answers == [reply.answers[0]])
     }
 
-    @Test func exemptSuffixesMayHavePrivateAddresses() throws {
+    @Test("Names under a local suffix can resolve to private addresses")
+    func exemptSuffixesMayHavePrivateAddresses() throws {
         var bench = try ResolverBench()
         bench.resolver = Resolver(
             table: try sampleTable(),
@@ -62,7 +67,8 @@ import Testing
         }
     }
 
-    @Test func aliasesOutOfTheZoneAreFollowed() throws {
+    @Test("A CNAME that points outside the zone is resolved upstream")
+    func aliasesOutOfTheZoneAreFollowed() throws {
         let zone = try #require(DNSName("m.internal"))
         let alias = try #require(DNSName("web.m.internal"))
         let inner = try #require(DNSName("www.m.internal"))
@@ -103,7 +109,8 @@ import Testing
         #expect(try alone.takeReply().answers.count == 2)
     }
 
-    @Test func anyGetsAsLittleAsPossible() throws {
+    @Test("An ANY query gets a minimal answer and is not forwarded")
+    func anyGetsAsLittleAsPossible() throws {
         var bench = try ResolverBench()
         try bench.query("example.com", .any)
         let foreign = try bench.takeReply()
@@ -118,7 +125,8 @@ import Testing
         #expect(bench.upstreamQueryCount == 0)
     }
 
-    @Test func validationIsPassedOnToThoseWhoAsk() throws {
+    @Test("The AD bit is returned only to clients that set it")
+    func validationIsPassedOnToThoseWhoAsk() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
@@ -131,7 +139,8 @@ import Testing
         #expect(try bench.takeReply().flags.contains(.authenticData))
     }
 
-    @Test func answersInUseAreFetchedBeforeTheyEnd() throws {
+    @Test("A cache hit in the last tenth of the TTL triggers one prefetch")
+    func answersInUseAreFetchedBeforeTheyEnd() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -153,7 +162,8 @@ import Testing
         #expect(bench.resolver.counters.prefetches == 1)
     }
 
-    @Test func staleAnswersComeSoonAndAreMarked() throws {
+    @Test("A stale answer is served after 1.8 s with an extended DNS error")
+    func staleAnswersComeSoonAndAreMarked() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -170,7 +180,7 @@ import Testing
         for _ in 0..<5 { bench.pass(.seconds(1)) }
         #expect(bench.resolver.deadline == nil)
         bench.actions = []
-        // For half a minute nobody is asked in vain.
+        // The refresh is not retried for 30 seconds.
         try bench.query("example.com")
         #expect(try bench.takeReply().answers.map(\.ttl) == [30])
         #expect(bench.upstreamQueryCount == 0)
@@ -181,7 +191,8 @@ import Testing
         #expect(try bench.takeReply().answers.map(\.ttl) == [60])
     }
 
-    @Test func failuresAreKeptForFiveSeconds() throws {
+    @Test("A resolution failure is cached for five seconds")
+    func failuresAreKeptForFiveSeconds() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         for _ in 0..<5 { bench.pass(.seconds(1)) }
@@ -189,7 +200,7 @@ import Testing
         bench.actions = []
         bench.pass(.seconds(3))
         try bench.query("example.com", edns: EDNS())
-        // Another key: DO and CD are the same, EDNS alone is not part of it.
+        // The cache key is the same: it includes DO and CD, but not the presence of EDNS.
         #expect(try bench.takeReply().code == .serverFailure)
         #expect(bench.upstreamQueryCount == 0)
         bench.pass(.seconds(2))
@@ -197,7 +208,8 @@ import Testing
         #expect(bench.upstreamQueryCount == 1)
     }
 
-    @Test func theLogSaysWhoAskedOnlyWhenWanted() throws {
+    @Test("Queries are logged only when query logging is enabled")
+    func theLogSaysWhoAskedOnlyWhenWanted() throws {
         var bench = try ResolverBench()
         try bench.query("node-1.mesh.internal")
         #expect(bench.actions.count == 1)

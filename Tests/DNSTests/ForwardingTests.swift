@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct ForwardingTests {
-    @Test func anAnswerComesBackUnderTheClientsIdentifierAndSpelling() throws {
+@Suite("Forwarding and caching")
+struct ForwardingTests {
+    @Test("A forwarded response has the client's query ID and name case")
+    func anAnswerComesBackUnderTheClientsIdentifierAndSpelling() throws {
         var bench = try ResolverBench()
         try bench.query(
             "ExAmple.com", id: 42, edns: EDNS(dnssecOK: true),
@@ -28,7 +30,8 @@ import Testing
         #expect(bench.resolver.deadline == nil)
     }
 
-    @Test func lifetimesCountDownAndEnd() throws {
+    @Test("Cached TTLs count down until the entry expires")
+    func lifetimesCountDownAndEnd() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -47,7 +50,8 @@ import Testing
         _ = try bench.takeUpstreamQuery()
     }
 
-    @Test func lifetimeZeroIsNotKept() throws {
+    @Test("An answer with a TTL of zero is not cached")
+    func lifetimeZeroIsNotKept() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -57,7 +61,8 @@ import Testing
         #expect(bench.upstreamQueryCount == 1)
     }
 
-    @Test func flagsThatChangeTheAnswerArePartOfTheKey() throws {
+    @Test("The DO and CD bits are part of the cache key")
+    func flagsThatChangeTheAnswerArePartOfTheKey() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -69,10 +74,12 @@ import Testing
         #expect(bench.upstreamQueryCount == 1)
     }
 
-    @Test(arguments: [
-        // SOA lifetime, SOA minimum -> kept for.
-        (UInt32(3600), UInt32(60), 60), (30, 3600, 30), (9000, 9000, 300),
-    ])
+    @Test(
+        "A negative answer is cached for its SOA's negative TTL, up to five minutes",
+        arguments: [
+            // SOA TTL, SOA minimum, expected cache time.
+            (UInt32(3600), UInt32(60), 60), (30, 3600, 30), (9000, 9000, 300),
+        ])
     func negativeAnswersAreKeptAsLongAsTheirZoneSays(
         _ ttl: UInt32, _ minimum: UInt32, _ kept: Int
     ) throws {
@@ -93,7 +100,8 @@ import Testing
         }
     }
 
-    @Test func negativeAnswersWithoutAuthorityAreNotKept() throws {
+    @Test("A negative answer without an SOA record is not cached")
+    func negativeAnswersWithoutAuthorityAreNotKept() throws {
         var bench = try ResolverBench()
         try bench.query("missing.example")
         let first = try bench.takeUpstreamQuery()
@@ -103,7 +111,8 @@ import Testing
         #expect(bench.upstreamQueryCount == 1)
     }
 
-    @Test func identicalQuestionsShareOneExchange() throws {
+    @Test("Identical concurrent queries share one upstream query")
+    func identicalQuestionsShareOneExchange() throws {
         var bench = try ResolverBench()
         for number in 1...5 {
             try bench.query(

@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct HostileDiscoveryTests {
-    @Test func rejectedDatagramsLeaveNoTrace() throws {
+@Suite("Multicast DNS with hostile input")
+struct HostileDiscoveryTests {
+    @Test("Rejected datagrams do not change the state")
+    func rejectedDatagramsLeaveNoTrace() throws {
         var link = DiscoveryLink()
         link.start()
         link.start()
@@ -27,8 +29,11 @@ import Testing
         #expect(link.fingerprint(0) == before)
     }
 
-    /// Where they show a copy of a member's mark, none is rejected.
-    @Test(arguments: [true, false]) func aFloodOfServicesIsBounded(areRejected: Bool) throws {
+    /// Services that replay a member's TXT record are not rejected.
+    @Test(
+        "A flood of services stays within the limit, and a member is still discovered",
+        arguments: [true, false]) func aFloodOfServicesIsBounded(areRejected: Bool) throws
+    {
         var link = DiscoveryLink()
         link.start()
         link.run(.seconds(5))
@@ -53,8 +58,9 @@ import Testing
         #expect(link.found[0].last?.port == 4001)
     }
 
-    /// Names without a machine behind them, each good for decades.
-    @Test func servicesThatNeverShowThemselvesMakeRoomForMembers() throws {
+    /// Floods the table with bare PTR records whose TTL is decades.
+    @Test("Unresolved services are evicted to make room for members")
+    func servicesThatNeverShowThemselvesMakeRoomForMembers() throws {
         var link = DiscoveryLink()
         link.start()
         link.run(.seconds(5))
@@ -73,7 +79,8 @@ import Testing
         #expect(link.lost[0].isEmpty)
     }
 
-    @Test func mutatedMessagesNeverTrap() {
+    @Test("Receiving mutated messages never traps")
+    func mutatedMessagesNeverTrap() {
         var link = DiscoveryLink()
         link.start()
         link.start()

@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct DiscoveryTests {
-    @Test func aNewNodeFindsAnOldOneWithin300Milliseconds() throws {
+@Suite("Multicast DNS discovery")
+struct DiscoveryTests {
+    @Test("A new node discovers an existing node within 300 ms")
+    func aNewNodeFindsAnOldOneWithin300Milliseconds() throws {
         var link = DiscoveryLink()
         link.start()
         link.run(.seconds(10))
@@ -21,12 +23,13 @@ import Testing
                 SocketAddress(ip: DiscoveryLink.linkLocal(0), port: 4000, scope: 2),
             ])
         #expect(link.now - started == .milliseconds(300))
-        // The old one hears of the new one by its probes, before it is announced.
+        // The existing node discovers the new one from its probes, before the announcement.
         link.run(.milliseconds(300))
         #expect(link.found[0].first?.port == 4001)
     }
 
-    @Test func nodesThatStartTogetherFindEachOther() {
+    @Test("Nodes that start at about the same time discover each other")
+    func nodesThatStartTogetherFindEachOther() {
         for gap in [0, 10, 150, 400, 700, 900, 1500] {
             var link = DiscoveryLink()
             link.start()
@@ -40,7 +43,8 @@ import Testing
         }
     }
 
-    @Test func nobodyFindsItself() {
+    @Test("A node does not discover itself")
+    func nobodyFindsItself() {
         var link = DiscoveryLink()
         link.start()
         link.run(.seconds(200))
@@ -48,7 +52,8 @@ import Testing
         #expect(link.drops.isEmpty)
     }
 
-    @Test func servicesStayFoundWhileTheyLive() {
+    @Test("Live services are refreshed before they expire, with little traffic")
+    func servicesStayFoundWhileTheyLive() {
         var link = DiscoveryLink()
         for _ in 0..<4 { link.start() }
         link.run(.seconds(20_000))
@@ -56,12 +61,13 @@ import Testing
             #expect(link.found[node].count == 3)
             #expect(link.lost[node].isEmpty)
         }
-        // Four nodes refresh each other's 120 s records: no storm.
+        // Four nodes refreshing each other's 120 s records must not cause a storm.
         let perSecond = Double(link.wire.count) / 20_000
         #expect(perSecond < 1, "\(perSecond) datagrams a second")
     }
 
-    @Test func aGoodbyeIsHeardAfterASecond() {
+    @Test("A service is lost one second after its goodbye")
+    func aGoodbyeIsHeardAfterASecond() {
         var link = DiscoveryLink()
         link.start()
         link.start()
@@ -74,7 +80,8 @@ import Testing
         #expect(link.lost[1] == [instance])
     }
 
-    @Test func aSilentServiceIsLostWhenItsRecordsExpire() {
+    @Test("An unreachable service is lost when its records expire")
+    func aSilentServiceIsLostWhenItsRecordsExpire() {
         var link = DiscoveryLink()
         link.start()
         link.start()
@@ -89,7 +96,8 @@ import Testing
         #expect(link.found[1].count == 2, "found again after the link healed")
     }
 
-    @Test func changedAddressesAreReported() {
+    @Test("A service's new addresses replace its old ones")
+    func changedAddressesAreReported() {
         var link = DiscoveryLink()
         link.start()
         link.start()
@@ -103,7 +111,8 @@ import Testing
         #expect(!addresses.contains(SocketAddress(ip: DiscoveryLink.address(0), port: 4000)))
     }
 
-    @Test func linksOfContainersComeAndGoWithoutNoise() {
+    @Test("Adding a link does not interrupt responses, and removing it sends nothing")
+    func linksOfContainersComeAndGoWithoutNoise() {
         var link = DiscoveryLink()
         link.start()
         link.run(.seconds(10))
@@ -111,7 +120,7 @@ import Testing
             index: 9, addresses: [.v6(0xFE80_0000_0000_0000, 99)], prefixes: [])
         link.wire = []
         link.setInterfaces([DiscoveryLink.interface(0), container], of: 0)
-        // A new link is probed; meanwhile the old one is served.
+        // The existing link is still served while the new one is probed.
         let question = link.question(DiscoveryLink.serviceType, .ptr)
         link.receive(question.encoded(), from: link.outsider, at: 0)
         link.run(.milliseconds(150))
@@ -124,7 +133,8 @@ import Testing
         #expect(link.wire.isEmpty)
     }
 
-    @Test func aRejectedServiceStaysSilent() {
+    @Test("A rejected service is not reported again")
+    func aRejectedServiceStaysSilent() {
         var link = DiscoveryLink()
         link.start()
         link.start()

@@ -1,9 +1,11 @@
 import DNS
 import Testing
 
-/// DNS over TCP: messages behind their lengths, in whatever pieces they arrive.
-@Suite struct MessageStreamTests {
-    @Test func messagesArriveInAnyPieces() {
+/// Tests the length-prefixed framing of DNS over TCP.
+@Suite("DNS over TCP framing")
+struct MessageStreamTests {
+    @Test("Messages are reassembled from reads of any size")
+    func messagesArriveInAnyPieces() {
         let messages: [[UInt8]] = [[1, 2, 3], [], [4], Array(repeating: 5, count: 300)]
         let wire = messages.flatMap { [UInt8($0.count >> 8), UInt8($0.count & 255)] + $0 }
         for size in 1...wire.count {
@@ -18,8 +20,9 @@ import Testing
         }
     }
 
-    /// If each message moved those behind it, this would not end.
-    @Test func manySmallMessagesInOnePieceAreRead() {
+    /// This would not finish if the buffer were compacted after each message.
+    @Test("Two million messages in one read are parsed in linear time")
+    func manySmallMessagesInOnePieceAreRead() {
         var stream = MessageStream()
         stream.fill { $0 = Array(repeating: 0, count: 4_000_000) }
         var count = 0

@@ -3,7 +3,8 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct ResponderTests {
+@Suite("Multicast DNS responder")
+struct ResponderTests {
     private var link = DiscoveryLink()
 
     init() {
@@ -22,7 +23,8 @@ import Testing
         return link.wire.filter(\.message.isResponse)
     }
 
-    @Test mutating func aPointerQuestionGetsEverything() throws {
+    @Test("A PTR query gets the SRV, TXT and address records as additional records")
+    mutating func aPointerQuestionGetsEverything() throws {
         let answers = ask(link.question(DiscoveryLink.serviceType, .ptr))
         #expect(answers.count == 1)
         let answer = try #require(answers.first)
@@ -37,13 +39,15 @@ import Testing
         #expect(answer.message.answers.map(\.ttl) == [4500])
     }
 
-    @Test mutating func serviceTypesAreListed() throws {
+    @Test("Service type enumeration lists the service type")
+    mutating func serviceTypesAreListed() throws {
         let name = try #require(DNSName("_services._dns-sd._udp.local"))
         let answers = ask(link.question(name, .ptr))
         #expect(answers.first?.message.answers.map(\.data) == [.ptr(DiscoveryLink.serviceType)])
     }
 
-    @Test mutating func knownAnswersAreNotRepeated() {
+    @Test("A known answer with at least half its TTL left is suppressed")
+    mutating func knownAnswersAreNotRepeated() {
         var message = link.question(DiscoveryLink.serviceType, .ptr)
         let pointer = RecordData.ptr(link.nodes[0].instance)
         message.answers = [ResourceRecord(DiscoveryLink.serviceType, pointer, ttl: 2250)]
@@ -52,7 +56,8 @@ import Testing
         #expect(ask(message).count == 1)
     }
 
-    @Test mutating func moreKnownAnswersMayFollow() {
+    @Test("A query with the TC bit waits for more known answers")
+    mutating func moreKnownAnswersMayFollow() {
         var message = link.question(DiscoveryLink.serviceType, .ptr)
         message.flags = .truncated
         link.receive(message.encoded(), from: link.outsider, at: 0)
@@ -65,20 +70,22 @@ import Testing
         #expect(ask(message).count == 1)
     }
 
-    @Test mutating func aRecordIsMulticastOnceASecond() {
+    @Test("A record is multicast at most once per second")
+    mutating func aRecordIsMulticastOnceASecond() {
         let message = link.question(DiscoveryLink.serviceType, .ptr)
         _ = ask(message, for: .milliseconds(130))
         let first = link.wire.first?.at
         let again = ask(message, for: .seconds(2))
         #expect(again.count == 1)
         if let first, let second = again.first?.at { #expect(second - first >= .seconds(1)) }
-        // Whoever permits a unicast answer need not wait.
+        // A query that allows a unicast response is not delayed.
         let unicast = ask(
             link.question(DiscoveryLink.serviceType, .ptr, unicast: true), for: .milliseconds(10))
         #expect(unicast.map(\.destination) != [.multicast(interface: 2, family: .ipv4)])
     }
 
-    @Test mutating func simpleResolversGetAPlainAnswer() throws {
+    @Test("A query from another port gets a legacy unicast response")
+    mutating func simpleResolversGetAPlainAnswer() throws {
         var message = link.question(DiscoveryLink.serviceType, .ptr)
         message.id = 0x4242
         let source = SocketAddress(ip: .v4(0xC0A8_01C8), port: 40_000)
@@ -91,14 +98,16 @@ import Testing
         #expect(records.allSatisfy { $0.ttl <= 10 && !$0.recordClass.isMarked })
     }
 
-    @Test mutating func foreignQuestionsAreNotAnswered() throws {
+    @Test("Queries for other names or types are ignored")
+    mutating func foreignQuestionsAreNotAnswered() throws {
         let other = try #require(DNSName("_other._udp.local"))
         #expect(ask(link.question(other, .ptr)).isEmpty)
         #expect(ask(link.question(link.nodes[0].instance, .a)).isEmpty)
         #expect(ask(link.question(DiscoveryLink.serviceType, .srv)).isEmpty)
     }
 
-    @Test mutating func aConflictDrawsANewName() {
+    @Test("A name conflict makes the responder probe and announce a new name")
+    mutating func aConflictDrawsANewName() {
         let old = link.nodes[0].instance
         var message = DNSMessage(flags: [.response, .authoritative])
         message.answers = [
@@ -119,7 +128,8 @@ import Testing
             })
     }
 
-    @Test func twoThatDrawTheSameNameSettleOnTwo() {
+    @Test("Two nodes that choose the same name end up with different names")
+    func twoThatDrawTheSameNameSettleOnTwo() {
         var link = DiscoveryLink()
         link.start(seed: 1)
         link.start(seed: 1)

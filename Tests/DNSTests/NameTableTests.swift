@@ -3,7 +3,8 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct NameTableTests {
+@Suite("Name table")
+struct NameTableTests {
     let table: NameTable
 
     init() throws {
@@ -14,7 +15,8 @@ import Testing
         table.answer(DNSQuestion(try #require(DNSName(name)), type))
     }
 
-    @Test func hostsHaveTheirAddresses() throws {
+    @Test("A hostname resolves to its IPv4 and IPv6 addresses")
+    func hostsHaveTheirAddresses() throws {
         let answer = try #require(try ask("NODE-1.mesh.internal", .a))
         #expect(answer.code == .noError)
         #expect(answer.answers.map(\.data) == [.address(.v4(0x0A01_0001))])
@@ -24,7 +26,8 @@ import Testing
         #expect(six.answers.map(\.data) == [.address(.v6(0xFD12_3456_789A_0000, 1))])
     }
 
-    @Test func missingNamesAndMissingTypesDiffer() throws {
+    @Test("A missing name is NXDOMAIN, and a missing type is NODATA")
+    func missingNamesAndMissingTypesDiffer() throws {
         let missing = try #require(try ask("node-9.mesh.internal", .a))
         #expect(missing.code == .nameError)
         #expect(missing.authorities.map(\.type) == [.soa])
@@ -32,7 +35,7 @@ import Testing
         #expect(noType.code == .noError)
         #expect(noType.answers.isEmpty)
         #expect(noType.authorities.map(\.type) == [.soa])
-        // A name that only has names below it exists.
+        // An empty non-terminal exists.
         let empty = try #require(try ask("rack2.mesh.internal", .a))
         #expect(empty.code == .noError)
         #expect(empty.answers.isEmpty)
@@ -40,14 +43,16 @@ import Testing
         #expect(below.code == .nameError)
     }
 
-    @Test func foreignNamesAreNobodysBusiness() throws {
+    @Test("The table has no answer for names outside its zones")
+    func foreignNamesAreNobodysBusiness() throws {
         #expect(try ask("example.com", .a) == nil)
         #expect(try ask("internal", .a) == nil)
         #expect(try ask("mesh.internal.example", .a) == nil)
         #expect(try ask("1.2.11.in-addr.arpa", .ptr) == nil)
     }
 
-    @Test func theApexHasItsRecords() throws {
+    @Test("The zone apex has SOA and NS records")
+    func theApexHasItsRecords() throws {
         #expect(try ask("mesh.internal", .soa)?.answers.map(\.type) == [.soa])
         let servers = try #require(try ask("mesh.internal", .ns))
         #expect(
@@ -59,7 +64,8 @@ import Testing
         #expect(try ask("mesh.internal", .a)?.authorities.map(\.type) == [.soa])
     }
 
-    @Test func addressesHaveNames() throws {
+    @Test("Reverse lookups return the hostname for IPv4 and IPv6")
+    func addressesHaveNames() throws {
         let node = RecordData.ptr(try #require(DNSName("node-1.mesh.internal")))
         #expect(try ask("1.0.1.10.in-addr.arpa", .ptr)?.answers.map(\.data) == [node])
         let name = try #require(
@@ -69,17 +75,19 @@ import Testing
         #expect(try ask(name.uppercased(), .ptr)?.answers.map(\.data) == [node])
     }
 
-    @Test(arguments: [
-        ("2.0.1.10.in-addr.arpa", ResponseCode.noError, 1),
-        ("9.0.1.10.in-addr.arpa", .nameError, 0),
-        // The part above existing addresses exists, without records.
-        ("0.1.10.in-addr.arpa", .noError, 0),
-        ("7.1.10.in-addr.arpa", .nameError, 0),
-        ("01.0.1.10.in-addr.arpa", .nameError, 0),
-        ("1.1.0.1.10.in-addr.arpa", .nameError, 0),
-        ("x.1.10.in-addr.arpa", .nameError, 0),
-        ("256.0.1.10.in-addr.arpa", .nameError, 0),
-    ])
+    @Test(
+        "A reverse name exists only if it is canonical and covers a host address",
+        arguments: [
+            ("2.0.1.10.in-addr.arpa", ResponseCode.noError, 1),
+            ("9.0.1.10.in-addr.arpa", .nameError, 0),
+            // An empty non-terminal above existing addresses.
+            ("0.1.10.in-addr.arpa", .noError, 0),
+            ("7.1.10.in-addr.arpa", .nameError, 0),
+            ("01.0.1.10.in-addr.arpa", .nameError, 0),
+            ("1.1.0.1.10.in-addr.arpa", .nameError, 0),
+            ("x.1.10.in-addr.arpa", .nameError, 0),
+            ("256.0.1.10.in-addr.arpa", .nameError, 0),
+        ])
     func reverseNamesExistOrNot(_ name: String, _ code: ResponseCode, _ count: Int) throws {
         let answer = try #require(try ask(name, .ptr))
         #expect(answer.code == code)
@@ -87,7 +95,8 @@ import Testing
         #expect(answer.authorities.isEmpty == (count > 0))
     }
 
-    @Test func oddPrefixesTakeSeveralZones() throws {
+    @Test("An unaligned prefix is covered by several reverse zones")
+    func oddPrefixesTakeSeveralZones() throws {
         let prefix = try #require(IPPrefix("100.64.16.0/20"))
         let zone = try #require(DNSName("m.internal"))
         let table = NameTable(
@@ -98,7 +107,8 @@ import Testing
         #expect(!table.owns(try #require(DNSName("1.15.64.100.in-addr.arpa"))))
     }
 
-    @Test func aliasesAreFollowedAndLoopsEnd() throws {
+    @Test("CNAMEs are followed, and a loop returns SERVFAIL")
+    func aliasesAreFollowedAndLoopsEnd() throws {
         let answer = try #require(try ask("www.mesh.internal", .a))
         #expect(answer.answers.map(\.type) == [.cname, .a])
         let loop = try #require(try ask("loop.mesh.internal", .a))
@@ -106,7 +116,8 @@ import Testing
         #expect(try ask("www.mesh.internal", .cname)?.answers.map(\.type) == [.cname])
     }
 
-    @Test func wildcardsCoverWhatDoesNotExist() throws {
+    @Test("A wildcard matches only names that do not exist")
+    func wildcardsCoverWhatDoesNotExist() throws {
         let answer = try #require(try ask("anything.apps.mesh.internal", .a))
         #expect(answer.answers.map(\.name) == [DNSName("anything.apps.mesh.internal")])
         #expect(try ask("a.b.apps.mesh.internal", .a)?.answers.count == 1)
@@ -116,17 +127,20 @@ import Testing
         #expect(try ask("x.own.apps.mesh.internal", .a)?.code == .nameError)
     }
 
-    @Test func servicesBringTheirAddresses() throws {
+    @Test("An SRV answer includes its target's addresses")
+    func servicesBringTheirAddresses() throws {
         let answer = try #require(try ask("_api._tcp.mesh.internal", .srv))
         #expect(answer.answers.map(\.type) == [.srv])
         #expect(answer.additionals.map(\.type) == [.a, .aaaa])
     }
 
-    @Test func transfersAreRefused() throws {
+    @Test("A zone transfer is refused")
+    func transfersAreRefused() throws {
         #expect(try ask("mesh.internal", .axfr)?.code == .refused)
     }
 
-    @Test func impossibleHostNamesAreNamed() throws {
+    @Test("An invalid hostname is reported as rejected")
+    func impossibleHostNamesAreNamed() throws {
         #expect(table.rejectedHosts == ["bad..name"])
     }
 }

@@ -3,11 +3,13 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// What travels encrypted shall not tell by its length which name it asks for.
-@Suite struct PaddingTests {
-    /// RFC 8467 section 4.1: the closest multiple of 128 bytes; RFC 7830 section 3: the padding's
-    /// bytes are zero.
-    @Test func queriesOverTLSAreMultiplesOf128Bytes() throws {
+/// The length of an encrypted query must not reveal the name.
+@Suite("EDNS padding")
+struct PaddingTests {
+    /// RFC 8467 section 4.1 pads to the next multiple of 128 bytes. RFC 7830 section 3 pads with
+    /// zeros.
+    @Test("Queries over TLS are padded to a multiple of 128 bytes")
+    func queriesOverTLSAreMultiplesOf128Bytes() throws {
         var sizes: Set<Int> = []
         for length in 1...60 {
             var bench = try secureBench()
@@ -26,8 +28,9 @@ import Testing
         #expect(sizes == [128, 256, 384])
     }
 
-    /// It is sixty bytes more for everybody on the way, and hides nothing there.
-    @Test func queriesInTheClearAreNotPadded() throws {
+    /// Padding would add about sixty bytes and hide nothing.
+    @Test("Plaintext queries are not padded")
+    func queriesInTheClearAreNotPadded() throws {
         var bench = try ResolverBench()
         try bench.query("www.example.com")
         let (transport, bytes) = try bench.takeUpstreamBytes()
@@ -36,8 +39,8 @@ import Testing
         #expect(bytes.count < 64)
     }
 
-    /// What we are sent may be padded with anything.
-    @Test func paddingOfOthersIsPassedOver() throws {
+    @Test("Padding in a client's query is ignored")
+    func paddingOfOthersIsPassedOver() throws {
         for count in [0, 1, 127, 400] {
             var bench = try ResolverBench()
             var edns = EDNS()

@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct QueryCheckTests {
-    @Test func ownNamesAreAnsweredWithAuthority() throws {
+@Suite("Query handling")
+struct QueryCheckTests {
+    @Test("Names in the zone get authoritative answers")
+    func ownNamesAreAnsweredWithAuthority() throws {
         var bench = try ResolverBench()
         try bench.query("Node-1.Mesh.internal", id: 99, edns: EDNS(dnssecOK: true))
         let reply = try bench.takeReply()
@@ -23,7 +25,8 @@ import Testing
         #expect(noData.edns == nil)
     }
 
-    @Test func ownZonesAreNeverForwarded() throws {
+    @Test("Queries for the zone and its reverse zones are never forwarded")
+    func ownZonesAreNeverForwarded() throws {
         var bench = try ResolverBench()
         for name in ["x.mesh.internal", "9.9.1.10.in-addr.arpa", "mesh.internal"] {
             for type in [RecordType.a, .ptr, .mx, .any, .axfr, RecordType(rawValue: 65)] {
@@ -34,7 +37,8 @@ import Testing
         #expect(try bench.takeReplies().count == 18)
     }
 
-    @Test func otherOperationsAreNotImplemented() throws {
+    @Test("An unsupported opcode gets NOTIMP")
+    func otherOperationsAreNotImplemented() throws {
         var bench = try ResolverBench()
         try bench.query("node-1.mesh.internal", flags: DNSFlags(rawValue: 0x2800))
         let reply = try bench.takeReply()
@@ -42,7 +46,8 @@ import Testing
         #expect(reply.flags.opcode == 5)
     }
 
-    @Test func brokenQueriesGetAFormatError() throws {
+    @Test("A malformed query gets FORMERR")
+    func brokenQueriesGetAFormatError() throws {
         var bench = try ResolverBench()
         var two = DNSMessage(id: 3)
         let question = DNSQuestion(try #require(DNSName("node-1.mesh.internal")), .a)
@@ -59,7 +64,8 @@ import Testing
         #expect(try bench.takeReply().code == .formatError)
     }
 
-    @Test func newerOptionsGetBadVersion() throws {
+    @Test("An unsupported EDNS version gets BADVERS")
+    func newerOptionsGetBadVersion() throws {
         var bench = try ResolverBench()
         try bench.query("node-1.mesh.internal", edns: EDNS(version: 1))
         let reply = try bench.takeReply()
@@ -68,7 +74,8 @@ import Testing
         #expect(reply.answers.isEmpty)
     }
 
-    @Test func responsesAndScrapsAreIgnoredWithoutTrace() throws {
+    @Test("Responses and short messages are dropped without changing the state")
+    func responsesAndScrapsAreIgnoredWithoutTrace() throws {
         var bench = try ResolverBench()
         let before = bench.fingerprint
         var response = DNSMessage(id: 1, flags: .response)
@@ -81,7 +88,8 @@ import Testing
         #expect(try bench.takeReplies().isEmpty)
     }
 
-    @Test func foreignQuestionsNeedAnUpstreamAndRecursion() throws {
+    @Test("External names are refused without an upstream or RD, and so are transfers")
+    func foreignQuestionsNeedAnUpstreamAndRecursion() throws {
         var alone = try ResolverBench(upstreams: [])
         try alone.query("example.com")
         #expect(try alone.takeReply().code == .refused)
@@ -93,7 +101,8 @@ import Testing
         #expect(bench.upstreamQueryCount == 0)
     }
 
-    @Test func strangersAreRefused() throws {
+    @Test("A client outside the allowed prefixes is refused")
+    func strangersAreRefused() throws {
         var bench = try ResolverBench()
         bench.resolver = Resolver(
             table: try sampleTable(),
@@ -107,7 +116,8 @@ import Testing
         #expect(try bench.takeReply().code == .refused)
     }
 
-    @Test func answersThatDoNotFitAreCutOverUDPOnly() throws {
+    @Test("A large answer is truncated over plain UDP, but not with EDNS or TCP")
+    func answersThatDoNotFitAreCutOverUDPOnly() throws {
         let zone = try #require(DNSName("big.internal"))
         let hosts = [HostNames(name: "many", addresses: (0..<60).map { .v4($0) })]
         var bench = try ResolverBench()
@@ -116,7 +126,7 @@ import Testing
         try bench.query("many.big.internal")
         let cut = try bench.takeReply()
         #expect(cut.flags.contains(.truncated))
-        // A header of 12, a question of 23, and 16 for each address.
+        // The header takes 12 bytes, the question 23, and each address 16.
         #expect(cut.answers.count == (512 - 12 - 23) / 16)
         try bench.query("many.big.internal", edns: EDNS(payloadSize: 4096))
         #expect(try bench.takeReply().answers.count == 60)
@@ -124,7 +134,8 @@ import Testing
         #expect(try bench.takeReply().answers.count == 60)
     }
 
-    @Test func manyAddressesTakeTurns() throws {
+    @Test("Multiple addresses are rotated between responses")
+    func manyAddressesTakeTurns() throws {
         var bench = try ResolverBench()
         bench.resolver.table = NameTable(
             zone: try #require(DNSName("m.internal")), nameServer: "a", serial: 1, prefixes: [],

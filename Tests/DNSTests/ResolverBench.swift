@@ -46,7 +46,7 @@ struct ResolverBench {
         resolver.timeout(at: now, random: &random, into: &actions)
     }
 
-    /// Takes the one upstream query that is waiting in the actions.
+    /// Removes and returns the first upstream query in the actions.
     mutating func takeUpstreamQuery() throws -> UpstreamQuery {
         let index = try #require(
             actions.firstIndex { if case .queryUpstream = $0 { true } else { false } })
@@ -69,7 +69,7 @@ struct ResolverBench {
             random: &random, into: &actions)
     }
 
-    /// All replies so far, which must be the only actions beside closed exchanges.
+    /// Removes and returns all replies in the actions.
     mutating func takeReplies() throws -> [DNSMessage] {
         let replies = actions.compactMap { action -> [UInt8]? in
             if case .reply(_, let bytes) = action { bytes } else { nil }

@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct ResolverBoundsTests {
-    @Test func hostileQueriesNeverTrapAndNeverGetMoreThanOneReply() throws {
+@Suite("Resolver limits")
+struct ResolverBoundsTests {
+    @Test("A mutated query never traps and gets at most one small reply")
+    func hostileQueriesNeverTrapAndNeverGetMoreThanOneReply() throws {
         var random = SeededGenerator(seed: 21)
         var valid = DNSMessage(id: 1, flags: .recursionDesired)
         valid.questions = [DNSQuestion(try #require(DNSName("a.example")), .a)]
@@ -21,7 +23,7 @@ import Testing
             bench.send(bytes)
             let count = bench.actions.count
             #expect(count == 1, "\(bytes.hex)")
-            // An answer never outgrows its question much: no use for amplification.
+            // A response is barely larger than its query, which prevents amplification.
             if case .reply(_, let reply) = bench.actions[0] {
                 answered += 1
                 #expect(reply.count <= bytes.count + 11)
@@ -30,13 +32,14 @@ import Testing
         #expect(answered > 500)
     }
 
-    @Test func theCacheIsBounded() throws {
+    @Test("A full cache evicts rarely used entries and keeps popular ones")
+    func theCacheIsBounded() throws {
         var bench = try ResolverBench(capacity: 10)
         for number in 0..<50 {
             try bench.query("n\(number).example")
             let query = try bench.takeUpstreamQuery()
             bench.answer(query, try query.positive())
-            // One name is asked all the time and stays.
+            // A frequently queried name stays cached.
             try bench.query("n0.example")
             if bench.upstreamQueryCount > 0 { Issue.record("n0 was pushed out at \(number)") }
         }
@@ -47,7 +50,8 @@ import Testing
         #expect(bench.upstreamQueryCount == 1)
     }
 
-    @Test func questionsOnTheirWayAreBounded() throws {
+    @Test("Queries beyond the pending limit get SERVFAIL")
+    func questionsOnTheirWayAreBounded() throws {
         var bench = try ResolverBench()
         for number in 0..<600 { try bench.query("n\(number).example") }
         #expect(bench.upstreamQueryCount == Resolver.maximumPending)
@@ -56,7 +60,8 @@ import Testing
         #expect(refused.allSatisfy { $0.code == .serverFailure })
     }
 
-    @Test func hostileRepliesNeverTrap() throws {
+    @Test("Mutated upstream replies never trap")
+    func hostileRepliesNeverTrap() throws {
         var random = SeededGenerator(seed: 3)
         var answered = 0
         for round in 0..<2_000 {
@@ -74,7 +79,8 @@ import Testing
         #expect(answered > 100)
     }
 
-    @Test func sameSeedSameRun() throws {
+    @Test("The same seed produces the same actions")
+    func sameSeedSameRun() throws {
         var traces: [[ResolverAction]] = []
         for _ in 0..<2 {
             var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])

@@ -3,22 +3,25 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct SourceTests {
-    // RFC 9018 appendix A: a new cookie, and one of either secret while they change.
-    @Test(arguments: [
-        (
-            "198.51.100.100", "e5e973e5a6b2a43f48e7dc849e37bfcf", "2464c4abcf10c957",
-            UInt32(0x5CF7_9F11), "010000005cf79f111f8130c3eee29480"
-        ),
-        (
-            "2001:db8:220:1:59de:d0f4:8769:82b8", "445536bcd2513298075a5d379663c962",
-            "22681ab97d52c298", 0x5CF7_C609, "010000005cf7c609a6bb79d16625507a"
-        ),
-        (
-            "2001:db8:220:1:59de:d0f4:8769:82b8", "dd3bdf9344b678b185a6f5cb60fca715",
-            "22681ab97d52c298", 0x5CF7_C579, "010000005cf7c57926556bd0934c72f8"
-        ),
-    ])
+@Suite("Cookies, rate limits and access control")
+struct SourceTests {
+    // RFC 9018 appendix A: a new cookie, and one for each secret during a rollover.
+    @Test(
+        "Server cookies match the RFC 9018 vectors, and altered or expired ones fail",
+        arguments: [
+            (
+                "198.51.100.100", "e5e973e5a6b2a43f48e7dc849e37bfcf", "2464c4abcf10c957",
+                UInt32(0x5CF7_9F11), "010000005cf79f111f8130c3eee29480"
+            ),
+            (
+                "2001:db8:220:1:59de:d0f4:8769:82b8", "445536bcd2513298075a5d379663c962",
+                "22681ab97d52c298", 0x5CF7_C609, "010000005cf7c609a6bb79d16625507a"
+            ),
+            (
+                "2001:db8:220:1:59de:d0f4:8769:82b8", "dd3bdf9344b678b185a6f5cb60fca715",
+                "22681ab97d52c298", 0x5CF7_C579, "010000005cf7c57926556bd0934c72f8"
+            ),
+        ])
     func cookiesAreThoseOfTheStandard(
         _ client: String, _ secret: String, _ own: String, _ seconds: UInt32, _ expected: String
     ) throws {
@@ -38,7 +41,8 @@ import Testing
         }
     }
 
-    @Test func aClientGetsACookieAndKeepsItsShareWithIt() throws {
+    @Test("A client with a valid cookie is unaffected by a spoofed flood from its address")
+    func aClientGetsACookieAndKeepsItsShareWithIt() throws {
         var bench = try limitedBench(rate: 3)
         var edns = EDNS()
         edns.cookie = Array(1...8)
@@ -46,7 +50,7 @@ import Testing
         let cookie = try #require(try bench.takeReply().edns).cookie
         #expect(cookie.count == 24)
         #expect(cookie.prefix(8) == Array(1...8)[...])
-        // Somebody forges the address until it gets nothing more.
+        // A spoofer exhausts the address's rate limit.
         for _ in 0..<10 { try bench.query("node-1.mesh.internal") }
         #expect(bench.drops == Array(repeating: .rateLimited, count: 4))
         bench.actions = []
@@ -56,7 +60,7 @@ import Testing
         bench.pass(.seconds(86_400 - 60))
         try bench.query("node-1.mesh.internal", edns: edns)
         let fresh = try #require(try bench.takeReply().edns).cookie
-        // The secret changes; the cookie made a minute before stays good.
+        // The secret rotates, and a cookie issued a minute earlier stays valid.
         bench.pass(.seconds(120))
         for _ in 0..<10 { try bench.query("node-1.mesh.internal") }
         bench.actions = []
@@ -65,7 +69,7 @@ import Testing
         #expect(try bench.takeReply().edns?.cookie != fresh)
     }
 
-    @Test(arguments: [1, 7, 9, 15, 41])
+    @Test("A cookie with an invalid length gets FORMERR", arguments: [1, 7, 9, 15, 41])
     func cookiesOfOtherLengthsAreAFormatError(_ count: Int) throws {
         var bench = try ResolverBench()
         var edns = EDNS()
@@ -74,10 +78,11 @@ import Testing
         #expect(try bench.takeReply().code == .formatError)
     }
 
-    @Test func oneSourceIsBoundedAndOthersAreNot() throws {
+    @Test("The rate limit applies per source and exempts loopback")
+    func oneSourceIsBoundedAndOthersAreNot() throws {
         var bench = try limitedBench(rate: 200)
         for _ in 0..<300 { try bench.query("node-1.mesh.internal") }
-        // Whoever receives the cut ones can go on over TCP.
+        // A client that gets a truncated response can retry over TCP.
         let replies = try bench.takeReplies()
         #expect(replies.prefix(200).allSatisfy { $0.answers.count == 1 })
         #expect(replies.dropFirst(200).allSatisfy { $0.flags.contains(.truncated) })
@@ -93,7 +98,7 @@ import Testing
         other.address.ip = .v4(0x0A01_0002)
         try bench.query("node-1.mesh.internal", from: other)
         #expect(try bench.takeReplies().count == 1)
-        // Over a connection there is an answer, for the client would wait for one.
+        // A TCP client always gets a response, because it would otherwise wait.
         for _ in 0..<201 {
             try bench.query("node-1.mesh.internal", from: ResolverBench.client(1, .tcp))
         }
@@ -108,7 +113,8 @@ import Testing
         #expect(try bench.takeReplies().count == 300)
     }
 
-    @Test func onlyTheMachineAndWhomItServesGetAnswers() throws {
+    @Test("Local addresses and containers are allowed without limit, and others are refused")
+    func onlyTheMachineAndWhomItServesGetAnswers() throws {
         var bench = try limitedBench(rate: 3, clients: ["10.1.0.0/16"])
         let docker = try #require(IPPrefix("172.17.0.0/16"))
         func codes(of source: String, _ count: Int = 1) throws -> Set<ResponseCode> {
@@ -124,7 +130,7 @@ import Testing
             LocalClients(
                 addresses: [try #require(IPAddress("192.168.0.2"))],
                 containers: AccessList(allowed: [docker])))
-        // What asks for a whole cluster, as CoreDNS does, is one source.
+        // A forwarder such as CoreDNS sends a whole cluster's queries from one source.
         for own in ["172.17.0.2", "192.168.0.2", "::ffff:172.17.0.3"] {
             #expect(try codes(of: own, 100) == [.noError])
         }
@@ -134,7 +140,8 @@ import Testing
         }
     }
 
-    @Test func aNetworkOfIPv6IsOneSource() throws {
+    @Test("An IPv6 /64 is rate-limited as one source")
+    func aNetworkOfIPv6IsOneSource() throws {
         var bench = try limitedBench(rate: 5)
         for number in 0..<20 {
             var client = ResolverBench.client(1)
@@ -144,7 +151,8 @@ import Testing
         #expect(try bench.takeReplies().count { $0.answers.count == 1 } == 5)
     }
 
-    @Test func sourcesAreForgottenRatherThanKept() throws {
+    @Test("The rate limiter tracks at most 4,096 sources and still answers new ones")
+    func sourcesAreForgottenRatherThanKept() throws {
         var bench = try limitedBench(rate: 1)
         for number in 0..<10_000 {
             var client = ResolverBench.client(1)

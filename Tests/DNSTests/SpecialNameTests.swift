@@ -2,8 +2,11 @@ import DNS
 import NetAddress
 import Testing
 
-@Suite struct SpecialNameTests {
-    @Test(arguments: ["localhost", "LocalHost", "app.localhost"])
+@Suite("Special-use names")
+struct SpecialNameTests {
+    @Test(
+        "localhost and its subdomains resolve to loopback",
+        arguments: ["localhost", "LocalHost", "app.localhost"])
     func localhostIsThisMachine(_ name: String) throws {
         var bench = try ResolverBench()
         try bench.query(name, .a)
@@ -18,21 +21,24 @@ import Testing
         #expect(bench.upstreamQueryCount == 0)
     }
 
-    @Test(arguments: [
-        "onion", "duckduckgogg42xjoc72x3sjasowoarfbgcmvfimaftt6twagswzczad.ONION", "a.invalid",
-    ])
+    @Test(
+        "Names under .onion and .invalid get NXDOMAIN without being forwarded",
+        arguments: [
+            "onion", "duckduckgogg42xjoc72x3sjasowoarfbgcmvfimaftt6twagswzczad.ONION", "a.invalid",
+        ])
     func namesThatNobodyHasAreDeniedAtOnce(_ name: String) throws {
         var bench = try ResolverBench()
         for type in [RecordType.a, .aaaa, .txt, .any] {
             try bench.query(name, type)
             let reply = try bench.takeReply()
-            // Without its SOA record clients would ask again and again.
+            // Clients need the SOA record to cache the negative answer.
             #expect(reply.code == .nameError && reply.authorities.map(\.type) == [.soa])
         }
         #expect(bench.upstreamQueryCount == 0)
     }
 
-    @Test func namesThatOnlyLookSpecialAreForwarded() throws {
+    @Test("Names that only resemble special-use names are forwarded")
+    func namesThatOnlyLookSpecialAreForwarded() throws {
         var bench = try ResolverBench()
         for name in ["onion.example", "localhost.example", "notlocalhost", "xonion"] {
             try bench.query(name)
@@ -41,15 +47,17 @@ import Testing
         #expect(try bench.takeReplies().isEmpty)
     }
 
-    @Test func zonesOfSpecialNamesAreNotTransferred() throws {
+    @Test("A zone transfer of a special-use name is refused")
+    func zonesOfSpecialNamesAreNotTransferred() throws {
         var bench = try ResolverBench()
         try bench.query("localhost", .axfr)
         #expect(try bench.takeReply().code == .refused)
         #expect(bench.upstreamQueryCount == 0)
     }
 
-    /// Tor's own name server knows them, and whoever names it wants it to be asked.
-    @Test func aRouteForOnionIsFollowed() throws {
+    /// Tor's DNS server resolves these names, so an explicit route takes precedence.
+    @Test("A configured route for .onion is used")
+    func aRouteForOnionIsFollowed() throws {
         var bench = try ResolverBench()
         let tor = SocketAddress(ip: .v4(0x7F00_0001), port: 9053)
         let onion = try #require(DNSName("onion"))
@@ -58,8 +66,10 @@ import Testing
         #expect(try bench.takeUpstreamQuery().upstream == tor)
     }
 
-    /// A member that offers a network may say who knows its names, and nothing about other names.
-    @Test func whatTheUserRoutesAndWhatIsNobodysIsNotOffered() throws {
+    /// A member that advertises a subnet can advertise its DNS servers, but cannot take over other
+    /// names.
+    @Test("Advertised routes cannot override local routes, special-use names or the root")
+    func whatTheUserRoutesAndWhatIsNobodysIsNotOffered() throws {
         let route = { (name: String) in
             ResolverRoute(suffix: try #require(DNSName(name)), upstreams: [ResolverBench.first])
         }

@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct UpstreamChoiceTests {
-    @Test func aSlowUpstreamIsHedged() throws {
+@Suite("Upstream selection")
+struct UpstreamChoiceTests {
+    @Test("A second upstream is queried if the first takes 200 ms")
+    func aSlowUpstreamIsHedged() throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -25,7 +27,8 @@ import Testing
         #expect(bench.resolver.deadline == nil)
     }
 
-    @Test func theFirstUpstreamMayStillWin() throws {
+    @Test("The first upstream's reply is accepted after a hedged request")
+    func theFirstUpstreamMayStillWin() throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -35,7 +38,8 @@ import Testing
         #expect(try bench.takeReply().answers.count == 1)
     }
 
-    @Test func hedgesWaitAsLongAsTheUpstreamUsuallyTakes() throws {
+    @Test("The hedge delay adapts to the upstream's latency")
+    func hedgesWaitAsLongAsTheUpstreamUsuallyTakes() throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         for number in 0..<10 {
             try bench.query("n\(number).example")
@@ -52,7 +56,8 @@ import Testing
         #expect(bench.upstreamQueryCount == 1)
     }
 
-    @Test func twoDeadUpstreamsOfThreeLoseNoQuery() throws {
+    @Test("No query fails when two of three upstreams are down")
+    func twoDeadUpstreamsOfThreeLoseNoQuery() throws {
         let third = SocketAddress(ip: .v4(0xC000_0203), port: 53)
         var bench = try ResolverBench(
             upstreams: [ResolverBench.first, ResolverBench.second, third])
@@ -70,13 +75,14 @@ import Testing
                 }
             }
             #expect(try bench.takeReply().answers.count == 1)
-            // At most 200 ms for each dead one, and none once both are known.
+            // Each dead upstream adds at most 200 ms, and nothing once both are in backoff.
             #expect(bench.now - start <= .milliseconds(number < 3 ? 400 : 0), "\(number)")
             bench.actions = []
         }
     }
 
-    @Test func aMuchFasterUpstreamGoesFirst() throws {
+    @Test("A much faster upstream is preferred over the configured order")
+    func aMuchFasterUpstreamGoesFirst() throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         try bench.query("a.example")
         let first = try bench.takeUpstreamQuery()
@@ -90,7 +96,8 @@ import Testing
         #expect(try bench.takeUpstreamQuery().upstream == ResolverBench.second)
     }
 
-    @Test func anAvoidedUpstreamReturnsWithItsProbe() throws {
+    @Test("An upstream in backoff is used again after it responds to a probe")
+    func anAvoidedUpstreamReturnsWithItsProbe() throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         for number in 0..<3 {
             try bench.query("n\(number).example")
@@ -119,7 +126,9 @@ import Testing
         #expect(bench.upstreamQueryCount == 0)
     }
 
-    @Test(arguments: [ResponseCode.formatError, .notImplemented])
+    @Test(
+        "An upstream that rejects EDNS is queried without it for a while",
+        arguments: [ResponseCode.formatError, .notImplemented])
     func serversWithoutEDNSAreAskedWithout(_ code: ResponseCode) throws {
         var bench = try ResolverBench()
         try bench.query("example.com", edns: EDNS())
@@ -143,7 +152,8 @@ import Testing
         #expect(try bench.takeUpstreamQuery().message.edns != nil)
     }
 
-    @Test func suffixesHaveTheirOwnUpstreams() throws {
+    @Test("The route with the longest matching suffix selects the upstreams")
+    func suffixesHaveTheirOwnUpstreams() throws {
         var bench = try ResolverBench()
         bench.resolver.setRoutes([
             ResolverRoute(
@@ -153,7 +163,7 @@ import Testing
         try bench.query("api.Cluster.Local")
         let routed = try bench.takeUpstreamQuery()
         #expect(routed.upstream == ResolverBench.second)
-        // Who names a route expects the addresses of that network.
+        // Routed names can resolve to private addresses.
         bench.answer(routed, try routed.positive(address: 0x0A60_0001))
         #expect(try bench.takeReply().answers.count == 1)
         try bench.query("x.secret.cluster.local")
@@ -162,7 +172,8 @@ import Testing
         #expect(try bench.takeUpstreamQuery().upstream == ResolverBench.first)
     }
 
-    @Test func aRouteAloneForwardsOnlyItsNames() throws {
+    @Test("Without default upstreams, only routed names are forwarded")
+    func aRouteAloneForwardsOnlyItsNames() throws {
         var bench = try ResolverBench(upstreams: [])
         bench.resolver.setRoutes([
             ResolverRoute(suffix: try #require(DNSName("corp")), upstreams: [ResolverBench.first])

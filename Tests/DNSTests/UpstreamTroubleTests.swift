@@ -3,8 +3,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite struct UpstreamTroubleTests {
-    @Test func silenceMovesToTheNextUpstreamAndEndsInFailure() throws {
+@Suite("Upstream failures")
+struct UpstreamTroubleTests {
+    @Test("A query tries each unresponsive upstream and fails within five seconds")
+    func silenceMovesToTheNextUpstreamAndEndsInFailure() throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         try bench.query("example.com")
         var asked = [try bench.takeUpstreamQuery().upstream]
@@ -22,7 +24,8 @@ import Testing
         #expect(bench.now - BootInstant(nanoseconds: 1_000_000_000_000) < .seconds(5))
     }
 
-    @Test func theLastWordIsServerFailure() throws {
+    @Test("A query that times out gets SERVFAIL")
+    func theLastWordIsServerFailure() throws {
         var bench = try ResolverBench()
         try bench.query("example.com", id: 77)
         for _ in 0..<10 { bench.pass(.seconds(1)) }
@@ -32,7 +35,8 @@ import Testing
         #expect(bench.resolver.deadline == nil)
     }
 
-    @Test func aFailingUpstreamIsPassedOver() throws {
+    @Test("SERVFAIL from one upstream fails over to the next")
+    func aFailingUpstreamIsPassedOver() throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -44,7 +48,8 @@ import Testing
         #expect(try bench.takeReply().answers.count == 1)
     }
 
-    @Test func aSilentUpstreamIsAvoidedForAWhile() throws {
+    @Test("An upstream is skipped for a while after three timeouts")
+    func aSilentUpstreamIsAvoidedForAWhile() throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         for number in 0..<3 {
             try bench.query("n\(number).example")
@@ -63,7 +68,8 @@ import Testing
         #expect(queries.last == ResolverBench.first)
     }
 
-    @Test func truncatedRepliesAreFetchedOverTCP() throws {
+    @Test("A truncated reply is retried over TCP")
+    func truncatedRepliesAreFetchedOverTCP() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -78,7 +84,8 @@ import Testing
         #expect(try bench.takeReply().answers.count == 1)
     }
 
-    @Test func serversThatLoseTheCaseAreAskedOverTCP() throws {
+    @Test("A reply that does not preserve the name's case is retried over TCP")
+    func serversThatLoseTheCaseAreAskedOverTCP() throws {
         var bench = try ResolverBench()
         try bench.query("abcdefghijklmnopqrstuvwxyz.example")
         let first = try bench.takeUpstreamQuery()
@@ -95,7 +102,8 @@ import Testing
         #expect(try bench.takeReply().answers.count == 1)
     }
 
-    @Test func forgeriesLeaveNoTrace() throws {
+    @Test("Spoofed replies are dropped without changing the state")
+    func forgeriesLeaveNoTrace() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
@@ -123,7 +131,8 @@ import Testing
         #expect(bench.drops.last == .unknownExchange)
     }
 
-    @Test func aFloodOfForgeriesMovesTheQuestionToTCP() throws {
+    @Test("Ten spoofed replies switch the query to TCP")
+    func aFloodOfForgeriesMovesTheQuestionToTCP() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
@@ -135,7 +144,8 @@ import Testing
         #expect(try bench.takeUpstreamQuery().transport == .tcp)
     }
 
-    @Test func staleAnswersServeWhenNobodyAnswers() throws {
+    @Test("Stale answers are served for up to an hour when no upstream responds")
+    func staleAnswersServeWhenNobodyAnswers() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
@@ -153,7 +163,8 @@ import Testing
         #expect(try bench.takeReply().code == .serverFailure)
     }
 
-    @Test func anOptionsRecordInTheMiddleIsTakenOut() throws {
+    @Test("An OPT record that is not last is removed from the reply")
+    func anOptionsRecordInTheMiddleIsTakenOut() throws {
         var bench = try ResolverBench()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
@@ -172,8 +183,10 @@ import Testing
         #expect(response.answers.count == 1)
     }
 
-    /// Its place is among the additional records, of which there are none here.
-    @Test(arguments: [DNSWrongPlace.answers, .authorities])
+    /// OPT belongs in the additional section, which is empty here.
+    @Test(
+        "A reply with an OPT record outside the additional section is rejected",
+        arguments: [DNSWrongPlace.answers, .authorities])
     func anOptionsRecordInAnotherSectionIsRefused(_ place: DNSWrongPlace) throws {
         var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
         try bench.query("example.com")

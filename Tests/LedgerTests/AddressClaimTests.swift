@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Address claims")
 struct AddressClaimTests {
-    @Test("Candidates stay inside the plan and avoid its ends")
+    @Test("Candidates are within the address range and exclude its first and last address")
     func candidates() throws {
         for text in ["10.1.0.0/16", "192.168.7.0/29", "10.0.0.4/30", "0.0.0.0/1"] {
             let plan = try #require(IPPrefix(text))
@@ -28,7 +28,7 @@ struct AddressClaimTests {
         }
     }
 
-    @Test("Each index is another candidate")
+    @Test("Each index gives a different candidate")
     func indices() throws {
         let plan = try #require(IPPrefix("10.0.0.0/8"))
         let node = ledgerKey(1).publicKey
@@ -36,7 +36,7 @@ struct AddressClaimTests {
         #expect(Set(all).count == 50)
     }
 
-    @Test("The same rival wins in every order")
+    @Test("The winner of a claim does not depend on the order of the nodes")
     func winners() {
         let nodes = (0..<8).map { ledgerKey(UInt64($0)).publicKey }
         let address = IPAddress.v4(0x0A01_0001).bytes

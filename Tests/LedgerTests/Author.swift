@@ -64,7 +64,7 @@ struct Author {
     }
 }
 
-/// An entry as it stands in a rumor: its length, then its bytes.
+/// Encodes an entry as in a rumor, with a length prefix.
 func framed(_ entry: LedgerEntry) -> [UInt8] {
     var writer = ByteWriter()
     writer.write(long: entry.encode())

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Convergence")
 struct ConvergenceTests {
-    @Test("Two nodes that connect are equal after one round trip")
+    @Test("Two nodes converge within one round trip of connecting")
     func oneRoundTrip() {
         var network = LedgerNetwork(count: 2, seed: 1)
         for node in 0..<2 {
@@ -21,7 +21,7 @@ struct ConvergenceTests {
         #expect(network.sent < 20, "\(network.sent) messages")
     }
 
-    @Test("A newcomer without anything gets everything in one round trip")
+    @Test("A new node gets the whole ledger in one round trip")
     func newcomer() {
         var network = LedgerNetwork(count: 5, seed: 2)
         network.connectAll(0..<4)
@@ -53,7 +53,7 @@ struct ConvergenceTests {
     }
 
     @Test(
-        "Loss, duplication, reordering and changing links: all end equal", arguments: 1...12)
+        "Nodes converge despite loss, duplication, reordering and link changes", arguments: 1...12)
     func storm(seed: UInt64) {
         var network = LedgerNetwork(count: 6, seed: seed)
         network.loss = 0.3
@@ -108,7 +108,7 @@ struct ConvergenceTests {
         }
     }
 
-    @Test("A healed partition converges, and both halves could write meanwhile")
+    @Test("A healed partition converges and keeps the writes of both sides")
     func partition() {
         var network = LedgerNetwork(count: 6, seed: 31)
         network.connectAll(0..<3)
@@ -125,7 +125,7 @@ struct ConvergenceTests {
         #expect(network.nodes[0].entries(bucket: "services").count == 6)
     }
 
-    @Test("A large entry arrives in chunks, also over a bad link")
+    @Test("A large entry is transferred in chunks over a lossy link")
     func largeEntry() {
         var network = LedgerNetwork(count: 3, seed: 32)
         network.loss = 0.25
@@ -143,7 +143,7 @@ struct ConvergenceTests {
         #expect(network.longest <= LedgerLimits.messageBytes)
     }
 
-    @Test("Three hundred owners: a newcomer catches up, and one difference costs little")
+    @Test("With 300 owners, a new node catches up and one change syncs in under 8 kB")
     func manyOwners() throws {
         var network = LedgerNetwork(count: 2, seed: 33)
         let authors = (0..<300).map { ledgerKey(9_000 + $0) }
@@ -167,7 +167,7 @@ struct ConvergenceTests {
         #expect(network.sentBytes < 8_000, "\(network.sentBytes) bytes")
     }
 
-    @Test("An idle mesh is nearly silent")
+    @Test("An idle mesh sends less than 50 B/s per node")
     func idle() {
         var network = LedgerNetwork(count: 10, seed: 34)
         network.connectAll(0..<10)

@@ -3,9 +3,9 @@ import Ledger
 import MeshBase
 import Testing
 
-@Suite("Earlier lives")
+@Suite("Entries from previous runs")
 struct EarlierLifeTests {
-    @Test("A node that lost its disk learns its versions from its peers and wins with new writes")
+    @Test("After a node loses its disk, its new writes supersede those that peers hold")
     func lostDisk() {
         var network = LedgerNetwork(count: 3, seed: 51)
         network.connectAll(0..<3)
@@ -26,7 +26,7 @@ struct EarlierLifeTests {
         }
     }
 
-    @Test("A deletion after a lost disk holds against the earlier life")
+    @Test("After a node loses its disk, its deletion supersedes the old entry")
     func lostDiskDelete() {
         var network = LedgerNetwork(count: 2, seed: 52)
         network.connect(0, 1)
@@ -43,7 +43,7 @@ struct EarlierLifeTests {
         #expect(network.nodes[1].entries(bucket: "dns").isEmpty)
     }
 
-    @Test("A tombstone keeps older copies from returning")
+    @Test("A tombstone keeps older copies of an entry from reappearing")
     func tombstone() {
         var network = LedgerNetwork(count: 3, seed: 53)
         network.connectAll(0..<3)
@@ -60,12 +60,12 @@ struct EarlierLifeTests {
         #expect(network.nodes[2].entries(bucket: "dns").isEmpty)
     }
 
-    @Test("Two clones of one machine do not write against each other without end")
+    @Test("The rate limit stops a write loop between two clones of a machine")
     func clones() {
         var network = LedgerNetwork(count: 2, seed: 54)
         network.connect(0, 1)
         network.run(for: .seconds(2))
-        // The clone speaks through node 1's link with the key of node 0.
+        // The clone uses node 0's key and sends over node 1's link.
         var clone = Author(54 << 32)
         var writes = 0
         for round in 0..<400 {
@@ -85,7 +85,7 @@ struct EarlierLifeTests {
         #expect(writes <= 131, "\(writes) answers in an instant")
     }
 
-    @Test("The disk is checked: damaged and foreign entries are left out")
+    @Test("Restoring from disk discards entries signed for another mesh")
     func restore() throws {
         var author = Author(1)
         let good = try author.put("dns", "host", [1])
@@ -99,7 +99,7 @@ struct EarlierLifeTests {
         #expect(state.counter == good.version)
     }
 
-    @Test("A revoked owner's entries go, all of them, and do not come back")
+    @Test("A revoked owner's entries are removed and do not return")
     func revocation() {
         var network = LedgerNetwork(count: 3, seed: 55)
         network.connectAll(0..<3)

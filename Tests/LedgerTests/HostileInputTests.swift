@@ -18,7 +18,7 @@ struct HostileInputTests {
         return (victim, rumor)
     }
 
-    @Test("Random and damaged bytes change nothing")
+    @Test("Random and corrupted messages do not change the state")
     func damaged() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, rumor) = try Self.victim(peer: peer)
@@ -42,7 +42,7 @@ struct HostileInputTests {
         #expect(victim.fingerprint == before)
     }
 
-    @Test("Any bytes at all, under every tag, neither trap nor grow the ledger")
+    @Test("Random messages with any tag neither trap nor change the entries")
     func anything() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
@@ -59,7 +59,7 @@ struct HostileInputTests {
         #expect(long.isEmpty)
     }
 
-    @Test("Entries without the owner's certificate are counted and left out")
+    @Test("An entry without its owner's certificate is dropped")
     func noCertificate() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
@@ -72,7 +72,7 @@ struct HostileInputTests {
         #expect(victim.fingerprint == before)
     }
 
-    @Test("A certificate of one node under the name of another is refused")
+    @Test("A certificate that belongs to another node is rejected")
     func borrowedCertificate() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
@@ -86,7 +86,7 @@ struct HostileInputTests {
         #expect(victim.fingerprint == before)
     }
 
-    @Test("Entries of another mesh are refused")
+    @Test("An entry signed for another mesh is rejected")
     func otherMesh() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
@@ -100,7 +100,7 @@ struct HostileInputTests {
         #expect(victim.fingerprint == before)
     }
 
-    @Test("Whoever is not connected is not listened to")
+    @Test("A message from a node that is not connected is dropped")
     func stranger() throws {
         let (victim, rumor) = try Self.victim(peer: ledgerKey(9).publicKey)
         var copy = victim
@@ -110,7 +110,7 @@ struct HostileInputTests {
         #expect(copy.fingerprint == before)
     }
 
-    @Test("A poisoned counter hurts nobody but its owner")
+    @Test("Another owner's versions do not affect the local counter or entries")
     func poisonedCounter() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
@@ -125,7 +125,7 @@ struct HostileInputTests {
                 == [1])
     }
 
-    @Test("An owner that writes too fast is slowed down, and its last word still arrives")
+    @Test("An owner's writes are rate-limited, and its latest write still arrives")
     func rate() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
@@ -146,9 +146,9 @@ struct HostileInputTests {
                 == [255])
     }
 
-    @Test("What a cheating owner may keep does not depend on the order of arrival")
+    @Test("The entries kept for an owner over its quota do not depend on arrival order")
     func retention() throws {
-        // One key, two ledgers: together they sign more than an owner may have.
+        // Two ledgers with the same key together sign more than the owner's quota.
         var first = Author(7)
         for number in 0..<60 { try first.put("dns", "a\(number)", [1]) }
         for number in 0..<6 { try first.delete("dns", "a\(number)") }
@@ -177,7 +177,7 @@ struct HostileInputTests {
         #expect(digests.count == 1)
     }
 
-    @Test("Two writes with one version, from a machine and its clone, end the same everywhere")
+    @Test("Two writes with the same version resolve the same way in any order")
     func twins() throws {
         var original = Author(7)
         var clone = Author(7)
@@ -197,7 +197,7 @@ struct HostileInputTests {
         #expect(digests.count == 1)
     }
 
-    @Test("Chunks that do not give the promised hash are thrown away")
+    @Test("Chunks that do not match the offered hash are dropped")
     func falseChunks() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
@@ -222,7 +222,7 @@ struct HostileInputTests {
         #expect(victim.state.digest == before)
     }
 
-    @Test("Offers beyond what is assembled at once are refused")
+    @Test("Offers beyond the per-peer pull limit are dropped")
     func tooManyOffers() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
@@ -244,7 +244,7 @@ struct HostileInputTests {
         #expect(!victim.sends.contains { $0.first == 9 }, "the peer did not deliver: given up")
     }
 
-    @Test("A member cannot make this node send without limit")
+    @Test("A flood of requests from a member gets a limited number of responses")
     func amplification() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)

@@ -4,9 +4,9 @@ import MeshBase
 import Testing
 
 /// Entries with flags and fields of a later release.
-@Suite("Later entries")
+@Suite("Entries from later releases")
 struct LaterEntryTests {
-    /// The encoding of `entry` with more in it, signed by its owner.
+    /// Encodes `entry` with an unknown flag and extra fields, signed by its owner.
     private func later(_ entry: LedgerEntry, by key: SigningKey) -> [UInt8] {
         var fields = Array(entry.encode().dropLast(64))
         fields[1] |= 0x40
@@ -18,7 +18,7 @@ struct LaterEntryTests {
         return fields + key.sign(writer.bytes).bytes
     }
 
-    @Test("An entry with flags and fields of a later release is read, and passed on as it came")
+    @Test("An entry with unknown flags and fields is accepted and forwarded unchanged")
     func passedOn() throws {
         var author = Author(1)
         let bytes = later(try author.put("machines", "self", [1, 2]), by: ledgerKey(1))
@@ -36,7 +36,7 @@ struct LaterEntryTests {
         #expect(other.sends.contains { $0.first == 6 && $0.suffix(bytes.count) == bytes[...] })
     }
 
-    @Test("An entry of a layout that nobody here knows does not keep its neighbours out")
+    @Test("An entry with an unknown layout does not affect others in the same message")
     func neighbours() throws {
         var author = Author(1)
         let entry = try author.put("dns", "host", [1])

@@ -175,7 +175,7 @@ struct LedgerNetwork {
     var hasConverged: Bool { Set(nodes.map(\.digest)).count == 1 }
 }
 
-/// What a failed expectation prints: who holds what, and why things were dropped.
+/// Prints each node's digest and the drop reasons when an expectation fails.
 extension LedgerNetwork: CustomStringConvertible, CustomReflectable {
     var description: String {
         var reasons: [String: Int] = [:]
@@ -193,7 +193,7 @@ func ledgerKey(_ number: UInt64) -> SigningKey {
     SigningKey(seed: SecretBytes(Bytes32(word0: number, word1: 11, word2: 12, word3: 13)))
 }
 
-/// Stands for a certificate: a marker and the holder's id.
+/// A fake certificate: a marker byte and the node ID.
 func ledgerCertificate(_ node: NodeID) -> [UInt8] {
     [0xCE] + node.bytes.bytes
 }

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Ledger entries")
 struct LedgerEntryTests {
-    @Test("An entry survives its encoding, and its size is what it says")
+    @Test("An entry round-trips through its encoding and reports its encoded size")
     func roundTrip() throws {
         var author = Author(1)
         for value in [[], [1], [UInt8](repeating: 3, count: 4_096)] {
@@ -19,7 +19,7 @@ struct LedgerEntryTests {
         }
     }
 
-    @Test("No flipped bit and no missing byte goes unnoticed")
+    @Test("Every flipped bit and truncation of an entry is detected")
     func damage() throws {
         var author = Author(1)
         let bytes = try author.put("dns", "host", [1, 2, 3]).encode()
@@ -38,7 +38,7 @@ struct LedgerEntryTests {
         #expect(!longer.isSigned(meshID: LedgerNetwork.meshID), "the signature covers all")
     }
 
-    @Test("Keys are bytes: two spellings of one letter are two keys")
+    @Test("Canonically equivalent Unicode strings are different keys")
     func canonicalEquivalence() {
         let owner = ledgerKey(1).publicKey
         let composed = LedgerKey(bucket: "dns", key: "\u{E9}", owner: owner)
@@ -64,7 +64,7 @@ struct LocalWriteTests {
         #expect((persisted ?? .max) < (sent ?? 0))
     }
 
-    @Test("The certificate comes first, and it must be the own one")
+    @Test("The first write must be the node's own certificate")
     func certificateFirst() {
         var state = LedgerState(configuration: ledgerConfiguration(ledgerKey(1)), at: .zero)
         var random = SeededGenerator(seed: 1)
@@ -80,7 +80,7 @@ struct LocalWriteTests {
         #expect(actions.isEmpty)
     }
 
-    @Test("Bounds of bucket, key and value")
+    @Test("An invalid bucket, key or value is rejected")
     func bounds() throws {
         var author = Author(1)
         let long = String(repeating: "x", count: 129)
@@ -94,7 +94,7 @@ struct LocalWriteTests {
         try author.put("dns", String(long.prefix(128)), [])
     }
 
-    @Test("Writing the same value again costs nothing")
+    @Test("Writing an unchanged value is a no-op")
     func idempotent() throws {
         var author = Author(1)
         let first = try author.put("dns", "host", [1])
@@ -104,7 +104,7 @@ struct LocalWriteTests {
         #expect(try author.put("dns", "host", [2]).version == first.version + 1)
     }
 
-    @Test("Sixty-four entries and no more, but tombstones make room")
+    @Test("An owner is limited to 64 entries, and tombstones are evicted to make room")
     func ownerFull() throws {
         var author = Author(1)
         for number in 0..<64 { try author.put("dns", "h\(number)", [1]) }
@@ -119,7 +119,7 @@ struct LocalWriteTests {
         #expect(author.state.entryCount == 65)
     }
 
-    @Test("64 KiB and no more")
+    @Test("An owner is limited to 64 KiB")
     func ownerBytes() throws {
         var author = Author(1)
         let value = [UInt8](repeating: 1, count: 4_000)

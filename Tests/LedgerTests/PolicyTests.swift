@@ -3,12 +3,12 @@ import Ledger
 import MeshBase
 import Testing
 
-/// Who may write what, and how much of it the mesh carries.
+/// Tests write permissions and size limits.
 @Suite("Policies and quotas")
 struct PolicyTests {
     static let root = ledgerKey(777)
 
-    /// A ledger that knows the root and takes its words that begin with 1.
+    /// Creates a ledger that trusts the admin key and accepts policy values that start with 1.
     static func author(_ number: UInt64) -> Author {
         var author = Author(number)
         var configuration = ledgerConfiguration(ledgerKey(number))
@@ -24,7 +24,7 @@ struct PolicyTests {
             key: "word", value: value, meshID: LedgerNetwork.meshID, rootKey: key)
     }
 
-    @Test("A bucket bounds its values, for writers and for receivers")
+    @Test("A local write must respect its bucket's size limit and writer")
     func sizes() throws {
         var author = Author(2)
         #expect(throws: LedgerProblem.policy) {
@@ -35,7 +35,7 @@ struct PolicyTests {
         #expect(throws: LedgerProblem.policy) { try author.put("policy", "word", [1]) }
     }
 
-    @Test("The root's word is taken without a certificate, kept and passed on; nobody else's is")
+    @Test("Only the admin key's policy entries are accepted, and they need no certificate")
     func rootsWord() throws {
         let peer = ledgerKey(9).publicKey
         var victim = Self.author(1)
@@ -60,14 +60,14 @@ struct PolicyTests {
         #expect(victim.state.entries(bucket: "policy").map(\.value) == [[1, 2]])
         #expect(victim.sends.contains { $0.first == 6 }, "it is passed on")
 
-        // It survives a restart, and a check after which no certificate counts.
+        // The entry survives a reverification that rejects every certificate.
         var actions: [LedgerAction] = []
         victim.state.reverify(with: { _ in nil }, into: &actions)
         #expect(victim.state.knownOwners == [Self.root.publicKey])
         #expect(victim.state.allEntries.count == 1)
     }
 
-    @Test("A word of the root for which there is no room is refused, and ousts no earlier one")
+    @Test("A policy entry beyond the limit is rejected and evicts no earlier one")
     func tooManyWords() {
         var victim = Self.author(1)
         var random = SeededGenerator(seed: 1)
@@ -85,7 +85,7 @@ struct PolicyTests {
         #expect(victim.state.allEntries == before)
     }
 
-    @Test("What is in quarantine is refused, whoever brings it; a newer write is not")
+    @Test("A quarantined entry is rejected from disk and from peers, but a newer write is not")
     func quarantine() throws {
         let peer = ledgerKey(9).publicKey
         var other = Author(2)
@@ -105,7 +105,7 @@ struct PolicyTests {
         #expect(victim.state.entries(bucket: "notes") == [next])
     }
 
-    @Test("Users never fill what machines need, and everything has a bound")
+    @Test("User buckets cannot use up the space that machines need")
     func quotas() throws {
         let peer = ledgerKey(9).publicKey
         var victim = Author(1)
@@ -128,13 +128,13 @@ struct PolicyTests {
         #expect(victim.state.byteCount <= LedgerLimits.bytes)
         #expect(victim.state.userByteCount <= LedgerLimits.userBytes)
         #expect(throws: LedgerProblem.ledgerFull) { try victim.put("notes", "mine", value) }
-        // A newcomer and its machine still fit.
+        // A new node's certificate and machine record still fit.
         var newcomer = Author(999)
         victim.receive([6] + framed(newcomer.certificate), from: peer)
         victim.receive([6] + framed(try newcomer.put("machines", "self", [1])), from: peer)
         #expect(
             victim.state.entry(bucket: "machines", key: "self", owner: newcomer.state.local) != nil)
-        // What leaves makes room.
+        // Removing owners frees their space.
         var actions: [LedgerAction] = []
         let keeper = victim.state.local
         victim.state.reverify(
@@ -147,7 +147,7 @@ struct PolicyTests {
         try victim.put("notes", "mine", value)
     }
 
-    @Test("Names that nobody ever heard make room for machines that are there")
+    @Test("Owners that were never seen alive are evicted to make room for live ones")
     func madeUpIdentities() throws {
         let peer = ledgerKey(9).publicKey
         var victim = Author(1)
@@ -175,7 +175,7 @@ struct PolicyTests {
         victim.receive([6] + framed(record), from: peer)
         #expect(victim.state.entries(bucket: "machines") == [record])
         try victim.put("cluster", "mine", value)
-        // More names do not drive it out.
+        // More fake identities do not evict it.
         for number in UInt64(400)..<410 {
             var other = Author(number)
             victim.receive([6] + framed(other.certificate), from: peer)
@@ -189,7 +189,7 @@ struct PolicyTests {
         #expect(victim.state.byteCount == counted, "what left is not counted")
     }
 
-    @Test("Whom the rumor missed gets the write by an offer")
+    @Test("Peers that missed a rumor get an offer of the write")
     func offers() throws {
         // Five peers, three of which get the rumor.
         var writer = Author(1)
@@ -209,7 +209,7 @@ struct PolicyTests {
                 if case .send(let node, let bytes) = action, bytes.first == 8 { node } else { nil }
             })
         #expect(offered == Set(peers))
-        // Who offers it to us needs no offer any more.
+        // A peer that offers us the entry gets no further offers.
         let offer = try #require(writer.sends.first { $0.first == 8 })
         writer.receive(offer, from: peers[0])
         writer.actions = []

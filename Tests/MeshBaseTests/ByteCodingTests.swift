@@ -1,7 +1,8 @@
 import MeshBase
 import Testing
 
-@Test func numbersAreBigEndianBothWays() throws {
+@Test("Integers are written and read in big-endian order")
+func numbersAreBigEndianBothWays() throws {
     var writer = ByteWriter()
     writer.write(UInt8(1))
     writer.write(UInt16(0x0203))
@@ -17,7 +18,8 @@ import Testing
     try reader.finish()
 }
 
-@Test func stringsOfBytesCarryTheirLength() throws {
+@Test("Length-prefixed byte strings and text round-trip")
+func stringsOfBytesCarryTheirLength() throws {
     let long = (0..<300).map { UInt8(truncatingIfNeeded: $0) }
     var writer = ByteWriter()
     writer.write(short: long.prefix(255))
@@ -32,13 +34,14 @@ import Testing
     try reader.finish()
 }
 
-@Test func aSliceIsReadFromItsOwnBeginning() throws {
+@Test("A slice is read from its own start index")
+func aSliceIsReadFromItsOwnBeginning() throws {
     var reader = ByteReader([9, 9, 1, 2][2...])
     #expect(try reader.readUInt16() == 0x0102)
     #expect(reader.remaining == 0)
 }
 
-/// Reads one value of each kind; every one of them must refuse a text that is too short.
+/// One read of each kind, with the number of bytes that it needs.
 private let reads: [(count: Int, read: @Sendable (inout ByteReader) throws -> Void)] = [
     (1, { _ = try $0.readByte() }),
     (2, { _ = try $0.readUInt16() }),
@@ -49,7 +52,8 @@ private let reads: [(count: Int, read: @Sendable (inout ByteReader) throws -> Vo
     (32, { _ = try $0.readNodeID() }),
 ]
 
-@Test func nothingIsReadBeyondTheEnd() {
+@Test("A read past the end throws and consumes nothing")
+func nothingIsReadBeyondTheEnd() {
     for (count, read) in reads {
         for available in 0..<count {
             var reader = ByteReader([UInt8](repeating: 7, count: available))
@@ -62,7 +66,8 @@ private let reads: [(count: Int, read: @Sendable (inout ByteReader) throws -> Vo
     }
 }
 
-@Test func lengthsThatLieAreRefused() {
+@Test("Invalid lengths and invalid UTF-8 are rejected")
+func lengthsThatLieAreRefused() {
     var short = ByteReader([3, 1, 2])
     #expect(throws: DecodingFailure.truncated) { try short.readShortBytes() }
     var long = ByteReader([0xFF, 0xFF, 1])
@@ -75,7 +80,8 @@ private let reads: [(count: Int, read: @Sendable (inout ByteReader) throws -> Vo
     #expect(throws: DecodingFailure.field("text")) { try text.readShortText() }
 }
 
-@Test func leftOverBytesAreAFailure() throws {
+@Test("Finishing with unread bytes throws")
+func leftOverBytesAreAFailure() throws {
     var reader = ByteReader([1, 2])
     _ = try reader.readByte()
     #expect(throws: DecodingFailure.trailingBytes) { try reader.finish() }
@@ -83,7 +89,8 @@ private let reads: [(count: Int, read: @Sendable (inout ByteReader) throws -> Vo
     try reader.finish()
 }
 
-@Test func paddingFillsAndNeverCuts() {
+@Test("Padding appends zeros and never truncates")
+func paddingFillsAndNeverCuts() {
     var writer = ByteWriter()
     writer.write(raw: [1, 2, 3])
     writer.pad(to: 2)
@@ -93,7 +100,8 @@ private let reads: [(count: Int, read: @Sendable (inout ByteReader) throws -> Vo
     #expect(writer.count == 5)
 }
 
-@Test func thirtyTwoBytesCompareLikeTheirBytes() throws {
+@Test("Bytes32 values compare lexicographically and need exactly 32 bytes")
+func thirtyTwoBytesCompareLikeTheirBytes() throws {
     let small = try #require(Bytes32([UInt8](repeating: 0, count: 31) + [0xFF]))
     let large = try #require(Bytes32([1] + [UInt8](repeating: 0, count: 31)))
     let high = try #require(Bytes32([0x80] + [UInt8](repeating: 0, count: 31)))
@@ -113,7 +121,9 @@ private let reads: [(count: Int, read: @Sendable (inout ByteReader) throws -> Vo
     }
 }
 
-@Test(arguments: [(0, ""), (1, "a"), (2, "a"), (3, "aä"), (5, "aä"), (6, "aä€"), (9, "aä€")])
+@Test(
+    "Text is truncated at a code point boundary",
+    arguments: [(0, ""), (1, "a"), (2, "a"), (3, "aä"), (5, "aä"), (6, "aä€"), (9, "aä€")])
 func aTextIsCutBetweenCodePoints(limit: Int, expected: String) throws {
     var writer = ByteWriter()
     writer.write(shortText: "aä€", limit: limit)

@@ -1,7 +1,8 @@
 import MeshBase
 import Testing
 
-@Test func aFullQueueLetsTheOldestGo() {
+@Test("Appending to a full queue drops the oldest element")
+func aFullQueueLetsTheOldestGo() {
     var queue = BoundedDeque<Int>(capacity: 3)
     #expect(queue.isEmpty)
     for number in 1...3 { #expect(queue.append(number) == nil) }
@@ -16,7 +17,8 @@ import Testing
     #expect(Array(queue.elements) == [6])
 }
 
-@Test(arguments: [1, 2, 7]) func aQueueBehavesLikeAnArray(capacity: Int) {
+@Test("A bounded queue matches an array model under random operations", arguments: [1, 2, 7])
+func aQueueBehavesLikeAnArray(capacity: Int) {
     var random = SeededGenerator(seed: UInt64(capacity))
     var queue = BoundedDeque<UInt64>(capacity: capacity)
     var model: [UInt64] = []
@@ -40,7 +42,8 @@ private func hash(_ mix: (inout Fingerprint) -> Void) -> UInt64 {
     return fingerprint.value
 }
 
-@Test func fingerprintsTellStatesApart() {
+@Test("Different inputs have different fingerprints")
+func fingerprintsTellStatesApart() {
     let hashes = [
         hash { _ in },
         hash { $0.mix(0) },
@@ -65,7 +68,8 @@ private func hash(_ mix: (inout Fingerprint) -> Void) -> UInt64 {
 }
 
 /// The value is part of recorded traces: it must not depend on the process.
-@Test func fingerprintsAreTheSameEverywhere() {
+@Test("A fingerprint is deterministic and depends on the input order")
+func fingerprintsAreTheSameEverywhere() {
     let value = hash {
         $0.mix(1)
         $0.mix(2)

@@ -24,7 +24,8 @@ private func generator(key: [UInt8]) throws -> SeededGenerator {
     SeededGenerator(seed: try #require(Bytes32(key)))
 }
 
-@Test func outputIsTheChaCha20KeyStreamBehindTheNextKey() throws {
+@Test("The output is the ChaCha20 keystream after the first 32 bytes")
+func outputIsTheChaCha20KeyStreamBehindTheNextKey() throws {
     var zero = SeededGenerator(seed: Bytes32.zero)
     let expected = String(zeroKeyBlock0.dropFirst(64)) + zeroKeyBlock1
     #expect(zero.bytes(96).hex == expected)
@@ -38,7 +39,8 @@ private func generator(key: [UInt8]) throws -> SeededGenerator {
     #expect(ff.bytes(64).hex == ffKeyBlock2)
 }
 
-@Test func theKeyIsErasedWithEveryRefill() throws {
+@Test("Every refill replaces the key")
+func theKeyIsErasedWithEveryRefill() throws {
     var zero = SeededGenerator(seed: Bytes32.zero)
     _ = zero.bytes(224)
     let next = try #require([UInt8](hex: String(zeroKeyBlock0.prefix(64))))
@@ -46,7 +48,8 @@ private func generator(key: [UInt8]) throws -> SeededGenerator {
     #expect(zero.bytes(300) == successor.bytes(300))
 }
 
-@Test func numbersAreTheSameStream() {
+@Test("Integers and bytes come from the same stream")
+func numbersAreTheSameStream() {
     var first = SeededGenerator(seed: 42)
     var second = SeededGenerator(seed: 42)
     let bytes = second.bytes(8)
@@ -56,7 +59,8 @@ private func generator(key: [UInt8]) throws -> SeededGenerator {
     #expect(third.bytes(8) != bytes)
 }
 
-@Test func freshEntropyChangesEverythingAfterIt() {
+@Test("Stirring in entropy changes the subsequent output")
+func freshEntropyChangesEverythingAfterIt() {
     var plain = SeededGenerator(seed: 1)
     var stirred = plain
     var stirredOtherwise = plain
@@ -66,7 +70,8 @@ private func generator(key: [UInt8]) throws -> SeededGenerator {
     #expect(Set(outputs).count == 3)
 }
 
-@Test func durationsStayInTheirRange() {
+@Test("Random durations stay within their range")
+func durationsStayInTheirRange() {
     var random = SeededGenerator(seed: 5)
     var seen: Set<Duration> = []
     for _ in 0..<200 {

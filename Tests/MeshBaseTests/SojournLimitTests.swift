@@ -1,21 +1,24 @@
 import MeshBase
 import Testing
 
-@Suite struct SojournLimitTests {
+@Suite("Queue delay limit")
+struct SojournLimitTests {
     private let start = BootInstant(nanoseconds: 10_000_000_000)
 
-    @Test func aBurstIsServedWhole() {
+    @Test("A burst shorter than the interval is served completely")
+    func aBurstIsServedWhole() {
         var limit = SojournLimit()
-        // A hundred at once, each of which takes 8 ms: the last one waits for 0.8 s.
+        // A hundred requests arrive at once and take 8 ms each, so the last waits 0.8 s.
         for index in 0..<100 {
             let isServed = limit.admits(from: start, at: start + .milliseconds(8 * index))
             #expect(isServed)
         }
     }
 
-    @Test func aQueueThatIsNeverShortServesWhatIsFresh() {
+    @Test("An overloaded queue drops old entries and keeps the delay under a second")
+    func aQueueThatIsNeverShortServesWhatIsFresh() {
         var limit = SojournLimit()
-        // Twice as much comes as is served, and what is thrown away costs nothing.
+        // Requests arrive at twice the service rate, and dropping one takes no time.
         var queue: [BootInstant] = []
         var arrival = start
         var now = start
@@ -34,7 +37,8 @@ import Testing
         #expect(waits.allSatisfy { $0 < .seconds(1) })
     }
 
-    @Test func afterAShortQueueTheNextBurstIsServedWhole() {
+    @Test("A delay within the target resets the interval")
+    func afterAShortQueueTheNextBurstIsServedWhole() {
         var limit = SojournLimit()
         let later = start + .seconds(2)
         let verdicts = [
@@ -43,7 +47,8 @@ import Testing
         #expect(verdicts == [true, false, true, true])
     }
 
-    @Test func anEmptyQueueWasShort() {
+    @Test("Draining the queue resets the interval")
+    func anEmptyQueueWasShort() {
         var limit = SojournLimit()
         let later = start + .seconds(3_600)
         let first = limit.admits(from: start - .seconds(1), at: start)

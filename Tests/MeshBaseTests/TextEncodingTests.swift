@@ -12,7 +12,8 @@ private let vectors: [(bytes: String, base64: String, hex: String)] = [
     ("foobar", "Zm9vYmFy", "666f6f626172"),
 ]
 
-@Test(arguments: vectors.indices) func textFormsMatchTheStandard(index: Int) {
+@Test("Hex and base64 match the RFC 4648 vectors", arguments: vectors.indices)
+func textFormsMatchTheStandard(index: Int) {
     let (text, base64, hex) = vectors[index]
     let bytes = Array(text.utf8)
     #expect(bytes.base64 == base64)
@@ -25,7 +26,8 @@ private let vectors: [(bytes: String, base64: String, hex: String)] = [
     #expect([UInt8](base64URL: bare) == bytes)
 }
 
-@Test func everyByteAndEveryLengthComesBack() {
+@Test("Random bytes of any length round-trip through hex, base64 and base64url")
+func everyByteAndEveryLengthComesBack() {
     var random = SeededGenerator(seed: 1)
     #expect([UInt8](0...255).base64URL.contains("_") && [UInt8](0...255).base64URL.contains("-"))
     for count in 0..<100 {
@@ -36,25 +38,33 @@ private let vectors: [(bytes: String, base64: String, hex: String)] = [
     }
 }
 
-@Test(arguments: [
-    "Zg", "Zg=", "Zg===", "Zm8", "Zm9v=", "Zm9v====", "=", "====", "Zh==", "Zm9=", "Zm 8=",
-    "Zm8=\n", "Zm-_", "Zm9vYg==Zg==", "Z===", "Zgé=",
-]) func paddedBase64HasOneSpelling(text: String) {
+@Test(
+    "Non-canonical base64 is rejected",
+    arguments: [
+        "Zg", "Zg=", "Zg===", "Zm8", "Zm9v=", "Zm9v====", "=", "====", "Zh==", "Zm9=", "Zm 8=",
+        "Zm8=\n", "Zm-_", "Zm9vYg==Zg==", "Z===", "Zgé=",
+    ]) func paddedBase64HasOneSpelling(text: String)
+{
     #expect([UInt8](base64: text) == nil)
 }
 
-@Test(arguments: ["Z", "Zg==", "Zh", "Zm9", "Zm+v", "Zm/v", "Zm 9", "Zm9vY", "Zm9v\0"])
+@Test(
+    "Non-canonical base64url is rejected",
+    arguments: ["Z", "Zg==", "Zh", "Zm9", "Zm+v", "Zm/v", "Zm 9", "Zm9vY", "Zm9v\0"])
 func base64URLHasOneSpelling(text: String) {
     #expect([UInt8](base64URL: text) == nil)
 }
 
-@Test(arguments: ["0", "abc", "0g", "0x00", " 00", "00 ", "é0", "+1", "-1"])
+@Test(
+    "Hex with an odd length or an invalid character is rejected",
+    arguments: ["0", "abc", "0g", "0x00", " 00", "00 ", "é0", "+1", "-1"])
 func hexTakesDigitsOnly(text: String) {
     #expect([UInt8](hex: text) == nil)
 }
 
-/// Of all strings of two digits exactly those spell a byte whose left-over bits are zero.
-@Test func noTwoTextsMeanTheSameByte() {
+/// A two-digit string is valid only if its trailing bits are zero.
+@Test("Every byte has exactly one base64url encoding")
+func noTwoTextsMeanTheSameByte() {
     let alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
     var meanings: [[UInt8]: Int] = [:]
     for first in alphabet {

@@ -1,7 +1,8 @@
 import MeshBase
 import Testing
 
-@Test func instantsSaturateInsteadOfTrapping() {
+@Test("Instant arithmetic saturates instead of trapping")
+func instantsSaturateInsteadOfTrapping() {
     let late = BootInstant.distantFuture
     #expect(late + .seconds(1) == late)
     #expect(late + .zero == late)
@@ -11,7 +12,8 @@ import Testing
     #expect(BootInstant(nanoseconds: .max - 1) + .nanoseconds(1) == late)
 }
 
-@Test func differencesHaveASign() {
+@Test("The difference between instants is signed and clamped")
+func differencesHaveASign() {
     let early = BootInstant(nanoseconds: 1_000)
     let late = BootInstant(nanoseconds: 2_500)
     #expect(late - early == .nanoseconds(1_500))
@@ -21,7 +23,8 @@ import Testing
     #expect(BootInstant.zero - BootInstant.distantFuture == .nanoseconds(-Int64.max))
 }
 
-@Test func addingAndSubtractingUndoEachOther() {
+@Test("Adding and subtracting a duration are inverse operations")
+func addingAndSubtractingUndoEachOther() {
     var random = SeededGenerator(seed: 3)
     for _ in 0..<1_000 {
         let instant = BootInstant(nanoseconds: 1 << 62 | random.next() >> 3)
@@ -31,7 +34,8 @@ import Testing
     }
 }
 
-@Test func timersMeetAtTheNextMultiple() {
+@Test("An instant rounds up to the next multiple of a period")
+func timersMeetAtTheNextMultiple() {
     let second = 1_000_000_000 as UInt64
     for (instant, next) in [
         (0, second), (1, second), (second - 1, second), (second, 2 * second), (.max - 1, .max),
@@ -52,17 +56,20 @@ private let clamped: [(duration: Duration, nanoseconds: Int64)] = [
     (Duration(secondsComponent: 0, attosecondsComponent: 999_999_999), 0),
 ]
 
-@Test(arguments: clamped.indices) func durationsClampToNanoseconds(index: Int) {
+@Test("Durations clamp to Int64 nanoseconds", arguments: clamped.indices)
+func durationsClampToNanoseconds(index: Int) {
     #expect(clamped[index].duration.clampedNanoseconds == clamped[index].nanoseconds)
 }
 
-@Test func instantsReadAsSeconds() {
+@Test("An instant is printed as seconds with three decimals")
+func instantsReadAsSeconds() {
     #expect(BootInstant(nanoseconds: 0).description == "0.000s")
     #expect(BootInstant(nanoseconds: 12_034_999_999).description == "12.034s")
     #expect(BootInstant(nanoseconds: 1_200_000_000).description == "1.200s")
 }
 
-@Test func theEarlierOfTwoDeadlines() {
+@Test("The earlier of two optional deadlines ignores nil")
+func theEarlierOfTwoDeadlines() {
     let one = BootInstant(nanoseconds: 1)
     let two = BootInstant(nanoseconds: 2)
     #expect(earlier(nil, nil) == nil)
@@ -71,7 +78,8 @@ private let clamped: [(duration: Duration, nanoseconds: Int64)] = [
     #expect(earlier(two, one) == one)
 }
 
-@Test func wallTimesCompareBySecondsFirst() {
+@Test("Wall times compare by seconds, then by nanoseconds")
+func wallTimesCompareBySecondsFirst() {
     #expect(WallTime(seconds: -5, nanoseconds: 9) < WallTime(seconds: -4))
     #expect(WallTime(seconds: 7, nanoseconds: 1) < WallTime(seconds: 7, nanoseconds: 2))
 }

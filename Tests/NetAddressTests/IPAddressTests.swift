@@ -23,26 +23,33 @@ private let canonical: [(text: String, written: String)] = [
     ("::2:3:4:5:6:7:8", "0:2:3:4:5:6:7:8"),
 ]
 
-@Test(arguments: canonical.indices) func ipv6HasOneWrittenForm(index: Int) throws {
+@Test("IPv6 addresses are printed in RFC 5952 canonical form", arguments: canonical.indices)
+func ipv6HasOneWrittenForm(index: Int) throws {
     let (text, written) = canonical[index]
     let address = try #require(IPAddress(text), "\(text)")
     #expect(address.description == written)
     #expect(IPAddress(written) == address)
 }
 
-@Test(arguments: [
-    "", ":", ":::", "::1::", "1::2::3", "1:2:3:4:5:6:7", "1:2:3:4:5:6:7:8:9", "1:2:3:4:5:6:7:8:",
-    ":1:2:3:4:5:6:7:8", "1::2:3:4:5:6:7:8", "::1:2:3:4:5:6:7:8", "12345::", "g::", "-1::", "+1::",
-    "::+1", " ::1", "::1 ", "::1%1", "[::1]", "1:2:3:4:5:6:7:1.2.3.4", "::1.2.3", "::1.2.3.4.5",
-    "::1.2.3.256", "1.2.3.4::", "::1.2.3.4:5", "1.2.3.4:5::", "1.2.3", "1.2.3.4.", ".1.2.3.4",
-    "1..2.3", "1.2.3.4.5", "01.2.3.4", "1.2.3.00", "256.1.1.1", "1.2.3.-4", "1.2.3.+4",
-    "0x1.2.3.4", "1.2.3.4 ", "１.2.3.4", "1.2.3.٤", "::é", "::\u{0}",
-    String(repeating: "0", count: 10_000), String(repeating: ":", count: 10_000),
-]) func hostileTextIsNoAddress(text: String) {
+@Test(
+    "Invalid text is rejected as an IP address",
+    arguments: [
+        "", ":", ":::", "::1::", "1::2::3", "1:2:3:4:5:6:7", "1:2:3:4:5:6:7:8:9",
+        "1:2:3:4:5:6:7:8:",
+        ":1:2:3:4:5:6:7:8", "1::2:3:4:5:6:7:8", "::1:2:3:4:5:6:7:8", "12345::", "g::", "-1::",
+        "+1::",
+        "::+1", " ::1", "::1 ", "::1%1", "[::1]", "1:2:3:4:5:6:7:1.2.3.4", "::1.2.3", "::1.2.3.4.5",
+        "::1.2.3.256", "1.2.3.4::", "::1.2.3.4:5", "1.2.3.4:5::", "1.2.3", "1.2.3.4.", ".1.2.3.4",
+        "1..2.3", "1.2.3.4.5", "01.2.3.4", "1.2.3.00", "256.1.1.1", "1.2.3.-4", "1.2.3.+4",
+        "0x1.2.3.4", "1.2.3.4 ", "１.2.3.4", "1.2.3.٤", "::é", "::\u{0}",
+        String(repeating: "0", count: 10_000), String(repeating: ":", count: 10_000),
+    ]) func hostileTextIsNoAddress(text: String)
+{
     #expect(IPAddress(text) == nil)
 }
 
-@Test func everyAddressSurvivesTextAndBytes() throws {
+@Test("Addresses round-trip through text and bytes")
+func everyAddressSurvivesTextAndBytes() throws {
     var random = SeededGenerator(seed: 9)
     for round in 0..<2_000 {
         // Sparse bytes, so that runs of zeros of every length and place occur.
@@ -60,7 +67,8 @@ private let canonical: [(text: String, written: String)] = [
     }
 }
 
-@Test func kindsOfAddresses() throws {
+@Test("Loopback, link-local, multicast, unspecified and mapped addresses are recognized")
+func kindsOfAddresses() throws {
     func address(_ text: String) throws -> IPAddress { try #require(IPAddress(text)) }
     for text in ["127.0.0.1", "127.255.255.255", "::1"] {
         #expect(try address(text).isLoopback, "\(text)")
@@ -81,7 +89,8 @@ private let canonical: [(text: String, written: String)] = [
     #expect(try address("::fffe:a01:203").unmapped == address("::fffe:a01:203"))
 }
 
-@Test func familiesAndNumbersOrderAddresses() throws {
+@Test("Addresses sort by family, then numerically")
+func familiesAndNumbersOrderAddresses() throws {
     let texts = ["0.0.0.1", "10.0.0.2", "10.0.1.0", "200.0.0.0", "::", "::2", "1::", "ff00::"]
     let addresses = try texts.map { try #require(IPAddress($0)) }
     #expect(addresses.reversed().sorted() == addresses)

@@ -2,27 +2,34 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Test(arguments: [
-    ("10.1.2.3/8", "10.0.0.0/8"), ("10.1.2.3/32", "10.1.2.3/32"), ("10.1.2.3", "10.1.2.3/32"),
-    ("10.1.2.3/0", "0.0.0.0/0"), ("255.255.255.255/31", "255.255.255.254/31"),
-    ("fd00:1:2:3:4::/64", "fd00:1:2:3::/64"), ("fd00::ffff/127", "fd00::fffe/127"),
-    ("ffff::/1", "8000::/1"), ("::1/128", "::1/128"), ("fd00::1:2:3:4:5/65", "fd00:0:0:1::/65"),
-    ("::1", "::1/128"), ("ff::/0", "::/0"),
-]) func bitsBehindThePrefixAreCleared(text: String, written: String) throws {
+@Test(
+    "Parsing a prefix clears its host bits",
+    arguments: [
+        ("10.1.2.3/8", "10.0.0.0/8"), ("10.1.2.3/32", "10.1.2.3/32"), ("10.1.2.3", "10.1.2.3/32"),
+        ("10.1.2.3/0", "0.0.0.0/0"), ("255.255.255.255/31", "255.255.255.254/31"),
+        ("fd00:1:2:3:4::/64", "fd00:1:2:3::/64"), ("fd00::ffff/127", "fd00::fffe/127"),
+        ("ffff::/1", "8000::/1"), ("::1/128", "::1/128"), ("fd00::1:2:3:4:5/65", "fd00:0:0:1::/65"),
+        ("::1", "::1/128"), ("ff::/0", "::/0"),
+    ]) func bitsBehindThePrefixAreCleared(text: String, written: String) throws
+{
     let prefix = try #require(IPPrefix(text))
     #expect(prefix.description == written)
     #expect(IPPrefix(written) == prefix)
 }
 
-@Test(arguments: [
-    "", "/", "10.0.0.0/", "/8", "10.0.0.0/33", "::/129", "10.0.0.0/-1", "10.0.0.0/+8",
-    "10.0.0.0/8/8", "10.0.0.0/ 8", "10.0.0.0/8 ", "10.0.0.0/0x8", "10.0.0.0/٨",
-    "10.0.0.0/99999999999999999999", "10.0.0/8",
-]) func hostileTextIsNoPrefix(text: String) {
+@Test(
+    "Invalid text is rejected as a prefix",
+    arguments: [
+        "", "/", "10.0.0.0/", "/8", "10.0.0.0/33", "::/129", "10.0.0.0/-1", "10.0.0.0/+8",
+        "10.0.0.0/8/8", "10.0.0.0/ 8", "10.0.0.0/8 ", "10.0.0.0/0x8", "10.0.0.0/٨",
+        "10.0.0.0/99999999999999999999", "10.0.0/8",
+    ]) func hostileTextIsNoPrefix(text: String)
+{
     #expect(IPPrefix(text) == nil)
 }
 
-@Test func aPrefixContainsExactlyItsBlock() throws {
+@Test("A prefix contains exactly the addresses in its range and family")
+func aPrefixContainsExactlyItsBlock() throws {
     let block = try #require(IPPrefix("10.1.0.0/16"))
     for (text, isInside) in [
         ("10.1.0.0", true), ("10.1.255.255", true), ("10.0.255.255", false), ("10.2.0.0", false),
@@ -37,7 +44,8 @@ import Testing
     #expect(!(try #require(IPPrefix("0.0.0.0/0")).contains(.v6(0, 0))))
 }
 
-@Test func prefixesOverlapWhenOneHoldsTheOther() throws {
+@Test("Two prefixes overlap if one contains the other")
+func prefixesOverlapWhenOneHoldsTheOther() throws {
     func overlap(_ first: String, _ second: String) throws -> Bool {
         let one = try #require(IPPrefix(first))
         let two = try #require(IPPrefix(second))
@@ -51,8 +59,9 @@ import Testing
     #expect(try !overlap("0.0.0.0/0", "::/0"))
 }
 
-/// Masking against the definition, bit by bit.
-@Test func maskingKeepsTheFirstBits() throws {
+/// Compares masking with a bit-by-bit reference.
+@Test("Masking keeps only the leading bits, for every length")
+func maskingKeepsTheFirstBits() throws {
     var random = SeededGenerator(seed: 2)
     for count in [4, 16] {
         let bytes = random.bytes(count)
@@ -65,21 +74,28 @@ import Testing
     }
 }
 
-@Test(arguments: [
-    "10.0.0.1:51820", "[fd00::1]:51820", "[fe80::1%3]:41641", "0.0.0.0:1", "[::]:65535",
-]) func socketAddressesComeBackFromText(text: String) {
+@Test(
+    "Socket addresses round-trip through text",
+    arguments: [
+        "10.0.0.1:51820", "[fd00::1]:51820", "[fe80::1%3]:41641", "0.0.0.0:1", "[::]:65535",
+    ]) func socketAddressesComeBackFromText(text: String)
+{
     #expect(SocketAddress(text)?.description == text)
 }
 
-@Test(arguments: [
-    "", ":", "10.0.0.1", "10.0.0.1:", "10.0.0.1:0", "10.0.0.1:65536", "10.0.0.1:-1", ":51820",
-    "fd00::1:51820", "[fd00::1]", "[fd00::1]51820", "[]:1", "[10.0.0.1%1]:1", "[fe80::1%]:1",
-    "[fe80::1%eth0]:1", "host:1", "[[::1]]:1", "10.0.0.1:1 ", "10.0.0.1: 1",
-]) func hostileTextIsNoSocketAddress(text: String) {
+@Test(
+    "Invalid text is rejected as a socket address",
+    arguments: [
+        "", ":", "10.0.0.1", "10.0.0.1:", "10.0.0.1:0", "10.0.0.1:65536", "10.0.0.1:-1", ":51820",
+        "fd00::1:51820", "[fd00::1]", "[fd00::1]51820", "[]:1", "[10.0.0.1%1]:1", "[fe80::1%]:1",
+        "[fe80::1%eth0]:1", "host:1", "[[::1]]:1", "10.0.0.1:1 ", "10.0.0.1: 1",
+    ]) func hostileTextIsNoSocketAddress(text: String)
+{
     #expect(SocketAddress(text) == nil)
 }
 
-@Test func hostsAndPortsAreSplitWithoutResolving() {
+@Test("A host and port are split without resolving the host")
+func hostsAndPortsAreSplitWithoutResolving() {
     #expect(splitHostPort("vpn.example:41641")?.host == "vpn.example")
     #expect(splitHostPort("[fd00::1]:7")?.host == "fd00::1")
     #expect(splitHostPort("[fd00::1]:7")?.port == 7)
@@ -88,7 +104,8 @@ import Testing
     }
 }
 
-@Test func socketAddressesTravelWithoutTheirScope() throws {
+@Test("Socket addresses round-trip through the wire format without their scope")
+func socketAddressesTravelWithoutTheirScope() throws {
     for (text, count) in [("10.0.0.1:51820", 7), ("[fe80::1%3]:1", 19)] {
         let address = try #require(SocketAddress(text))
         var writer = ByteWriter()

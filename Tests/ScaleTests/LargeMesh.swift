@@ -3,8 +3,8 @@ import Ledger
 import Membership
 import MeshBase
 
-/// Hundreds of ledgers and membership instances, joined as ``SessionGraph`` says, over a network
-/// with 5 to 50 ms one way and loss. Sizes on the wire include every header.
+/// Simulates hundreds of ledger and membership instances, connected according to ``SessionGraph``,
+/// over a lossy network with a one-way delay of 5 to 50 ms. Byte counts include all headers.
 struct LargeMesh: Sendable {
     enum Event {
         case ledgerTimer(Int)
@@ -27,7 +27,7 @@ struct LargeMesh: Sendable {
     private(set) var links: [Set<Int>]
     private(set) var now = BootInstant(nanoseconds: 5_000_000_000)
     private(set) var bytes: [Int]
-    /// Nodes that run no code of ours: they lose what comes in.
+    /// Nodes that drop everything they receive.
     var silent: Set<Int> = []
     var loss = 0.0
     /// Whether membership runs, too; the ledger does not depend on it.
@@ -36,7 +36,7 @@ struct LargeMesh: Sendable {
     private var queue = EventHeap<Event>()
     private var ledgerTimers: [BootInstant?]
     private var swimTimers: [BootInstant?]
-    /// Called with every entry that begins to count anywhere.
+    /// When each entry took effect on each node.
     private(set) var arrivals: [LedgerKey: [Int: BootInstant]] = [:]
 
     init(count: Int, seed: UInt64) {
@@ -188,7 +188,7 @@ struct LargeMesh: Sendable {
         queue.push(event(), at: now + random.duration(in: .milliseconds(5)...(.milliseconds(50))))
     }
 
-    /// Puts bytes on the wire in the name of `from`, which says what it likes.
+    /// Injects an arbitrary message that appears to come from `from`.
     mutating func forge(_ message: [UInt8], from: Int, to: Int) {
         queue.push(.ledgerMessage(message, from: from, to: to), at: now + .milliseconds(10))
     }
@@ -229,7 +229,7 @@ struct LargeMesh: Sendable {
     }
 }
 
-/// Events by time, and by arrival among those of one time.
+/// A priority queue of events, ordered by time and then by insertion.
 struct EventHeap<Element: Sendable>: Sendable {
     private var items: [(at: BootInstant, order: Int, element: Element)] = []
     private var order = 0

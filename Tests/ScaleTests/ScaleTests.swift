@@ -4,11 +4,11 @@ import Membership
 import MeshBase
 import Testing
 
-/// What a large mesh promises, of the cores alone: how soon an update is everywhere, and what it
-/// costs to have nothing to say.
-@Suite(.serialized) struct ScaleTests {
+/// Measures update latency and idle traffic in a large mesh, using only the state machines.
+@Suite("Large meshes", .serialized) struct ScaleTests {
     static let nodes = 1_000
-    /// Each test goes on with a copy: to connect a thousand nodes costs more than most of the rest.
+    /// Each test uses a copy, because connecting a thousand nodes takes longer than most of the
+    /// tests.
     private static let connected = LargeMesh(count: nodes, seed: 11)
 
     @Test("An update reaches all of 1,000 nodes", arguments: [(0.2, 3), (0.5, 6)])
@@ -24,7 +24,7 @@ import Testing
             mesh.put(writer, "dns", "update \(update)", Array(repeating: 1, count: 60))
             mesh.run(for: .seconds(30)) { $0.arrivals[id]?.count == Self.nodes }
             let delays = mesh.delays(of: id, since: start)
-            // Whom it has not reached by now waits for a comparison of digests.
+            // Nodes that it has not reached by now have to wait for anti-entropy.
             let missing = Self.nodes - delays.count
             all += Array(repeating: Duration.seconds(30), count: missing)
             all += delays
@@ -37,7 +37,7 @@ import Testing
         #expect(late <= .seconds(seconds))
     }
 
-    @Test("An idle mesh of 1,000 nodes costs at most 1 kB/s and node")
+    @Test("An idle mesh of 1,000 nodes uses at most 1 kB/s per node")
     func idle() {
         var mesh = Self.connected
         mesh.startProbes()
@@ -51,7 +51,7 @@ import Testing
         #expect(rates.allSatisfy { $0 <= 1_000 })
     }
 
-    @Test("Sessions of a large mesh: few for everybody, and everybody within a few hops")
+    @Test("In a large mesh, each node has few sessions and is within seven hops")
     func graph() {
         let mesh = Self.connected
         let degrees = mesh.links.map(\.count)

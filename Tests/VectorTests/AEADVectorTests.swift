@@ -16,7 +16,7 @@ struct ChaCha20Poly1305VectorTests {
         + "a6ad5cb4022b02709beead9d67890cbb22392336fea1851f38"
 
     /// The only AEAD vector of the RFC whose nonce begins with four zeros, as Noise needs it.
-    @Test("appendix A.5")
+    @Test("Sealing and opening match the vector in appendix A.5")
     func appendixA5() throws {
         let key = try hex("1c9240a5eb55d38af333888604f6b5f0473917c1402b80099dca5cbc207075c0")
         let data = try hex("f33388860000000000004e91")
@@ -33,7 +33,7 @@ struct ChaCha20Poly1305VectorTests {
         #expect(opened == Array(text.utf8))
     }
 
-    @Test("every flipped byte, a wrong counter, other data and a short text are refused")
+    @Test("Opening fails for a flipped byte, a wrong counter, wrong data or truncation")
     func refusals() {
         let key = [UInt8](repeating: 7, count: 32)
         let sealed = ChaCha20Poly1305.seal([1, 2, 3], key: key, counter: 5, associatedData: [9])
@@ -57,7 +57,7 @@ struct ChaCha20Poly1305VectorTests {
 
 @Suite("XChaCha20-Poly1305 against draft-irtf-cfrg-xchacha-03")
 struct XChaCha20Poly1305VectorTests {
-    @Test("appendix A.3.1")
+    @Test("Sealing and opening match the vector in appendix A.3.1")
     func appendixA31() throws {
         let key = try secret("808182838485868788898a8b8c8d8e8f909192939495969798999a9b9c9d9e9f")
         let nonce = try hex("404142434445464748494a4b4c4d4e4f5051525354555657")
@@ -87,7 +87,7 @@ struct XChaCha20Poly1305VectorTests {
 
 @Suite("SHA-256 constructions")
 struct SHA256VectorTests {
-    @Test("RFC 4231 test case 1")
+    @Test("HMAC-SHA256 matches RFC 4231 test case 1")
     func hmac() {
         let key = [UInt8](repeating: 0x0B, count: 20)
         #expect(
@@ -96,7 +96,7 @@ struct SHA256VectorTests {
     }
 
     /// RFC 5869 appendix A.1, with extract and expand spelled out.
-    @Test("RFC 5869 test case 1")
+    @Test("HKDF-SHA256 matches RFC 5869 test case 1")
     func hkdf() throws {
         let material = [UInt8](repeating: 0x0B, count: 22)
         let extracted = hmacSHA256(key: try hex("000102030405060708090a0b0c"), material)
@@ -110,7 +110,7 @@ struct SHA256VectorTests {
     }
 
     /// Expected value: the same formula in Python's hmac module.
-    @Test("the project's labelled derivation")
+    @Test("Labeled key derivation matches an independent implementation")
     func labelled() {
         let key = deriveKey(
             from: SecretBytes(copying: Array(0..<32)), label: "test", context: Array("ctx".utf8))

@@ -2,7 +2,7 @@ import Cryptography
 import MeshBase
 import Testing
 
-/// Parses hexadecimal; a test file with a typing error must not pass for an empty input.
+/// Parses hexadecimal, and fails the test on a typo instead of returning no bytes.
 func hex(_ text: String) throws -> [UInt8] {
     try #require([UInt8](hex: text.filter { !$0.isWhitespace }))
 }
@@ -17,7 +17,7 @@ func publicKey(_ text: String) throws -> StaticPublicKey {
 
 @Suite("BLAKE2s against RFC 7693")
 struct BLAKE2sVectorTests {
-    @Test("appendix B: abc")
+    @Test("The digest of abc matches appendix B")
     func appendixB() {
         #expect(
             BLAKE2s.hash(Array("abc".utf8)).hex
@@ -25,7 +25,7 @@ struct BLAKE2sVectorTests {
     }
 
     /// The self-test of appendix E: four digest lengths, six input lengths, with and without key.
-    @Test("appendix E: digest, input and key lengths")
+    @Test("All digest, input and key lengths match the self-test in appendix E")
     func appendixE() {
         func sequence(_ count: Int, seed: UInt32) -> [UInt8] {
             var a: UInt32 = 0xDEAD_4BAD &* seed
@@ -51,7 +51,7 @@ struct BLAKE2sVectorTests {
                 == "6a411f08ce25adcdfb02aba641451cec53c598b24f4fc787fbdc88797f4c1dfe")
     }
 
-    @Test("keyed, empty input: the first vector of the reference set")
+    @Test("The keyed digest of empty input matches the first reference vector")
     func keyedEmpty() {
         #expect(
             BLAKE2s.hash([], key: Array(0..<32)).hex
@@ -59,7 +59,7 @@ struct BLAKE2sVectorTests {
     }
 
     /// Expected values: CPython's hashlib over the same 256 inputs.
-    @Test("keyed digests of all input lengths up to 255, as WireGuard's mac1 and with full size")
+    @Test("Keyed 16-byte and 32-byte digests match hashlib for inputs up to 255 bytes")
     func keyedLengths() {
         var full = BLAKE2s()
         var short = BLAKE2s()
@@ -76,7 +76,7 @@ struct BLAKE2sVectorTests {
                 == "a85e30602a24f073fbd46c1c6ed305c0b180224dd385214f9f8e8a0292c4269e")
     }
 
-    @Test("pieces of any size give the digest of the whole")
+    @Test("Incremental hashing gives the same digest for any chunk size")
     func pieces() {
         let input = (0..<300).map { UInt8(truncatingIfNeeded: $0) }
         let whole = BLAKE2s.hash(input)
@@ -90,7 +90,7 @@ struct BLAKE2sVectorTests {
     }
 
     /// Expected values: CPython's hmac module over hashlib.blake2s.
-    @Test("HMAC with short and long keys")
+    @Test("HMAC matches Python for short and long keys")
     func hmac() {
         let message = Array("message".utf8)
         #expect(

@@ -3,7 +3,8 @@ import MeshBase
 import Testing
 
 /// Appendix "Test vector for CPace using group ristretto255 and hash SHA-512" of draft-irtf-cfrg-cpace-21.
-@Suite struct CPaceVectorTests {
+@Suite("CPace against draft-irtf-cfrg-cpace-21")
+struct CPaceVectorTests {
     private static func bytes(_ text: String) throws -> [UInt8] {
         try #require([UInt8](hex: text))
     }
@@ -16,7 +17,8 @@ import Testing
             randomness: SecretBytes(copying: try Self.bytes(scalar)))
     }
 
-    @Test func sharesAndKeyAreThoseOfTheDraft() throws {
+    @Test("The shares and the session key match the draft's vector")
+    func sharesAndKeyAreThoseOfTheDraft() throws {
         let first = try side("da3d23700a9e5699258aef94dc060dfda5ebb61f02a5ea77fad53f4ff0976d08")
         let second = try side("d2316b454718c35362d83d69df6320f38578ed5984651435e2949762d900b80d")
         #expect(
@@ -35,9 +37,11 @@ import Testing
                 .hex == key)
     }
 
-    @Test(arguments: [
-        String(repeating: "00", count: 32), String(repeating: "ff", count: 32), "00",
-    ])
+    @Test(
+        "An invalid or identity share gives no session key",
+        arguments: [
+            String(repeating: "00", count: 32), String(repeating: "ff", count: 32), "00",
+        ])
     func whatIsNoElementGivesNoKey(_ share: String) throws {
         let side = try side("da3d23700a9e5699258aef94dc060dfda5ebb61f02a5ea77fad53f4ff0976d08")
         #expect(side.sessionKey(with: try Self.bytes(share), as: .initiator) == nil)

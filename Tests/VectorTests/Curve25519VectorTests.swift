@@ -4,7 +4,7 @@ import Testing
 
 @Suite("X25519 against RFC 7748")
 struct X25519VectorTests {
-    @Test("section 5.2: two scalars and coordinates")
+    @Test("Scalar multiplication matches the two vectors in section 5.2")
     func scalarMultiplication() throws {
         let rows = [
             (
@@ -25,7 +25,7 @@ struct X25519VectorTests {
         }
     }
 
-    @Test("section 5.2: iterated once and a thousand times")
+    @Test("One and a thousand iterations match the vectors in section 5.2")
     func iterated() throws {
         let base = "0900000000000000000000000000000000000000000000000000000000000000"
         var scalar = try hex(base)
@@ -46,7 +46,7 @@ struct X25519VectorTests {
             scalar.hex == "684cf59ba83309552800ef566f2f4d3c1c3887c49360e3875f2eb94d99532c51")
     }
 
-    @Test("section 6.1: both ends get the same secret")
+    @Test("Both ends derive the shared secret in section 6.1")
     func agreement() throws {
         let alice = StaticPrivateKey(
             try secret("77076d0a7318a57d3c16c17251b26645df4c2f87ebc0992ab177fba51db92c2a"))
@@ -66,7 +66,7 @@ struct X25519VectorTests {
     /// Coordinates at and above 2^255 - 19 are reduced, and the top bit is ignored (section 5).
     /// Expected values: OpenSSL through Python's cryptography package.
     @Test(
-        "coordinates that are not canonical",
+        "Non-canonical coordinates give the same result as OpenSSL",
         arguments: [
             ("02" + zeros(31), "4dabb5bf454153bd3ce9744707773731f5ada164858964984eb8e43dec4b840c"),
             ("09" + zeros(31), "cb4e48837bd6b7abe645806087521a2d39708004e6e9bfe448c1e22cef46c21f"),
@@ -94,9 +94,9 @@ struct X25519VectorTests {
         #expect(shared?.exposedCopy().hex == expected)
     }
 
-    /// The points whose order divides 8, in every spelling: their product is zero (section 6.1).
+    /// All encodings of the points whose order divides 8. Their product is zero (section 6.1).
     @Test(
-        "low-order points give no secret",
+        "Low-order points give no shared secret",
         arguments: [
             zeros(32), "01" + zeros(31), "ec" + ones(30) + "7f", "ed" + ones(30) + "7f",
             "ee" + ones(30) + "7f", zeros(31) + "80",
@@ -137,7 +137,7 @@ struct Ed25519VectorTests {
         ),
     ]
 
-    @Test("section 7.1: tests 1 to 3")
+    @Test("Signatures match tests 1 to 3 in section 7.1")
     func signatures() throws {
         for row in Ed25519VectorTests.rows {
             let key = SigningKey(seed: try secret(row.seed))
@@ -150,7 +150,7 @@ struct Ed25519VectorTests {
         }
     }
 
-    @Test("one flipped bit anywhere makes a signature invalid")
+    @Test("A signature with any bit flipped is invalid")
     func flippedBits() throws {
         let row = Ed25519VectorTests.rows[1]
         let key = SigningKey(seed: try secret(row.seed))
@@ -165,7 +165,7 @@ struct Ed25519VectorTests {
 
     /// Section 5.1.7: S must be below the group order, or anyone could make a second valid
     /// signature from a first.
-    @Test("the group order added to S is refused")
+    @Test("A signature with the group order added to S is rejected")
     func malleability() throws {
         let row = Ed25519VectorTests.rows[1]
         let first = "92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb3762223ebdb69da"
@@ -175,7 +175,7 @@ struct Ed25519VectorTests {
         #expect(!signature.isValid(for: try hex(row.message), by: signer))
     }
 
-    @Test("a small-order key signs nothing")
+    @Test("A signature by a small-order key is rejected")
     func smallOrder() throws {
         let identity = [UInt8(1)] + [UInt8](repeating: 0, count: 31)
         let signature = try #require(Signature(identity + [UInt8](repeating: 0, count: 32)))

@@ -83,7 +83,7 @@ struct NoiseVectorTests {
                 "4470b25a94c0cd93b62addae705bbe9fc7a50de5703145b6f6a0f2efe8bceb84"),
     ]
 
-    @Test("both ends", arguments: rows)
+    @Test("Both ends produce the model's messages and transport keys", arguments: rows)
     func bothEnds(row: Row) throws {
         let initiator = StaticPrivateKey(try secret(NoiseVectorTests.initiatorStatic))
         let responder = StaticPrivateKey(try secret(NoiseVectorTests.responderStatic))
@@ -125,7 +125,7 @@ struct NoiseVectorTests {
     }
 
     /// A whole datagram of the same model: layout, byte order and mac1.
-    @Test("a complete initiation is accepted and answered")
+    @Test("The model's initiation datagram is accepted and gets a response")
     func datagram() throws {
         let datagram = try hex(
             "010000004433221140ec6170d0476fda1627a6fcdb73617ee1ff6aa33c1979fb"

@@ -4,9 +4,9 @@ import NetAddress
 import Testing
 import WireGuard
 
-@Suite("Two devices shake hands")
+@Suite("WireGuard handshake")
 struct HandshakeTests {
-    @Test("a packet waits for the handshake, then flows both ways")
+    @Test("A packet is queued until the handshake completes, then traffic flows both ways")
     func firstPacket() {
         let pair = Pair()
         pair.alice.send(packet(1), to: pair.bob)
@@ -22,7 +22,7 @@ struct HandshakeTests {
         #expect(pair.bob.endpointChanges == [pair.alice.address])
     }
 
-    @Test("the responder does not send before the initiator has proven its keys")
+    @Test("The responder does not send until the initiator confirms the keys")
     func keyConfirmation() {
         let pair = Pair()
         pair.world.loses = { $0.type == 4 }
@@ -37,7 +37,9 @@ struct HandshakeTests {
         #expect(pair.bob.device.status(of: pair.alice.key)?.hasSession == true)
     }
 
-    @Test("a lost message is repeated within REKEY_TIMEOUT and jitter", arguments: [UInt8(1), 2])
+    @Test(
+        "A lost handshake message is retried after REKEY_TIMEOUT plus jitter",
+        arguments: [UInt8(1), 2])
     func loss(of type: UInt8) {
         let pair = Pair()
         var losses = 0
@@ -53,7 +55,7 @@ struct HandshakeTests {
         #expect(pair.world.count(ofType: 1) == 2)
     }
 
-    @Test("simultaneous initiations end in a working tunnel without another handshake")
+    @Test("Simultaneous initiations produce a working tunnel without another handshake")
     func simultaneous() {
         let pair = Pair()
         pair.bob.device.setEndpoint(pair.alice.key, pair.alice.address)
@@ -68,7 +70,7 @@ struct HandshakeTests {
         #expect(pair.world.count(ofType: 1) == 2)
     }
 
-    @Test("simultaneous rekeying under traffic loses nothing")
+    @Test("Simultaneous rekeying under traffic loses no packets")
     func simultaneousRekey() {
         let pair = Pair()
         pair.bob.device.setEndpoint(pair.alice.key, pair.alice.address)
@@ -82,7 +84,7 @@ struct HandshakeTests {
         #expect(pair.world.count(ofType: 1) <= 8)
     }
 
-    @Test("connecting again while an attempt runs sends nothing")
+    @Test("Connecting again during an attempt sends nothing")
     func idempotent() {
         let pair = Pair()
         pair.alice.connect(pair.bob)
@@ -94,7 +96,7 @@ struct HandshakeTests {
         #expect(pair.world.count(ofType: 1) == 1)
     }
 
-    @Test("without an answer an attempt ends after 90 s, and a new one may begin")
+    @Test("An attempt without a response ends after 90 s, and a new one can start")
     func givingUp() {
         let pair = Pair()
         pair.world.loses = { _ in true }
@@ -113,12 +115,12 @@ struct HandshakeTests {
         #expect(pair.bob.received == [packet(2)])
     }
 
-    @Test("two initiations to one peer are never closer than REKEY_TIMEOUT")
+    @Test("Initiations to one peer are at least REKEY_TIMEOUT apart")
     func spacing() {
         let pair = Pair()
         pair.world.loses = { _ in true }
         for _ in 0..<400 {
-            // Traffic that never stops asking, over several attempts.
+            // Continuous traffic across several attempts.
             pair.alice.connect(pair.bob)
             pair.world.run(for: .seconds(1))
         }
@@ -130,7 +132,7 @@ struct HandshakeTests {
         }
     }
 
-    @Test("an attempt without an endpoint waits for one")
+    @Test("An attempt without an endpoint waits until one is set")
     func lateEndpoint() {
         let pair = Pair()
         pair.bob.send(packet(1), to: pair.alice)
@@ -141,7 +143,7 @@ struct HandshakeTests {
         #expect(pair.alice.received == [packet(1)])
     }
 
-    @Test("the peer's other address does not make an answer void that is on its way")
+    @Test("An endpoint change does not invalidate a response in flight")
     func moveWhileAwaited() throws {
         let pair = Pair()
         pair.alice.connect(pair.bob)
@@ -153,7 +155,7 @@ struct HandshakeTests {
         #expect(pair.world.count(ofType: 1) == 1)
     }
 
-    @Test("what was lost at the peer's former address is soon repeated at the other one")
+    @Test("An initiation lost at the old endpoint is quickly retried at the new one")
     func moveAfterLoss() throws {
         let pair = Pair()
         let elsewhere = try #require(SocketAddress("[fe80::2]:51820"))
@@ -165,7 +167,7 @@ struct HandshakeTests {
         #expect(pair.world.count(ofType: 1) == 2)
     }
 
-    @Test("with different preshared keys nothing is installed for sending")
+    @Test("The handshake fails with different preshared keys")
     func wrongPSK() {
         let pair = Pair(
             psk: SecretBytes(copying: [UInt8](repeating: 1, count: 32)),
@@ -177,7 +179,7 @@ struct HandshakeTests {
         #expect(pair.alice.unreachable == 1)
     }
 
-    @Test("equal preshared keys connect")
+    @Test("The handshake succeeds with matching preshared keys")
     func rightPSK() {
         let pair = Pair(psk: SecretBytes(copying: [UInt8](repeating: 1, count: 32)))
         pair.alice.send(packet(1), to: pair.bob)
@@ -185,7 +187,7 @@ struct HandshakeTests {
         #expect(pair.bob.received == [packet(1)])
     }
 
-    @Test("the AES suite uses types 5 and 6, and the suites never mix")
+    @Test("The AES suite uses message types 5 and 6, and mismatched suites are rejected")
     func suites() {
         let pair = Pair(suite: .aes256GCM)
         pair.alice.connect(pair.bob)
@@ -199,7 +201,7 @@ struct HandshakeTests {
         #expect(mixed.world.count(ofType: 6) == 0)
     }
 
-    @Test("own keys and low-order points are no peers")
+    @Test("The local key and low-order points are rejected as peers")
     func badPeers() {
         let pair = Pair()
         var device = pair.alice.device
@@ -211,7 +213,7 @@ struct HandshakeTests {
         #expect(!device.contains(peer: pair.alice.key))
     }
 
-    @Test("a removed peer takes its sessions with it and is a stranger again")
+    @Test("Removing a peer removes its sessions and rejects its initiations")
     func removal() {
         let pair = Pair.connected()
         pair.bob.perform { device, _, _, actions in

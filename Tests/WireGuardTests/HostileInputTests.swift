@@ -22,7 +22,7 @@ struct HostileInputTests {
         )
     }
 
-    @Test("random bytes of every length, with every type, change nothing and get no answer")
+    @Test("Random messages of any length and type change nothing and get no response")
     func randomBytes() throws {
         let source = try #require(stranger)
         let pair = Pair.connected()
@@ -38,7 +38,7 @@ struct HostileInputTests {
         }
     }
 
-    @Test("a flipped bit anywhere in a message makes it worthless", arguments: [UInt8(1), 2])
+    @Test("A handshake message with a flipped bit is dropped", arguments: [UInt8(1), 2])
     func flippedBits(type: UInt8) throws {
         let pair = Pair()
         pair.world.loses = { $0.type == type }
@@ -46,7 +46,7 @@ struct HostileInputTests {
         pair.world.run(for: .milliseconds(100))
         let original = try #require(pair.world.sent.first { $0.type == type })
         let target = type == 1 ? pair.bob : pair.alice
-        // The last 16 bytes are mac2, which only a loaded receiver looks at.
+        // The last 16 bytes are mac2, which is checked only under load.
         for index in 0..<original.bytes.count - 16 {
             var bytes = original.bytes
             bytes[index] ^= 0x10
@@ -58,7 +58,7 @@ struct HostileInputTests {
         #expect(intact.reasons.isEmpty && intact.changed)
     }
 
-    @Test("flipped bits behind a valid mac1 are refused by the seals")
+    @Test("A modified initiation with a valid mac1 fails authentication")
     func flippedBitsWithMAC1() throws {
         let pair = Pair()
         pair.world.loses = { $0.type == 1 }
@@ -78,7 +78,7 @@ struct HostileInputTests {
         }
     }
 
-    @Test("a replayed initiation is refused and does not move the peer")
+    @Test("A replayed initiation is rejected and does not change the endpoint")
     func replay() throws {
         let source = try #require(stranger)
         let pair = Pair()
@@ -90,7 +90,7 @@ struct HostileInputTests {
         #expect(!result.changed && result.sent == 0)
     }
 
-    @Test("an older initiation that arrives late is refused")
+    @Test("An older initiation that arrives late is rejected as a replay")
     func reordered() throws {
         let pair = Pair()
         pair.world.loses = { _ in true }
@@ -103,7 +103,7 @@ struct HostileInputTests {
         #expect(late.reasons == [.replayed] && !late.changed)
     }
 
-    @Test("genuine initiations in a burst are refused after the first")
+    @Test("The second of two back-to-back valid initiations is rejected")
     func burst() throws {
         let pair = Pair()
         pair.world.loses = { _ in true }
@@ -115,7 +115,7 @@ struct HostileInputTests {
         #expect(second.reasons == [.tooFrequent] && !second.changed)
     }
 
-    @Test("a stranger that knows the public key gets silence")
+    @Test("An unknown peer that has the public key gets no response")
     func unknownPeer() {
         let pair = Pair()
         let mallory = TunnelHost(pair.world, seed: 5, address: "203.0.113.5:5")
@@ -128,7 +128,7 @@ struct HostileInputTests {
         #expect(pair.world.sent.allSatisfy { $0.source != pair.bob.address })
     }
 
-    @Test("a stranger that does not know the public key fails at mac1")
+    @Test("A sender without the public key fails the mac1 check")
     func wrongMAC1() {
         let pair = Pair()
         let decoy = TunnelHost(pair.world, seed: 6, address: "203.0.113.6:6")
@@ -140,7 +140,7 @@ struct HostileInputTests {
         #expect(pair.world.sent.allSatisfy { $0.source != pair.bob.address })
     }
 
-    @Test("a second answer to the same initiation is refused")
+    @Test("A second response to the same initiation is rejected")
     func replayedResponse() throws {
         let pair = Pair()
         pair.alice.connect(pair.bob)
@@ -150,7 +150,7 @@ struct HostileInputTests {
         #expect(result.reasons == [.unknownIndex] && !result.changed)
     }
 
-    @Test("under load: a cookie first, then the handshake of the repeated message")
+    @Test("Under load, an initiation gets a cookie reply and the retry succeeds")
     func cookies() throws {
         let pair = Pair(bobThreshold: 0)
         pair.alice.send(packet(1), to: pair.bob)
@@ -166,7 +166,7 @@ struct HostileInputTests {
         #expect(second.bytes.suffix(16) != [UInt8](repeating: 0, count: 16)[...])
     }
 
-    @Test("a cookie is worth nothing at another address or after 120 s")
+    @Test("A cookie is invalid from another address or after 120 s")
     func stolenCookies() throws {
         let source = try #require(stranger)
         let pair = Pair(bobThreshold: 0)
@@ -181,7 +181,7 @@ struct HostileInputTests {
         #expect(late.reasons == [.cookieRequired])
     }
 
-    @Test("forged cookie replies change nothing")
+    @Test("Forged cookie replies do not change the state")
     func forgedCookie() throws {
         let pair = Pair(bobThreshold: 0)
         pair.world.loses = { $0.type == 3 }
@@ -197,7 +197,7 @@ struct HostileInputTests {
         #expect(feed(reply.bytes, to: pair.alice, from: reply.source).reasons == [])
     }
 
-    @Test("under load one source gets five handshakes at once and twenty a second")
+    @Test("Under load, a source is limited to 20 handshakes per second with a burst of 5")
     func rateLimit() {
         let pair = Pair(bobThreshold: 0)
         var senders: [TunnelHost] = []

@@ -4,9 +4,9 @@ import NetAddress
 import Testing
 import WireGuard
 
-@Suite("Sessions age, move and return")
+@Suite("Session rekeying, expiry and roaming")
 struct LifetimeTests {
-    @Test("under traffic the initiator alone renews the session every 120 s, losing nothing")
+    @Test("Under traffic, only the initiator rekeys, every 120 s and without packet loss")
     func rekey() {
         let pair = Pair.connected()
         for number in 0..<1190 {
@@ -30,11 +30,11 @@ struct LifetimeTests {
         #expect(pair.alice.lostPackets + pair.bob.lostPackets == 0)
     }
 
-    @Test("a receiving initiator renews at 165 s, before the session dies")
+    @Test("An initiator that only receives rekeys at 165 s, before the session expires")
     func receivingInitiator() {
         let pair = Pair.connected()
         var number = 0
-        // The initiator's keepalives would renew the session at 120 s: they are sending too.
+        // The initiator's keepalives count as sending and would trigger a rekey at 120 s.
         pair.world.loses = { $0.type == 4 && $0.source == pair.alice.address }
         pair.world.run(for: .seconds(164))
         #expect(pair.world.count(ofType: 1) == 0)
@@ -46,7 +46,7 @@ struct LifetimeTests {
         #expect(pair.world.count(ofType: 1, from: pair.alice) == 1)
     }
 
-    @Test("an unused session is gone at 180 s, with its deadline")
+    @Test("An idle session expires at 180 s and leaves no deadline")
     func reject() {
         let pair = Pair.connected()
         pair.world.run(for: .milliseconds(178_800))
@@ -61,7 +61,7 @@ struct LifetimeTests {
         #expect(pair.bob.received == [packet(1)])
     }
 
-    @Test("the deadline is never more than a second ahead while a session lives")
+    @Test("The deadline is at most one second away while a session exists")
     func polling() {
         let pair = Pair.connected()
         for _ in 0..<170 {
@@ -71,7 +71,7 @@ struct LifetimeTests {
         }
     }
 
-    @Test("two peers are looked after at the same time, whenever they came")
+    @Test("Peers share one polling timer regardless of when they connected")
     func sharedPolling() {
         let world = TunnelWorld()
         let hub = TunnelHost(world, seed: 1, address: "192.0.2.1:51820")
@@ -90,7 +90,7 @@ struct LifetimeTests {
         }
     }
 
-    @Test("data without an answer is acknowledged by a keepalive after 10 s, once")
+    @Test("One-way data is acknowledged by a single keepalive after 10 s")
     func passiveKeepalive() {
         let pair = Pair.connected()
         pair.alice.send(packet(1), to: pair.bob)
@@ -103,7 +103,7 @@ struct LifetimeTests {
         #expect(pair.world.count(ofType: 1) == 0)
     }
 
-    @Test("data into a void leads to a new handshake after 15 s")
+    @Test("Data without a response triggers a new handshake after 15 s")
     func deadPeer() {
         let pair = Pair.connected()
         pair.world.loses = { $0.destination == pair.bob.address && $0.type == 4 }
@@ -112,12 +112,12 @@ struct LifetimeTests {
         #expect(pair.world.count(ofType: 1) == 0)
         pair.world.run(for: .milliseconds(1_700))
         #expect(pair.world.count(ofType: 1, from: pair.alice) == 1)
-        // One packet asks for one attempt, not for one every 15 seconds.
+        // One packet triggers one attempt, not one every 15 seconds.
         pair.world.run(for: .seconds(100))
         #expect(pair.world.count(ofType: 1) == 1)
     }
 
-    @Test("after a restart of the responder the tunnel heals by itself")
+    @Test("The tunnel recovers after the responder restarts")
     func responderRestarts() {
         let pair = Pair.connected()
         pair.bob.restart()
@@ -130,7 +130,7 @@ struct LifetimeTests {
         #expect(pair.world.count(ofType: 1, from: pair.alice) == 1)
     }
 
-    @Test("a restarted initiator is accepted though its clock went back an hour")
+    @Test("A restarted initiator is accepted even if its clock went back an hour")
     func initiatorRestarts() {
         let pair = Pair.connected()
         let before = pair.alice.reserved
@@ -148,7 +148,7 @@ struct LifetimeTests {
         if let before, let after = pair.alice.reserved { #expect(after > before) }
     }
 
-    @Test("the reservation precedes the first initiation, and one serves many")
+    @Test("A timestamp reservation precedes the first initiation and covers later ones")
     func reservation() {
         let pair = Pair()
         var actions: [TunnelAction] = []
@@ -168,7 +168,7 @@ struct LifetimeTests {
         #expect(actions.count == 1)
     }
 
-    @Test("persistent keepalive: connects by itself, keeps talking, starts again")
+    @Test("Persistent keepalive connects, keeps the tunnel up and reconnects after an outage")
     func persistent() {
         let pair = Pair(keepalive: .seconds(25))
         pair.world.run(for: .seconds(1))
@@ -186,7 +186,7 @@ struct LifetimeTests {
         #expect(pair.alice.device.status(of: pair.bob.key)?.hasSession == true)
     }
 
-    @Test("an initiator that moved is followed once its new session is proven")
+    @Test("A roaming peer's endpoint is updated only by authenticated data packets")
     func roaming() throws {
         let pair = Pair.connected()
         let moved = try #require(SocketAddress("198.51.100.7:7777"))
@@ -197,7 +197,7 @@ struct LifetimeTests {
         pair.bob.send(packet(2), to: pair.alice)
         pair.world.run(for: .milliseconds(100))
         #expect(pair.alice.received == [packet(2)])
-        // A fresh handshake from elsewhere moves nothing until the initiator has shown its keys.
+        // A handshake from a new address does not change the endpoint until its keys are confirmed.
         let next = try #require(SocketAddress("198.51.100.8:8888"))
         pair.alice.restart()
         pair.alice.add(pair.bob, endpoint: pair.bob.address)
@@ -214,7 +214,7 @@ struct LifetimeTests {
         #expect(pair.bob.device.status(of: pair.alice.key)?.endpoint == next)
     }
 
-    @Test("equal seeds give equal runs")
+    @Test("The same seeds produce the same datagrams")
     func deterministic() {
         func run() -> [[UInt8]] {
             let pair = Pair(keepalive: .seconds(25))

@@ -2,7 +2,7 @@ import MeshBase
 import Testing
 import WireGuard
 
-/// A search and a path that answers every probe it carries, 20 ms later.
+/// A search on a simulated path that acknowledges each probe that fits after 20 ms.
 private struct PathWorld {
     var search = PathMTUSearch(full: 1452)
     var now = BootInstant(nanoseconds: 1_000_000_000)
@@ -52,9 +52,9 @@ private struct PathWorld {
     }
 }
 
-@Suite("The search for a path's MTU")
+@Suite("Path MTU discovery")
 struct PathMTUTests {
-    @Test("ends after one probe where the full size passes, and then stays silent")
+    @Test("The search stops after one probe if the full size fits")
     func fullPath() {
         var world = PathWorld(carries: 1452)
         world.begin()
@@ -64,20 +64,20 @@ struct PathMTUTests {
     }
 
     @Test(
-        "finds every smaller path to within 16 bytes, from below",
+        "The search finds a smaller MTU to within 16 bytes without exceeding it",
         arguments: [1232, 1233, 1247, 1248, 1252, 1300, 1372, 1400, 1444, 1451])
     func smallerPath(carries: Int) {
         var world = PathWorld(carries: carries)
         world.begin()
         world.run(for: .seconds(12))
         #expect(world.search.limit <= carries && world.search.limit > carries - 16)
-        // At once something that every path carries, and never more than is proven.
+        // The limit drops to the base size first and never exceeds a confirmed size.
         #expect(world.limits.first == 1232)
         #expect(world.limits.allSatisfy { $0 <= carries })
         #expect(world.probes.count <= 20)
     }
 
-    @Test("notices a black hole within 20 seconds of traffic, and the cure within 10 minutes")
+    @Test("A black hole is detected within 20 s of traffic, and recovery within 10 minutes")
     func blackHole() {
         var world = PathWorld(carries: 1452)
         world.begin()
@@ -91,7 +91,7 @@ struct PathMTUTests {
         #expect(world.search.limit == 1452)
     }
 
-    @Test("survives the loss of single probes")
+    @Test("Two lost probes do not lower the limit")
     func loss() {
         var world = PathWorld(carries: 0)
         world.begin()
@@ -103,7 +103,7 @@ struct PathMTUTests {
         #expect(world.search.limit == 1452 && world.limits.isEmpty)
     }
 
-    @Test("a dead path ends at the base, and the search stops")
+    @Test("On a dead path, the limit falls to the base size and probing stops")
     func dead() {
         var world = PathWorld(carries: 0)
         world.begin()
@@ -114,7 +114,7 @@ struct PathMTUTests {
         #expect(world.probes.count == count)
     }
 
-    @Test("answers to nothing change nothing")
+    @Test("Acknowledgments of unknown probes are ignored")
     func strayAnswers() {
         var world = PathWorld(carries: 1300)
         world.begin()

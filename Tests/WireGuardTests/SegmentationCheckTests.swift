@@ -2,9 +2,9 @@ import MeshBase
 import Testing
 import WireGuard
 
-/// A check, and a path with bulk traffic whose losses the test decides.
+/// A check on a simulated path with bulk traffic and configurable loss.
 private struct BulkWorld {
-    /// Whether a probe arrives; `turn` counts the probes of a round as they leave.
+    /// Whether a probe arrives. `turn` is its position in the round's send order.
     typealias Fate = (_ isJoined: Bool, _ turn: Int, _ random: inout SeededGenerator) -> Bool
 
     var check = SegmentationCheck()
@@ -64,11 +64,11 @@ extension SeededGenerator {
     fileprivate mutating func hits(percent: UInt64) -> Bool { next() % 100 < percent }
 }
 
-@Suite("Whether joined datagrams arrive")
+@Suite("UDP GSO check")
 struct SegmentationCheckTests {
-    /// Of ten probes of each kind.
+    /// The counts are out of ten probes of each kind.
     @Test(
-        "is judged by both kinds together",
+        "A round is judged by comparing GSO probes with single probes",
         arguments: [
             (joined: 10, single: 10, says: true), (9, 10, true), (7, 10, true), (10, 0, true),
             // Clearly worse than single ones on the same path.
@@ -80,7 +80,7 @@ struct SegmentationCheckTests {
         #expect(SegmentationCheck.judge(joined: joined, single: single) == says)
     }
 
-    @Test("is not asked without bulk traffic, and with it every ten minutes")
+    @Test("Probes are sent only during bulk traffic, every ten minutes")
     func quiet() {
         var world = BulkWorld { _, _, _ in true }
         world.run(for: .seconds(3600), isBulk: false)
@@ -92,9 +92,9 @@ struct SegmentationCheckTests {
         #expect(world.check.isUsable && world.changes.isEmpty)
     }
 
-    /// All of a run is lost, or all but its first datagram; some of everything may be lost besides.
+    /// Each batch loses all its datagrams, or all but the first, with optional random loss on top.
     @Test(
-        "is denied within seconds where the kernel garbles them", arguments: [0, 1],
+        "GSO is disabled within seconds if the kernel corrupts batches", arguments: [0, 1],
         [UInt64(0), 1, 10, 30])
     func garbled(spared: Int, loss: UInt64) {
         for seed in 1...50 {
@@ -110,7 +110,7 @@ struct SegmentationCheckTests {
         }
     }
 
-    @Test("is believed again after ten minutes, or at once on another path, if they do")
+    @Test("Working GSO is enabled again after ten minutes, or immediately on a new path")
     func cured() {
         for isOtherPath in [false, true] {
             var world = BulkWorld { isJoined, _, _ in !isJoined }
@@ -143,7 +143,7 @@ struct SegmentationCheckTests {
         ]
     }
 
-    @Test("is not denied for what the path does to both kinds", arguments: harmless.indices)
+    @Test("Loss that affects both kinds of probe does not disable GSO", arguments: harmless.indices)
     func harmlessLoss(index: Int) {
         let (story, fate) = SegmentationCheckTests.harmless[index]
         for seed in 1...30 {
@@ -154,7 +154,7 @@ struct SegmentationCheckTests {
     }
 
     /// Every third round loses ten probes in a row, wherever the burst begins.
-    @Test("is not denied for bursts of loss")
+    @Test("Bursts of loss do not disable GSO")
     func bursts() {
         for seed in 1...30 {
             var start = 0
@@ -167,7 +167,7 @@ struct SegmentationCheckTests {
         }
     }
 
-    @Test("is not denied where answers take longer than a round")
+    @Test("A round-trip time longer than a round does not disable GSO")
     func slowPath() {
         var world = BulkWorld { _, _, _ in true }
         world.answerTime = .milliseconds(1500)
@@ -177,7 +177,7 @@ struct SegmentationCheckTests {
         #expect(world.probes <= 9 * 12 * 20)
     }
 
-    @Test("is not answered by what was not asked")
+    @Test("Acknowledgments of unknown probes are ignored")
     func foreignAnswers() {
         var check = SegmentationCheck()
         var actions: [SegmentationAction] = []

@@ -4,12 +4,14 @@ import NetAddress
 import Testing
 import WireGuard
 
-@Suite("A bad network")
+@Suite("Tunnels under stress")
 struct StormTests {
-    /// Twenty minutes of two-way traffic while a third of all datagrams is lost, a fifth doubled,
-    /// all delayed by up to 300 ms, and both ends restart now and then. Afterwards the network is
-    /// good again, and one attempt later the tunnel must be too.
-    @Test("loss, duplication, reordering and restarts heal", arguments: UInt64(1)...12)
+    /// Runs twenty minutes of two-way traffic with a third of the datagrams lost, a fifth
+    /// duplicated, delays of up to 300 ms and occasional restarts of both ends. Once the network
+    /// recovers, the tunnel must recover within one attempt.
+    @Test(
+        "A tunnel recovers from loss, duplication, reordering and restarts",
+        arguments: UInt64(1)...12)
     func heals(seed: UInt64) {
         let pair = Pair()
         pair.bob.device.setEndpoint(pair.alice.key, pair.alice.address)
@@ -47,12 +49,12 @@ struct StormTests {
         // No packet is ever delivered twice.
         let numbers = Set(pair.bob.received)
         #expect(numbers.count == pair.bob.received.count)
-        // Every handshake takes REKEY_TIMEOUT at least, from either side.
+        // Each side sends at most one initiation per REKEY_TIMEOUT.
         let seconds = 1226
         #expect(pair.world.count(ofType: 1) <= 2 * seconds / 5)
     }
 
-    @Test("many peers of one device keep apart")
+    @Test("A hub delivers each of 30 peers' packets to the right peer")
     func manyPeers() {
         let world = TunnelWorld()
         let hub = TunnelHost(world, seed: 7, address: "192.0.2.1:1")

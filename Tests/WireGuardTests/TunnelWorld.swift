@@ -3,8 +3,8 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// Hosts with one tunnel device each, a wire between them and one clock. Everything a data plane
-/// would do is here in its simplest form.
+/// A simulated network of hosts that share a clock. Each host has a ``TunnelDevice`` and a minimal
+/// data plane.
 final class TunnelWorld {
     struct Datagram {
         let arrival: BootInstant
@@ -14,12 +14,12 @@ final class TunnelWorld {
         var type: UInt8 { bytes.first ?? 0 }
     }
 
-    /// A simulated day begins here, so that durations can be subtracted.
+    /// Starts well above zero, so that durations can be subtracted.
     private(set) var now = BootInstant(nanoseconds: 1_000_000_000_000)
     private(set) var wire: [Datagram] = []
     private(set) var sent: [Datagram] = []
     var hosts: [TunnelHost] = []
-    /// Decides the fate of each datagram on the wire.
+    /// Returns whether a datagram is dropped.
     var loses: (Datagram) -> Bool = { _ in false }
     /// The delay of each copy of a datagram that is not lost.
     var delays: (Datagram) -> [Duration] = { _ in [TunnelWorld.latency] }
@@ -47,7 +47,7 @@ final class TunnelWorld {
         sent = []
     }
 
-    /// Lets time pass, delivering and calling whatever is due on the way, in order.
+    /// Advances time, delivering datagrams and firing timers in order.
     func run(for duration: Duration) {
         let end = now + duration
         while true {
@@ -85,7 +85,7 @@ final class TunnelHost {
     var unreachable = 0
     var reserved: TAI64N?
     var endpointChanges: [SocketAddress] = []
-    /// Whether packets on unknown sessions and failed ones happened.
+    /// The number of packets that had an unknown session or failed to decrypt.
     var lostPackets = 0
 
     init(
@@ -130,7 +130,7 @@ final class TunnelHost {
         }
     }
 
-    /// Loses everything but its key and what was made durable.
+    /// Discards all state except the key and the persisted timestamp.
     func restart() {
         device = TunnelDevice(privateKey: privateKey, lastTimestamp: reserved)
         installed = [:]

@@ -1,12 +1,12 @@
 import CSodium
 import MeshBase
 
-/// XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha): a 24-byte nonce that may be drawn at random.
+/// XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha). Its 24-byte nonce is safe to choose at random.
 package enum XChaCha20Poly1305 {
     package static let nonceCount = 24
     package static let tagCount = 16
 
-    /// The ciphertext with its 16-byte tag behind it.
+    /// Returns the ciphertext followed by its 16-byte tag.
     package static func seal(
         _ plaintext: [UInt8], key: SecretBytes, nonce: [UInt8], associatedData: [UInt8] = []
     ) -> [UInt8] {
@@ -21,7 +21,7 @@ package enum XChaCha20Poly1305 {
         return output
     }
 
-    /// The plaintext, or `nil` when anything was changed.
+    /// Returns the plaintext, or `nil` if authentication fails.
     package static func open(
         _ ciphertext: [UInt8], key: SecretBytes, nonce: [UInt8], associatedData: [UInt8] = []
     ) -> [UInt8]? {
@@ -40,8 +40,8 @@ package enum XChaCha20Poly1305 {
 package enum ChaCha20Poly1305 {
     package static let tagCount = 16
 
-    /// - Parameter counter: the 64-bit little-endian counter behind four zero bytes, as Noise
-    ///   builds the nonce.
+    /// - Parameter counter: Forms the nonce as in Noise: four zero bytes, then the 64-bit
+    ///   little-endian counter.
     package static func seal(
         _ plaintext: [UInt8], key: [UInt8], counter: UInt64, associatedData: [UInt8]
     ) -> [UInt8] {
@@ -55,7 +55,7 @@ package enum ChaCha20Poly1305 {
         return output
     }
 
-    /// The plaintext, or `nil` when anything was changed.
+    /// Returns the plaintext, or `nil` if authentication fails.
     package static func open(
         _ ciphertext: [UInt8], key: [UInt8], counter: UInt64, associatedData: [UInt8]
     ) -> [UInt8]? {

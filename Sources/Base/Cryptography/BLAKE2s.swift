@@ -43,7 +43,7 @@ package struct BLAKE2s {
         counter += UInt64(filled)
         for index in filled..<64 { block[index] = 0 }
         compress(isLast: true)
-        // Swift 6.2 fails an assertion of its own where a closure captures a consumed `self`.
+        // Swift 6.2 hits a compiler assertion when a closure captures a consumed `self`.
         let (low, high, outputCount) = (low, high, outputCount)
         return [UInt8](unsafeUninitializedCapacity: outputCount) { output, count in
             for index in 0..<outputCount {

@@ -13,7 +13,7 @@ package struct StaticPublicKey: Hashable, Comparable, Sendable, CustomStringConv
         lhs.bytes < rhs.bytes
     }
 
-    /// Standard base64, the spelling of WireGuard's tools.
+    /// Standard base64, as used by the WireGuard tools.
     package var description: String { bytes.bytes.base64 }
 }
 

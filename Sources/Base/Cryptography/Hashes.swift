@@ -19,13 +19,13 @@ package func hmacSHA256(key: [UInt8], _ message: [UInt8]) -> Bytes32 {
     return Bytes32(output).unsafelyUnwrapped
 }
 
-/// HKDF-SHA256 (RFC 5869) with an empty salt: every key that the project derives from a secret
-/// comes from here, with a label of its own.
+/// HKDF-SHA256 (RFC 5869) with an empty salt. Every derived key comes from here, each with its own
+/// label.
 ///
 /// - Parameters:
-///   - secret: the input keying material.
-///   - label: what the key is for; different labels give independent keys.
-///   - context: further bytes that the key is bound to.
+///   - secret: The input keying material.
+///   - label: The key's purpose. Different labels give independent keys.
+///   - context: Additional bytes to bind the key to.
 package func deriveKey(from secret: SecretBytes, label: String, context: [UInt8] = [])
     -> SecretBytes
 {

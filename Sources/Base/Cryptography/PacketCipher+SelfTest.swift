@@ -1,9 +1,9 @@
 import MeshBase
 
 extension PacketCipher {
-    /// Whether known answers come out and forged tags are refused.
+    /// Runs a known-answer test and checks that forged tags are rejected.
     ///
-    /// A wrong build, a wrong library or a broken instruction must stop here and not on the wire.
+    /// This catches a bad build, library or CPU instruction before any traffic is encrypted.
     package func passesSelfTest(_ suite: PacketSuite) -> Bool {
         let key = PacketKey(SecretBytes(copying: SelfTest.pattern(32)), for: self)
         let sealed = key.seal(SelfTest.pattern(1420), counter: 1 << 40 | 7)

@@ -1,14 +1,14 @@
 import CPacketCipher
 import Synchronization
 
-/// The packet encryption of a session, agreed in its handshake.
+/// The AEAD that encrypts a session's packets, negotiated in the handshake.
 package enum PacketSuite: UInt8, Hashable, Sendable, CaseIterable {
     case chaCha20Poly1305 = 0
     case aes256GCM = 1
 }
 
 extension PacketSuite {
-    /// Whether this machine runs the suite in constant time; AES needs instructions made for it.
+    /// Whether this machine runs the suite in constant time. AES requires hardware support.
     package var isAvailable: Bool { PacketCipher.inUse(for: self) != nil }
 
     fileprivate var kind: packet_suite {
@@ -19,9 +19,9 @@ extension PacketSuite {
     }
 }
 
-/// A library that implements the packet suites, by the name that people give it.
+/// A library that implements the packet suites. The raw value is its user-facing name.
 package enum CipherLibrary: String, Hashable, Sendable, CaseIterable {
-    /// Intel's Multi-Buffer library, opened at run time where it exists.
+    /// Intel's Multi-Buffer library, loaded at run time if installed.
     case ipsecMB = "ipsec-mb"
     /// Part of swift-crypto; with assembly for x86-64 and ARM.
     case boringSSL = "boringssl"
@@ -37,16 +37,16 @@ package enum CipherLibrary: String, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// One packet suite as one library does it.
+/// One library's implementation of a packet suite.
 package struct PacketCipher: @unchecked Sendable {
     let functions: UnsafePointer<packet_cipher>
 
-    /// - Parameter functions: live as long as the process.
+    /// - Parameter functions: Must stay valid for the lifetime of the process.
     package init(_ functions: UnsafePointer<packet_cipher>) {
         self.functions = functions
     }
 
-    /// `nil` when this machine lacks the library, or what the suite needs.
+    /// Returns `nil` if this machine lacks the library or does not support the suite.
     package init?(_ suite: PacketSuite, by library: CipherLibrary) {
         guard let found = packet_cipher_find(library.kind, suite.kind) else { return nil }
         functions = found
@@ -54,9 +54,9 @@ package struct PacketCipher: @unchecked Sendable {
 }
 
 extension PacketCipher {
-    /// What new keys of each suite are made for: 0 for the usual library, ``none`` for no library,
-    /// or the address of a cipher's functions. Keys that exist stay as they are, and every library
-    /// makes the same bytes, so this decides about speed only.
+    /// The cipher for new keys of each suite: 0 for the default, ``none`` for no cipher, or the
+    /// address of a function table. Existing keys are unaffected, and all libraries produce the
+    /// same output, so the selection only affects speed.
     private struct Selection: ~Copyable {
         let chaCha20Poly1305 = Atomic<UInt>(0)
         let aes256GCM = Atomic<UInt>(0)
@@ -65,7 +65,7 @@ extension PacketCipher {
     private static let selection = Selection()
     private static let none: UInt = 1
 
-    /// Makes new keys of the suite for `cipher`; `nil` makes the suite unavailable.
+    /// Selects `cipher` for new keys of the suite. `nil` disables the suite.
     package static func use(_ cipher: PacketCipher?, for suite: PacketSuite) {
         let address = cipher.map { UInt(bitPattern: $0.functions) } ?? none
         switch suite {
@@ -74,7 +74,7 @@ extension PacketCipher {
         }
     }
 
-    /// What new keys of the suite are made for; `nil` when the suite is unavailable.
+    /// Returns the cipher for new keys of the suite, or `nil` if the suite is unavailable.
     package static func inUse(for suite: PacketSuite) -> PacketCipher? {
         let address =
             switch suite {
@@ -85,7 +85,7 @@ extension PacketCipher {
         return address == none ? nil : UnsafePointer(bitPattern: address).map(PacketCipher.init)
     }
 
-    /// Before anybody measures: the simulator and most tests never do.
+    /// The defaults until a benchmark selects a cipher. The simulator and most tests never run one.
     private static let usual: [PacketSuite: PacketCipher] = {
         var usual: [PacketSuite: PacketCipher] = [:]
         for suite in PacketSuite.allCases {

@@ -1,12 +1,11 @@
 import CPacketCipher
 import CSodium
 
-/// One direction's packet key, in the form of the library that will use it, zeroed when the key
-/// goes.
+/// The packet key for one direction, in its cipher library's format. Zeroed on deallocation.
 ///
-/// It lives three minutes at most, and a node has six for each of thousands of peers: in
-/// libsodium's guarded pages they would exceed the kernel's number of mappings (65,530), so
-/// they are on the heap, as other implementations hold them.
+/// A key lives for at most three minutes, and a node holds six for each of thousands of peers. In
+/// libsodium's guarded pages they would exceed the kernel's mapping limit (65,530), so they are
+/// stored on the heap, as in other implementations.
 public final class PacketKey: @unchecked Sendable {
     private let storage: UnsafeMutableRawPointer
     private let count: Int
@@ -20,7 +19,7 @@ public final class PacketKey: @unchecked Sendable {
         secret.withBytes { packet_key_prepare(key, functions, $0) }
     }
 
-    /// - Parameter suite: one that is available; no other one is ever agreed.
+    /// - Parameter suite: Must be available. Unavailable suites are never negotiated.
     package convenience init(_ secret: SecretBytes, suite: PacketSuite) {
         guard let cipher = PacketCipher.inUse(for: suite) else {
             preconditionFailure("\(suite) was negotiated, but this machine does not support it")
@@ -33,13 +32,13 @@ public final class PacketKey: @unchecked Sendable {
         storage.deallocate()
     }
 
-    /// For a packet loop, which keeps this object alive.
+    /// A handle for the packet loop, which must keep this object alive.
     package var handle: PacketKeyHandle {
         PacketKeyHandle(storage.assumingMemoryBound(to: packet_key.self))
     }
 }
 
-/// A ``PacketKey`` as the packet loops see it: a pointer without a reference count.
+/// An unretained pointer to a ``PacketKey``, for the packet loops.
 @frozen public struct PacketKeyHandle: @unchecked Sendable {
     @usableFromInline let key: UnsafePointer<packet_key>
 
@@ -109,17 +108,18 @@ extension PacketKey {
     }
 }
 
-/// Memory that the calling thread's ciphers may want.
+/// Per-thread scratch memory for ciphers.
 package enum CipherThread {
-    /// Comes before the thread moves packets. Other threads may encrypt, too, though slower.
+    /// Call this before the thread processes packets. Other threads can still encrypt, but more
+    /// slowly.
     ///
-    /// - Parameter cipher: `nil` for what does ChaCha20-Poly1305 in this process; only that suite
-    ///   ever wants such memory.
+    /// - Parameter cipher: `nil` selects the ChaCha20-Poly1305 cipher in use. Only that suite needs
+    ///   scratch memory.
     package static func start(for cipher: PacketCipher? = nil) {
         let cipher = cipher ?? PacketCipher.inUse(for: .chaCha20Poly1305)
         packet_thread_start(cipher?.functions)
     }
 
-    /// Frees what ``start()`` took.
+    /// Frees the memory that ``start(for:)`` allocated.
     package static func stop() { packet_thread_stop() }
 }

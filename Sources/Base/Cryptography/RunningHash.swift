@@ -16,7 +16,7 @@ package struct RunningSHA256 {
         }
     }
 
-    /// - Returns: the hash of everything so far; more may follow.
+    /// Returns the hash of the data so far. Further updates are allowed.
     package func digest() -> Bytes32 {
         var end = state
         var output = [UInt8](repeating: 0, count: 32)

@@ -1,5 +1,5 @@
-/// SHA-1 (RFC 3174), for the names that the Mainline DHT gives to values. It is broken where an
-/// attacker chooses both inputs, so nothing that must be secure rests on it.
+/// SHA-1 (RFC 3174), for the keys of Mainline DHT items. It is not collision resistant, so nothing
+/// security-critical depends on it.
 package func sha1(_ message: [UInt8]) -> [UInt8] {
     var state: [UInt32] = [0x6745_2301, 0xEFCD_AB89, 0x98BA_DCFE, 0x1032_5476, 0xC3D2_E1F0]
     var padded = message

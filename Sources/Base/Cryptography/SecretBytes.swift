@@ -2,18 +2,18 @@ import CSodium
 import MeshBase
 import Synchronization
 
-/// Thirty-two secret bytes that exist once, in memory that libsodium locks against swapping and
-/// core dumps, and that are zeroed when the last owner lets go.
+/// A 32-byte secret in memory that libsodium excludes from swap and core dumps. Zeroed when the
+/// last reference is released.
 ///
-/// A class, so that copying a value that owns a key copies a reference and never the key. It has
-/// no description: printing one prints its type.
+/// It is a class so that copying a value that owns a key never copies the key. Its description is
+/// redacted.
 public final class SecretBytes: @unchecked Sendable, CustomStringConvertible,
     CustomReflectable
 {
     private let storage: UnsafeMutableRawPointer
     package static let count = 32
 
-    /// Takes a copy of exactly 32 bytes. The caller zeroes its own.
+    /// Copies exactly 32 bytes. The caller must zero the original.
     package init(copying bytes: some Collection<UInt8>) {
         precondition(bytes.count == SecretBytes.count, "a secret has 32 bytes")
         storage = SecretArena.shared.take()
@@ -31,7 +31,7 @@ public final class SecretBytes: @unchecked Sendable, CustomStringConvertible,
         SecretArena.shared.giveBack(storage)
     }
 
-    /// Lends the bytes; the pointer must not outlive the call.
+    /// Calls `body` with a pointer to the bytes. The pointer must not outlive the call.
     public func withBytes<Result>(_ body: (UnsafePointer<UInt8>) -> Result) -> Result {
         storage.withMemoryRebound(to: UInt8.self, capacity: SecretBytes.count) { body($0) }
     }
@@ -45,7 +45,8 @@ public final class SecretBytes: @unchecked Sendable, CustomStringConvertible,
     public var customMirror: Mirror { Mirror(self, children: [:]) }
 }
 
-/// Lets libsodium choose its fastest code. Without it every primitive runs the portable version.
+/// Initializes libsodium so that it selects its optimized implementations instead of the portable
+/// ones.
 package func startSodium() {
     _ = sodiumStarted
 }
@@ -54,7 +55,7 @@ private let sodiumStarted: Void = {
     precondition(sodium_init() >= 0, "cannot initialize libsodium")
 }()
 
-/// Overwrites `bytes` in a way that the optimiser may not remove.
+/// Zeroes `bytes` in a way that the optimizer cannot remove.
 package func zeroize(_ bytes: inout [UInt8]) {
     bytes.withUnsafeMutableBytes { sodium_memzero($0.baseAddress, $0.count) }
 }
@@ -65,15 +66,15 @@ package func constantTimeEquals(_ first: [UInt8], _ second: [UInt8]) -> Bool {
     return sodium_memcmp(first, second, first.count) == 0
 }
 
-/// Hands out 32-byte slots of locked memory.
+/// Allocates 32-byte slots of locked memory.
 ///
-/// A `sodium_malloc` of its own for every key costs four system calls (29 us measured) and four
-/// memory mappings; with a thousand live sessions that is the kernel's limit of mappings, and more
-/// than the usual limit of locked memory. Shared regions keep the lock and the guard pages around
-/// the region and give up the pages between keys.
+/// One `sodium_malloc` per key costs four system calls (29 us measured) and four memory mappings. A
+/// thousand live sessions would reach the kernel's mapping limit and exceed the usual locked-memory
+/// limit. Shared regions are still locked and surrounded by guard pages, but have no guard pages
+/// between keys.
 private final class SecretArena: Sendable {
     static let shared = SecretArena()
-    /// Slots of one region: 16 KiB.
+    /// Slots per region (16 KiB).
     private static let slots = 512
 
     private struct FreeSlots: @unchecked Sendable {

@@ -14,7 +14,7 @@ package struct BoundedDeque<Element> {
     package var count: Int { storage.count - head }
     package var isEmpty: Bool { count == 0 }
 
-    /// Appends `element`; returns the element that had to leave, if any.
+    /// Appends `element` and returns the evicted element, if any.
     @discardableResult
     package mutating func append(_ element: Element) -> Element? {
         let dropped = count == capacity ? popFirst() : nil

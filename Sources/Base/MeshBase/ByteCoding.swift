@@ -1,10 +1,10 @@
-/// Why bytes could not be read as what they claim to be.
+/// A binary decoding error.
 package enum DecodingFailure: Error, Hashable, Sendable {
     /// Fewer bytes than the layout needs.
     case truncated
     /// Bytes are left over after a complete value.
     case trailingBytes
-    /// A field holds a value that the layout does not allow; the name is the field's.
+    /// The named field has an invalid value.
     case invalid(StaticFieldName)
 
     /// Shorthand for ``invalid(_:)``.
@@ -77,32 +77,32 @@ package struct ByteReader {
         NodeID(try readBytes32())
     }
 
-    /// Reads a byte string behind a one-byte length.
+    /// Reads a byte string with a one-byte length prefix.
     package mutating func readShortBytes() throws(DecodingFailure) -> [UInt8] {
         try readBytes(Int(try readByte()))
     }
 
-    /// Reads a byte string behind a two-byte length.
+    /// Reads a byte string with a two-byte length prefix.
     package mutating func readLongBytes(limit: Int = 65_535) throws(DecodingFailure) -> [UInt8] {
         let count = Int(try readUInt16())
         guard count <= limit else { throw .field("length") }
         return try readBytes(count)
     }
 
-    /// Reads UTF-8 text behind a one-byte length.
+    /// Reads UTF-8 text with a one-byte length prefix.
     package mutating func readShortText() throws(DecodingFailure) -> String {
         let raw = try readShortBytes()
         guard let text = String(validating: raw, as: UTF8.self) else { throw .field("text") }
         return text
     }
 
-    /// Every byte that is left.
+    /// Reads all remaining bytes.
     package mutating func readRest() -> [UInt8] {
         defer { offset = end }
         return Array(bytes[offset..<end])
     }
 
-    /// Refuses left-over bytes: the last call of a complete decoder.
+    /// Throws if any bytes remain. Call it at the end of decoding.
     package func finish() throws(DecodingFailure) {
         guard remaining == 0 else { throw .trailingBytes }
     }
@@ -158,14 +158,14 @@ package struct ByteWriter {
         bytes.append(contentsOf: value)
     }
 
-    /// Writes a byte string of at most 255 bytes behind its one-byte length.
+    /// Writes a byte string of at most 255 bytes with a one-byte length prefix.
     package mutating func write(short value: some Collection<UInt8>) {
         precondition(value.count <= 255, "a short byte string has at most 255 bytes")
         bytes.append(UInt8(value.count))
         bytes.append(contentsOf: value)
     }
 
-    /// Writes a byte string of at most 65,535 bytes behind its two-byte length.
+    /// Writes a byte string of at most 65,535 bytes with a two-byte length prefix.
     package mutating func write(long value: some Collection<UInt8>) {
         precondition(value.count <= 65_535, "a long byte string has at most 65,535 bytes")
         write(UInt16(value.count))
@@ -176,7 +176,7 @@ package struct ByteWriter {
         write(short: Array(value.utf8))
     }
 
-    /// Writes as much of a text as fits `limit` bytes, at most 255, without cutting a code point.
+    /// Writes text truncated to `limit` bytes (at most 255), without splitting a code point.
     package mutating func write(shortText value: String, limit: Int) {
         var bytes = Array(value.utf8.prefix(limit))
         while String(validating: bytes, as: UTF8.self) == nil { bytes.removeLast() }

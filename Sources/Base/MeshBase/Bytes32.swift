@@ -11,7 +11,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
 
     package static let zero = Bytes32(word0: 0, word1: 0, word2: 0, word3: 0)
 
-    /// Takes exactly 32 bytes; `nil` for any other count.
+    /// Returns `nil` unless `bytes` has exactly 32 bytes.
     package init?(_ bytes: some Collection<UInt8>) {
         guard bytes.count == 32 else { return nil }
         var words = (UInt64(0), UInt64(0), UInt64(0), UInt64(0))
@@ -24,7 +24,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
     /// The 32 bytes, most significant word first.
     package var bytes: [UInt8] { withBytes { Array($0) } }
 
-    /// Lends the 32 bytes without an array of their own.
+    /// Calls `body` with the 32 bytes, without allocating.
     func withBytes<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         let words = (word0.bigEndian, word1.bigEndian, word2.bigEndian, word3.bigEndian)
         return withUnsafeBytes(of: words, body)

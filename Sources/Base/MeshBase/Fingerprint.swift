@@ -23,7 +23,7 @@ package struct Fingerprint: Sendable {
     }
 
     package mutating func mix(_ bytes: some Collection<UInt8>) {
-        // The top bit keeps a length apart from a number.
+        // The top bit distinguishes a length from a number.
         mix(UInt64(bytes.count) | 1 << 63)
         var word: UInt64 = 0
         var filled = 0

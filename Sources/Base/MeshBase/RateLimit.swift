@@ -4,7 +4,7 @@ package struct RateLimit: Hashable, Sendable {
 
     package init() {}
 
-    /// Whether one more event fits, of which `burst` may come at once and then one each `interval`.
+    /// Whether another event is allowed, given a burst of `burst` and one event per `interval`.
     package func allows(at now: BootInstant, interval: Duration, burst: Int) -> Bool {
         emptyAt - now <= interval * (burst - 1)
     }
@@ -19,7 +19,7 @@ package struct RateLimit: Hashable, Sendable {
         emptyAt = max(emptyAt, now) + interval
     }
 
-    /// Whether everything has leaked, so that a new bucket would do the same.
+    /// Whether the bucket has drained and is equivalent to a new one.
     package func isEmpty(at now: BootInstant) -> Bool { emptyAt <= now }
 
     package func fingerprint(into fingerprint: inout Fingerprint) {

@@ -1,7 +1,7 @@
-/// The text of a file as UTF-8 with line feeds, whatever editor or system saved it.
+/// Normalizes a text file from any editor or platform to UTF-8 with LF line endings.
 ///
-/// UTF-16 is converted. Byte-order marks and characters without width are left out, no-break spaces become
-/// spaces, and lines may have ended with CR, LF or both. Bytes that are no text stay as they are.
+/// Converts UTF-16, removes byte-order marks and zero-width characters, replaces no-break spaces
+/// with spaces, and converts CR and CRLF. Other bytes are left unchanged.
 package func savedText(_ bytes: some Collection<UInt8>) -> [UInt8] {
     let bytes = Array(bytes)
     let source = utf16Text(bytes).map { Array($0.utf8) } ?? bytes
@@ -28,11 +28,11 @@ package func savedText(_ bytes: some Collection<UInt8>) -> [UInt8] {
     return result
 }
 
-/// U+200B to U+200F, and U+2060: copied along from web pages, and shown by nothing.
+/// U+200B to U+200F and U+2060: invisible characters that get copied from web pages.
 private let widthless: [[UInt8]] =
     (0x8B...0x8F).map { [0xE2, 0x80, $0] } + [[0xE2, 0x81, 0xA0]]
 
-/// UTF-16 begins with its mark, or has a zero in each pair of a plain text's first letters.
+/// Detects UTF-16 by its byte-order mark, or by a zero byte in each of the first code units.
 private func utf16Text(_ bytes: [UInt8]) -> String? {
     guard bytes.count >= 4, bytes.count.isMultiple(of: 2) else { return nil }
     let isLittle =

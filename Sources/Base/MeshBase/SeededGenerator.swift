@@ -1,9 +1,9 @@
-/// A random number generator that a 32-byte seed determines: the ChaCha20 block function
-/// (RFC 8439 section 2.3) with fast key erasure after every refill.
+/// A deterministic random number generator with a 32-byte seed: the ChaCha20 block function (RFC
+/// 8439 section 2.3) with fast key erasure after every refill.
 ///
-/// The interpreter seeds it from the kernel and stirs fresh kernel bytes in with ``stir(_:)``; the
-/// simulator seeds it from its own number, so a run can be repeated. Past output cannot be computed
-/// from the current state.
+/// The interpreter seeds it from the kernel and adds fresh entropy with ``stir(_:)``. The simulator
+/// uses a fixed seed so that runs are reproducible. Past output cannot be recovered from the
+/// current state.
 package struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var key: [UInt32]
     private var buffer: [UInt8]
@@ -44,7 +44,7 @@ package struct SeededGenerator: RandomNumberGenerator, Sendable {
         Bytes32(word0: next(), word1: next(), word2: next(), word3: next())
     }
 
-    /// A duration drawn evenly from `range`.
+    /// Returns a duration chosen uniformly from `range`.
     package mutating func duration(in range: ClosedRange<Duration>) -> Duration {
         let low = range.lowerBound.clampedNanoseconds
         let high = range.upperBound.clampedNanoseconds

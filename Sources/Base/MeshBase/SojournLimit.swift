@@ -1,23 +1,22 @@
-/// Keeps a queue from answering only what nobody waits for any more.
+/// Sheds load from a queue of requests that would time out anyway.
 ///
-/// Whoever asked gives up after a while and asks again. A queue that is longer than that while serves
-/// old questions only, each in vain, and the new ones make sure that it stays so: it never recovers by
-/// itself. Hence, as in CoDel (RFC 8289), a burst may wait, and once the queue has not been short for
-/// ``interval``, what waited for more than ``target`` is thrown away.
+/// Clients retry after a timeout. Once the queueing delay exceeds that timeout, every response is
+/// too late and the retries keep the queue full, so it never recovers. As in CoDel (RFC 8289),
+/// bursts are tolerated, but once the delay has stayed above ``target`` for ``interval``, entries
+/// older than ``target`` are dropped.
 package struct SojournLimit: Sendable {
-    /// How long an entry may wait in a queue that is never short.
+    /// The maximum delay in a standing queue.
     package static let target = Duration.milliseconds(100)
-    /// How long a burst may take; half of the two seconds after which an answer comes too late, as
-    /// the question and the answer may both have to wait.
+    /// How long a burst can last. It is about half of the two-second response timeout, because both
+    /// the request and the response may be queued.
     package static let interval = Duration.milliseconds(900)
 
-    /// Since when every entry has waited for too long.
+    /// When the delay rose above the target.
     private var lateSince: BootInstant?
 
     package init() {}
 
-    /// Whether an entry is worth to be served that was put into the queue at `arrival`; asked of each
-    /// entry as it is taken out.
+    /// Whether to serve an entry that was enqueued at `arrival`. Call it for each dequeued entry.
     package mutating func admits(from arrival: BootInstant, at now: BootInstant) -> Bool {
         guard now - arrival > Self.target else {
             lateSince = nil
@@ -28,6 +27,6 @@ package struct SojournLimit: Sendable {
         return now - since < Self.interval
     }
 
-    /// The queue is empty, and so it is short.
+    /// Records that the queue has drained.
     package mutating func emptied() { lateSince = nil }
 }

@@ -40,8 +40,8 @@ extension [UInt8] {
         }
     }
 
-    /// Parses unpadded base64url; `nil` for a foreign character, a dangling digit or non-zero
-    /// left-over bits, so that every value has exactly one spelling.
+    /// Parses unpadded base64url in canonical form only. Returns `nil` for an invalid character, a
+    /// dangling digit or non-zero trailing bits.
     package init?(base64URL text: some StringProtocol) {
         guard let bytes = decodeBase64(Swift.Array(text.utf8), alphabet: base64URLAlphabet) else {
             return nil
@@ -49,7 +49,7 @@ extension [UInt8] {
         self = bytes
     }
 
-    /// Parses padded standard base64 in its canonical spelling only.
+    /// Parses padded standard base64 in canonical form only.
     package init?(base64 text: some StringProtocol) {
         var digits = Swift.Array(text.utf8)
         guard digits.count.isMultiple(of: 4) else { return nil }

@@ -41,10 +41,9 @@ package struct BootInstant: Hashable, Comparable, Sendable, CustomStringConverti
         return .nanoseconds(-Int64(clamping: other.nanoseconds - instant.nanoseconds))
     }
 
-    /// The first multiple of a period after this instant. Timers that need no exact time share one
-    /// wake-up there, however many there are.
+    /// Returns the next multiple of `period`, so that inexact timers can share one wakeup.
     ///
-    /// - Parameter period: Positive.
+    /// - Parameter period: Must be positive.
     package func nextMultiple(of period: Duration) -> BootInstant {
         let step = UInt64(max(period.clampedNanoseconds, 1))
         let (next, overflow) = (nanoseconds / step * step).addingReportingOverflow(step)
@@ -77,10 +76,10 @@ extension Duration {
     }
 }
 
-/// Civil time as the machine believes it: seconds and nanoseconds since 1970-01-01 UTC.
+/// Wall-clock time: seconds and nanoseconds since 1970-01-01 UTC.
 ///
-/// It may be wrong by any amount. It is used for TAI64N stamps, DHT epochs and display, never for
-/// a decision that must be correct.
+/// It can be arbitrarily wrong. It is used for TAI64N timestamps, DHT epochs and display, and never
+/// where correctness depends on it.
 package struct WallTime: Hashable, Comparable, Sendable {
     package var seconds: Int64
     package var nanoseconds: UInt32
@@ -96,7 +95,7 @@ package struct WallTime: Hashable, Comparable, Sendable {
     }
 }
 
-/// The two clocks of one moment, read together by an interpreter and handed to a core.
+/// The boot clock and the wall clock, read together by an interpreter and passed to a core.
 package struct Now: Hashable, Sendable {
     package var boot: BootInstant
     package var wall: WallTime

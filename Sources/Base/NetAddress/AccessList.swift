@@ -1,5 +1,5 @@
-/// Networks that are let in, and parts of them that are not: the longest prefix decides, and of two
-/// with the same length the denied one. Nobody is let in by an empty list.
+/// A list of allowed and denied prefixes. The longest match wins, and deny wins a tie. An empty
+/// list denies everything.
 package struct AccessList: Hashable, Sendable {
     private let allowed: [IPPrefix]
     private let denied: [IPPrefix]
@@ -7,7 +7,7 @@ package struct AccessList: Hashable, Sendable {
     package init(allowed: [IPPrefix] = [], denied: [IPPrefix] = []) {
         let allowed = Set(allowed).sorted()
         self.allowed = allowed
-        // The others change nothing.
+        // Denied prefixes outside every allowed prefix have no effect.
         self.denied = Set(denied).filter { part in
             allowed.contains { $0.length <= part.length && $0.overlaps(part) }
         }.sorted()

@@ -40,7 +40,7 @@ extension IPAddress {
         return writer.bytes
     }
 
-    /// Takes 4 or 16 bytes in network order; `nil` for another count.
+    /// Creates an address from 4 or 16 bytes in network order. Returns `nil` for any other length.
     package init?(bytes: some Collection<UInt8>) {
         var high: UInt64 = 0
         var low: UInt64 = 0

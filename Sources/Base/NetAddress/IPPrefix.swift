@@ -1,6 +1,6 @@
 import MeshBase
 
-/// An address block: the first `length` bits of `address`. Bits behind the prefix are zero.
+/// A CIDR prefix: the first `length` bits of `address`. The host bits are zero.
 public struct IPPrefix: Hashable, Comparable, Sendable {
     package let address: IPAddress
     /// 0...32 for IPv4, 0...128 for IPv6.
@@ -13,7 +13,7 @@ public struct IPPrefix: Hashable, Comparable, Sendable {
         self.length = length
     }
 
-    /// The block that holds exactly `address`.
+    /// Creates the /32 or /128 prefix of `address`.
     package init(host address: IPAddress) {
         self.address = address
         length = address.bitWidth
@@ -23,7 +23,7 @@ public struct IPPrefix: Hashable, Comparable, Sendable {
         candidate.isIPv4 == address.isIPv4 && candidate.masked(to: length) == address
     }
 
-    /// Whether every address of `other` is in this block.
+    /// Whether this prefix contains every address of `other`.
     package func covers(_ other: IPPrefix) -> Bool {
         length <= other.length && contains(other.address)
     }
@@ -38,7 +38,7 @@ public struct IPPrefix: Hashable, Comparable, Sendable {
 }
 
 extension IPPrefix: CustomStringConvertible, LosslessStringConvertible {
-    /// Parses `address/length`, or a bare address as the block of that one host.
+    /// Parses `address/length`, or a bare address as a host prefix.
     public init?(_ text: String) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard let first = parts.first, let address = IPAddress(String(first)) else { return nil }
@@ -56,7 +56,7 @@ extension IPPrefix: CustomStringConvertible, LosslessStringConvertible {
 }
 
 extension IPAddress {
-    /// The address with every bit behind the first `length` cleared.
+    /// Returns the address with all but the first `length` bits cleared.
     package func masked(to length: Int) -> IPAddress {
         switch self {
         case .v4(let value):

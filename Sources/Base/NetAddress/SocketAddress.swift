@@ -1,6 +1,6 @@
 import MeshBase
 
-/// Where a datagram came from or goes to: address, port and, for link-local IPv6, the interface.
+/// An IP address and port, with the interface scope for link-local IPv6.
 public struct SocketAddress: Hashable, Sendable {
     package var ip: IPAddress
     package var port: UInt16
@@ -58,7 +58,7 @@ package func splitHostPort(_ text: String) -> (host: String, port: UInt16)? {
 }
 
 extension SocketAddress {
-    /// 19 bytes or 7: family (4 or 6), address, port. Scopes do not travel.
+    /// Encodes the family (4 or 6), address and port in 7 or 19 bytes. The scope is omitted.
     package func encode(into writer: inout ByteWriter) {
         writer.write(UInt8(ip.isIPv4 ? 4 : 6))
         writer.write(raw: ip.bytes)

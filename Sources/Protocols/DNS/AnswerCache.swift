@@ -1,20 +1,20 @@
 import MeshBase
 
-/// What decides whether two questions have the same answer: DO and CD change what an upstream
-/// sends (RFC 4035 section 4.7), so they are part of the key.
+/// The cache key of a query. It includes the DO and CD bits because they change the upstream's
+/// response (RFC 4035 section 4.7).
 struct QuestionKey: Hashable, Sendable {
     let question: DNSQuestion
     let dnssecOK: Bool
     let checkingDisabled: Bool
 }
 
-/// Replies of upstreams for as long as they are true, and an hour longer for the case that no
-/// upstream answers (RFC 8767).
+/// Caches upstream replies for their TTL, plus an hour in which they can be served stale if no
+/// upstream responds (RFC 8767).
 package struct AnswerCache {
     private var slots: [Slot] = []
     private var index: [QuestionKey: Int] = [:]
-    /// Where the search for an entry to replace goes on: second chance, so that one sweep of
-    /// names asked once does not push out the names asked often.
+    /// The clock hand for second-chance eviction, which keeps a scan of one-off names from evicting
+    /// popular ones.
     private var hand = 0
     private var storedBytes = 0
     private let capacity: Int
@@ -24,7 +24,7 @@ package struct AnswerCache {
         var reply: UpstreamReply
         var storedAt: BootInstant
         var wasUsed: Bool
-        /// When nobody could say something newer.
+        /// When a refresh last failed.
         var failedAt: BootInstant?
     }
 
@@ -33,21 +33,21 @@ package struct AnswerCache {
         /// Whole seconds since the reply arrived.
         let age: UInt32
         let isStale: Bool
-        /// Less than a tenth of the lifetime is left of an answer worth fetching anew.
+        /// Less than a tenth of the TTL remains, and the answer qualifies for prefetching.
         let endsSoon: Bool
-        /// A search for something newer failed a moment ago.
+        /// A refresh failed within the retry interval.
         let failedLately: Bool
     }
 
     /// Larger replies are rare and would let a few names fill the cache.
     private static let maximumReplySize = 4096
-    /// Entries beside this many bytes of replies: a resolver for one machine needs few.
+    /// The limit on the total size of cached replies. A resolver for one machine needs little.
     private static let maximumBytes = 8 << 20
-    /// RFC 8767 section 5 allows one to three days; an hour bridges an upstream's restart.
+    /// RFC 8767 section 5 allows one to three days. An hour covers an upstream restart.
     private static let staleWindow: Duration = .seconds(3600)
-    /// Between searches for something newer than a stale answer (RFC 8767 section 5).
+    /// The interval between attempts to refresh a stale answer (RFC 8767 section 5).
     private static let retryInterval: Duration = .seconds(30)
-    /// Shorter lifetimes say that the answer is wanted fresh, not early.
+    /// Answers with a shorter TTL are meant to be fetched on demand, so they are not prefetched.
     private static let minimumPrefetchLifetime: UInt32 = 10
 
     package init(capacity: Int) {
@@ -56,7 +56,8 @@ package struct AnswerCache {
 
     package var count: Int { slots.count }
 
-    /// The reply for `key`, fresh or stale; `nil` when there is none or it is too old for both.
+    /// Returns the fresh or stale reply for `key`, or `nil` if there is none or it is too old to
+    /// serve stale.
     mutating func find(_ key: QuestionKey, at now: BootInstant) -> Hit? {
         guard let position = index[key] else { return nil }
         let slot = slots[position]
@@ -74,15 +75,15 @@ package struct AnswerCache {
             failedLately: failedLately)
     }
 
-    /// Remembers that the upstreams had nothing for `key`.
+    /// Records that refreshing `key` failed.
     mutating func noteFailure(_ key: QuestionKey, at now: BootInstant) {
         guard let position = index[key] else { return }
         slots[position].failedAt = now
     }
 
-    /// Keeps `reply` when it may be kept.
+    /// Stores `reply` if it is cacheable.
     ///
-    /// A failure never replaces an answer: the stale answer is worth more.
+    /// A failure never replaces an answer that can still be served stale.
     mutating func store(_ reply: UpstreamReply, for key: QuestionKey, at now: BootInstant) {
         guard reply.lifetime > 0, reply.size <= AnswerCache.maximumReplySize else { return }
         if let position = index[key] {
@@ -110,7 +111,7 @@ package struct AnswerCache {
         self = AnswerCache(capacity: capacity)
     }
 
-    /// Removes the next entry that was not used since the hand last passed.
+    /// Evicts the next entry that has not been used since the clock hand last passed it.
     private mutating func removeOne() {
         while true {
             if hand >= slots.count { hand = 0 }
@@ -121,7 +122,7 @@ package struct AnswerCache {
         storedBytes -= slots[hand].reply.size
         index[slots[hand].key] = nil
         let last = slots.removeLast()
-        // The last entry moves into the gap, unless it is the gap.
+        // Move the last entry into the freed slot, unless that was the last slot.
         guard hand < slots.count else { return }
         slots[hand] = last
         index[last.key] = hand

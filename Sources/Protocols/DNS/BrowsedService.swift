@@ -1,21 +1,21 @@
 import MeshBase
 import NetAddress
 
-/// What the browser knows of one service.
+/// The browser's cached state for one service instance.
 struct BrowsedService {
-    /// Since when it is in the table.
+    /// When the service was added to the table.
     let heardAt: BootInstant
-    /// Until when the service is known to exist.
+    /// When the service expires.
     var expiry: BootInstant
-    /// Seconds that the pointer promised, for known answers.
+    /// The PTR record's TTL in seconds, for known-answer suppression.
     var pointerTTL: UInt32 = 0
     var location: Timed<ServiceLocation>?
     var texts: Timed<[[UInt8]]>?
     var addresses: [Address] = []
-    /// What the caller was told last.
+    /// The state last reported to the caller.
     var reported: LocalService?
     var isRejected = false
-    /// Questions sent since the service was last complete.
+    /// Queries sent since the service was last fully resolved.
     var attempts = 0
     var nextQuestion: BootInstant?
 
@@ -30,7 +30,7 @@ struct BrowsedService {
         var expiry: BootInstant
     }
 
-    /// A value that is true for `ttl` seconds.
+    /// A value that is valid for `ttl` seconds.
     struct Timed<Value> {
         let value: Value
         let ttl: UInt32
@@ -39,10 +39,10 @@ struct BrowsedService {
         var expiry: BootInstant { receivedAt + .seconds(Int64(ttl)) }
     }
 
-    /// More than a probe was heard of it.
+    /// Whether a PTR record was received, and not just a probe.
     var isAnnounced: Bool { pointerTTL > 0 }
 
-    /// When the first of its parts expires.
+    /// When the first of its records expires.
     var nextExpiry: BootInstant {
         var result = expiry
         if let location { result = min(result, location.expiry) }
@@ -51,7 +51,7 @@ struct BrowsedService {
         return result
     }
 
-    /// The service as the caller sees it, once all parts are known.
+    /// Returns the resolved service, or `nil` if a record is missing.
     func complete(instance: DNSName) -> LocalService? {
         guard let location, let texts, !addresses.isEmpty else { return nil }
         let port = location.value.port
@@ -66,8 +66,8 @@ struct BrowsedService {
             texts: texts.value)
     }
 
-    /// Takes the addresses that one message has for the host. A marked record replaces what was
-    /// known from the same interface and family (RFC 6762 section 10.2).
+    /// Stores the host's address records from one message. A record with the cache-flush bit
+    /// replaces the addresses of the same interface and family (RFC 6762 section 10.2).
     mutating func note(
         _ records: [ResourceRecord], interface: UInt32, lifetimeLimit: UInt32, at now: BootInstant
     ) {

@@ -1,21 +1,21 @@
 import MeshBase
 
-/// A query that a client sent, checked and ready to be answered.
+/// A parsed and validated client query.
 struct ClientQuery {
     let bytes: [UInt8]
     let id: UInt16
     let flags: DNSFlags
     let question: DNSQuestion
-    /// The offset behind the question; bytes 12..<questionEnd are repeated in the response.
+    /// The end offset of the question. Bytes 12..<questionEnd are echoed in the response.
     let questionEnd: Int
     let edns: EDNS?
     /// The COOKIE option of the response; empty when the query had none.
     var cookie: [UInt8] = []
-    /// Aliases of our zone that lead to ``target``, which an upstream is asked for.
+    /// The CNAME chain in the zone that ends at ``target``, which is resolved upstream.
     var aliases: [ResourceRecord] = []
     var target: DNSName?
 
-    /// The most bytes that a response over UDP may have.
+    /// The maximum size of a UDP response in bytes.
     var payloadLimit: Int {
         guard let edns else { return EDNS.classicPayloadSize }
         let offered = max(Int(edns.payloadSize), EDNS.classicPayloadSize)
@@ -35,8 +35,8 @@ struct ClientQuery {
         return writer.bytes
     }
 
-    /// A response with as many of `answers` as fit, which says that the client shall ask over TCP. Not
-    /// every client can (musl before 1.2.4).
+    /// Returns a truncated (TC) response with as many of `answers` as fit, because some clients
+    /// cannot retry over TCP (musl before 1.2.4).
     func cutResponse(
         _ code: ResponseCode = .noError, flags: DNSFlags = [],
         answers: [ResourceRecord] = [], limit: Int = 0
@@ -60,13 +60,13 @@ struct ClientQuery {
             id: id, flags: responseFlags(code), questionOf: bytes, questionEnd: questionEnd)
     }
 
-    /// Adds the OPT record, which a response has exactly when its query had one.
+    /// Appends an OPT record if the query had one.
     func finish(_ writer: inout DNSWriter, _ code: ResponseCode = .noError) {
         guard let options = responseOptions(code) else { return }
         writer.write(options)
     }
 
-    /// What the OPT record of a response says, if it has one.
+    /// Returns the EDNS options of the response, or `nil` if the query had no OPT record.
     func responseOptions(_ code: ResponseCode = .noError) -> EDNS? {
         guard let edns else { return nil }
         var result = EDNS(
@@ -79,16 +79,16 @@ struct ClientQuery {
     var trailerSize: Int { responseOptions()?.size ?? 0 }
 }
 
-/// What became of bytes that claim to be a query.
+/// The result of parsing a query.
 enum QueryVerdict {
     case query(ClientQuery)
-    /// Answer with these bytes.
+    /// Send this error response.
     case refuse([UInt8])
-    /// Say nothing.
+    /// Drop the message without a response.
     case ignore(DNSDropReason)
 }
 
-/// Reads a query. Responses are never answered, so two servers cannot play ping-pong.
+/// Parses a query. Responses are dropped, which prevents a packet loop between two servers.
 func examineQuery(_ bytes: [UInt8]) -> QueryVerdict {
     guard bytes.count >= DNSReader.headerSize else { return .ignore(.tooShort) }
     let flags = DNSFlags(rawValue: loadUInt16(bytes, at: 2))
@@ -134,7 +134,7 @@ private func decodeQuery(
         questionEnd: questionEnd, edns: edns)
 }
 
-/// A header alone, for messages whose question cannot be trusted.
+/// Returns a header-only response, for messages whose question cannot be parsed.
 private func bareResponse(to bytes: [UInt8], _ code: ResponseCode) -> [UInt8] {
     let opcode = DNSFlags(rawValue: loadUInt16(bytes, at: 2) & 0x7800)
     let copied = DNSFlags(rawValue: loadUInt16(bytes, at: 2)).intersection(.recursionDesired)

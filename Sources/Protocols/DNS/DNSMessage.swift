@@ -8,7 +8,7 @@ package struct DNSMessage: Hashable, Sendable {
     package var questions: [DNSQuestion] = []
     package var answers: [ResourceRecord] = []
     package var authorities: [ResourceRecord] = []
-    /// Without the OPT record, which is ``edns``.
+    /// Excludes the OPT record, which is in ``edns``.
     package var additionals: [ResourceRecord] = []
     package var edns: EDNS?
 

@@ -1,19 +1,20 @@
 import MeshBase
 
-/// A domain name in wire form: length-prefixed labels and the closing zero, at most 255 bytes
-/// (RFC 1035 section 3.1). The case is kept; comparison and hashing ignore it (RFC 4343).
+/// A domain name in wire format: length-prefixed labels and a terminating zero, at most 255 bytes
+/// (RFC 1035 section 3.1). Case is preserved, but comparison and hashing ignore it (RFC 4343).
 package struct DNSName: Sendable {
-    /// Labels of 1...63 bytes, each behind its length, then a zero byte.
+    /// Length-prefixed labels of 1...63 bytes, then a zero byte.
     package let wire: [UInt8]
 
-    /// Bytes of a name on the wire, the closing zero included (RFC 1035 section 2.3.4).
+    /// The maximum wire length of a name, including the terminating zero (RFC 1035 section 2.3.4).
     package static let maximumLength = 255
-    /// Bytes of one label (RFC 1035 section 2.3.4).
+    /// The maximum length of a label in bytes (RFC 1035 section 2.3.4).
     package static let maximumLabelLength = 63
 
     package static let root = DNSName(validWire: [0])
 
-    /// Takes bytes that are known to be a name, as readers and writers of this module produce.
+    /// Wraps bytes that are already validated, such as the output of this module's readers and
+    /// writers.
     init(validWire wire: [UInt8]) {
         self.wire = wire
     }
@@ -64,7 +65,7 @@ package struct DNSName: Sendable {
         return DNSName(validWire: wire.dropLast() + zone.wire)
     }
 
-    /// The offset in ``wire`` where `ancestor` begins, when it is `self` or above it.
+    /// Returns the offset in ``wire`` where `ancestor` begins, or `nil` if `self` is not within it.
     func offset(ofAncestor ancestor: DNSName) -> Int? {
         let start = wire.count - ancestor.wire.count
         guard start >= 0 else { return nil }
@@ -78,7 +79,7 @@ package struct DNSName: Sendable {
         return start
     }
 
-    /// Whether `self` is `ancestor` or below it.
+    /// Whether `self` equals `ancestor` or is a subdomain of it.
     package func isWithin(_ ancestor: DNSName) -> Bool {
         offset(ofAncestor: ancestor) != nil
     }
@@ -96,7 +97,8 @@ extension DNSName: Hashable, Comparable {
         return true
     }
 
-    /// Eight bytes at a time: one call of the hasher per byte costs more than the rest of a lookup.
+    /// Hashes eight bytes at a time, because one hasher call per byte costs more than the rest of a
+    /// lookup.
     package func hash(into hasher: inout Hasher) {
         var word: UInt64 = 0
         var filled = 0
@@ -172,7 +174,7 @@ extension DNSName: CustomStringConvertible, LosslessStringConvertible {
         return labels.map { label in
             label.reduce(into: "") { text, byte in
                 switch byte {
-                // A quotation mark would begin one in a record's text.
+                // An unescaped quote would start a quoted string in a record's text.
                 case UInt8(ascii: "."), UInt8(ascii: "\\"), UInt8(ascii: "\""):
                     text += "\\" + String(UnicodeScalar(byte))
                 case 0x21...0x7E: text.unicodeScalars.append(UnicodeScalar(byte))

@@ -37,8 +37,8 @@ struct DNSReader {
         return Array(bytes[offset..<offset + count])
     }
 
-    /// Reads a name. A pointer must go to an earlier place than the part it ends, so following
-    /// pointers always comes to an end (RFC 1035 section 4.1.4: "a prior occurrence").
+    /// Reads a name. A compression pointer must point before the start of the labels that it ends,
+    /// which rules out loops (RFC 1035 section 4.1.4: "a prior occurrence").
     mutating func readName() throws(DecodingFailure) -> DNSName {
         var wire: [UInt8] = []
         wire.reserveCapacity(32)
@@ -65,7 +65,8 @@ struct DNSReader {
             case 3:
                 guard position + 1 < bytes.count else { throw .truncated }
                 let target = (length & 0x3F) << 8 | Int(bytes[position + 1])
-                // A name has no more labels; a chain that many names share would cost quadratic time.
+                // No name has more labels than this. A longer pointer chain shared by many names
+                // would take quadratic time.
                 pointers += 1
                 guard target >= DNSReader.headerSize, target < partStart,
                     pointers <= DNSName.maximumLength / 2
@@ -88,7 +89,7 @@ struct DNSReader {
             name, type, recordClass: RecordClass(rawValue: try readUInt16()))
     }
 
-    /// Reads the part of a record in front of its data and checks that the data is all there.
+    /// Reads a record's header and checks that its RDATA is complete.
     mutating func readRecordHead() throws(DecodingFailure) -> RecordHead {
         let name = try readName()
         let type = RecordType(rawValue: try readUInt16())
@@ -102,7 +103,7 @@ struct DNSReader {
             dataEnd: offset + count)
     }
 
-    /// Reads the data that follows `head`, up to exactly its end.
+    /// Reads the RDATA that follows `head`, which must be consumed exactly.
     mutating func readData(_ head: RecordHead) throws(DecodingFailure) -> RecordData {
         let count = head.dataEnd - offset
         let data: RecordData
@@ -140,7 +141,7 @@ struct DNSReader {
             target: try readName())
     }
 
-    /// A record without any text says the same as one with an empty one (RFC 6763 section 6.1).
+    /// An empty TXT record is equivalent to one with a single empty string (RFC 6763 section 6.1).
     private mutating func readTexts(to end: Int) throws(DecodingFailure) -> [[UInt8]] {
         var texts: [[UInt8]] = []
         while offset < end {
@@ -152,7 +153,7 @@ struct DNSReader {
     }
 }
 
-/// A record without its data.
+/// A record's header, without the RDATA.
 struct RecordHead {
     let name: DNSName
     let type: RecordType
@@ -161,14 +162,14 @@ struct RecordHead {
     let ttlOffset: Int
     let dataEnd: Int
 
-    /// What the fields of an OPT record mean (RFC 6891 section 6.1.2).
+    /// The header interpreted as an OPT record (RFC 6891 section 6.1.2).
     var edns: EDNS {
         EDNS(
             payloadSize: recordClass.rawValue, extendedCode: UInt8(ttl >> 24),
             version: UInt8(truncatingIfNeeded: ttl >> 16), dnssecOK: ttl & 0x8000 != 0)
     }
 
-    /// Seconds, with the reading of RFC 2181 section 8.
+    /// The TTL in seconds, or 0 if its top bit is set (RFC 2181 section 8).
     var lifetime: UInt32 { ttl > 0x7FFF_FFFF ? 0 : ttl }
 }
 

@@ -3,10 +3,10 @@ import NetAddress
 /// Writes a DNS message front to back, with name compression (RFC 1035 section 4.1.4).
 struct DNSWriter {
     private(set) var bytes: [UInt8]
-    /// Where labels of names begin that later names may point to.
+    /// Offsets of the labels that compression pointers can refer to.
     private var labelOffsets: [UInt16] = []
 
-    /// Enough for every name of a usual answer; a bound keeps large messages linear.
+    /// Enough for every name in a typical response. The limit keeps writing large messages linear.
     private static let maximumLabelOffsets = 48
     /// Pointers have fourteen bits.
     private static let maximumPointer = 0x3FFF
@@ -47,7 +47,7 @@ struct DNSWriter {
         storeUInt16(count &+ 1, into: &bytes, at: section.rawValue)
     }
 
-    /// Takes back the count of one record.
+    /// Decrements the record count of `section`.
     mutating func decrement(_ section: Section) {
         let offset = section.rawValue
         storeUInt16(loadUInt16(bytes, at: offset) &- 1, into: &bytes, at: offset)
@@ -57,7 +57,7 @@ struct DNSWriter {
         storeUInt16(flags.rawValue, into: &bytes, at: 2)
     }
 
-    /// Takes back everything behind `count`.
+    /// Discards everything after the first `count` bytes.
     mutating func truncate(to count: Int) {
         bytes.removeLast(bytes.count - count)
         labelOffsets.removeAll { Int($0) >= count }
@@ -102,7 +102,7 @@ struct DNSWriter {
         edns.append(to: &bytes)
     }
 
-    /// Names are compressed in the data of RFC 1035's own types only (RFC 3597 section 4).
+    /// Compresses names only in the RDATA of types defined by RFC 1035 (RFC 3597 section 4).
     private mutating func write(_ data: RecordData) {
         switch data {
         case .address(.v4(let value)): write(value)
@@ -138,11 +138,11 @@ struct DNSWriter {
         }
     }
 
-    /// Writes `name`, ending in a pointer where its tail is already in the message.
+    /// Writes `name`, using a compression pointer if a suffix of it is already in the message.
     mutating func write(_ name: DNSName) {
         let wire = name.wire
         var position = 0
-        // Labels of this very name are no targets: it is not complete yet.
+        // This name's own labels cannot be targets, because it is not complete yet.
         let complete = labelOffsets.count
         while wire[position] != 0 {
             let targets = labelOffsets[..<complete]

@@ -1,15 +1,15 @@
 import MeshBase
 
-/// What an OPT record says (RFC 6891 section 6.1).
+/// The contents of an OPT record (RFC 6891 section 6.1).
 package struct EDNS: Hashable, Sendable {
-    /// Bytes of UDP payload that the sender can take.
+    /// The largest UDP payload that the sender accepts, in bytes.
     package var payloadSize: UInt16
     /// The upper eight bits of the response code.
     package var extendedCode: UInt8
     package var version: UInt8
     package var dnssecOK: Bool
-    /// The COOKIE option: 8 bytes of the client, then up to 32 of the server (RFC 7873 section 4);
-    /// empty when there is none.
+    /// The COOKIE option: an 8-byte client cookie and a server cookie of up to 32 bytes (RFC 7873
+    /// section 4). Empty if absent.
     package var cookie: [UInt8] = []
     /// The INFO-CODE of an Extended DNS Error option (RFC 8914 section 2).
     package var extendedError: UInt16?
@@ -26,7 +26,8 @@ package struct EDNS: Hashable, Sendable {
         self.dnssecOK = dnssecOK
     }
 
-    /// What we advertise and send at most over UDP: it fits IPv6's minimum MTU unfragmented.
+    /// The UDP payload size that we advertise and never exceed. It fits the IPv6 minimum MTU
+    /// without fragmentation.
     package static let ownPayloadSize: UInt16 = 1232
     /// Without EDNS a UDP message has at most 512 bytes (RFC 1035 section 4.2.1).
     package static let classicPayloadSize = 512
@@ -36,10 +37,10 @@ package struct EDNS: Hashable, Sendable {
     private static let cookieOption: UInt16 = 10
     private static let errorOption: UInt16 = 15
     private static let paddingOption: UInt16 = 12
-    /// The record without options.
+    /// The size of the record without options.
     private static let emptySize = 11
 
-    /// Bytes of the record.
+    /// The encoded size in bytes.
     var size: Int { EDNS.emptySize + optionsSize }
 
     private var optionsSize: Int {
@@ -47,11 +48,11 @@ package struct EDNS: Hashable, Sendable {
             + (padding.map { 4 + $0 } ?? 0)
     }
 
-    /// Padding that makes a query behind which it comes a multiple of 128 bytes, so that its length
-    /// tells little (RFC 8467 section 4.1).
+    /// Returns the padding that brings a query of `count` bytes to a multiple of 128 bytes, to
+    /// obscure its length (RFC 8467 section 4.1).
     static func padding(behind count: Int) -> Int { (128 - (count + 4) % 128) % 128 }
 
-    /// Appends the record and counts it in the header of `message`.
+    /// Appends the record to `message` and increments its ARCOUNT.
     func append(to message: inout [UInt8]) {
         message.append(0)
         append(RecordType.opt.rawValue, to: &message)
@@ -83,7 +84,7 @@ package struct EDNS: Hashable, Sendable {
         message.append(UInt8(truncatingIfNeeded: value))
     }
 
-    /// Reads the options between `reader` and `end`; those of other kinds are passed over.
+    /// Reads options up to `end`, skipping unknown ones.
     mutating func readOptions(
         _ reader: inout DNSReader, to end: Int
     ) throws(DecodingFailure) {
@@ -95,7 +96,7 @@ package struct EDNS: Hashable, Sendable {
             switch code {
             case EDNS.cookieOption:
                 guard count == 8 || (16...40).contains(count) else { throw .field("cookie") }
-                // The first counts (RFC 7873 section 5.2).
+                // Only the first cookie is used (RFC 7873 section 5.2).
                 if cookie.isEmpty { cookie = try reader.readBytes(count) }
             case EDNS.paddingOption: padding = count
             case EDNS.errorOption where count >= 2: extendedError = try reader.readUInt16()

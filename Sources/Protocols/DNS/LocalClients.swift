@@ -1,7 +1,7 @@
 import NetAddress
 
-/// Who asks from this machine: its programs, by any of its addresses, and its containers. They asked
-/// other servers before, so nothing that those would answer is withheld from them.
+/// Clients on this machine: local processes, from any of its addresses, and containers. This
+/// resolver replaces the servers that they used before, so it never denies them service.
 package struct LocalClients: Hashable, Sendable {
     package var addresses: Set<IPAddress>
     package var containers: AccessList

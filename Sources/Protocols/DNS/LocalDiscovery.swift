@@ -1,18 +1,19 @@
 import MeshBase
 import NetAddress
 
-/// Finds the nodes of the same LAN by multicast DNS and makes this node findable: a responder and
-/// a browser on the same port.
+/// Discovers and advertises nodes on the LAN with multicast DNS, using a responder and a browser on
+/// one port.
 ///
-/// Whoever hears of the other first contacts it, so one direction is enough. What a service says
-/// is a claim; the caller verifies the TXT strings and calls ``reject(_:)`` for strangers.
+/// The first node to discover the other contacts it, so discovery in one direction is enough.
+/// Services are unauthenticated: the caller verifies the TXT strings and calls ``reject(_:)`` for
+/// non-members.
 package struct LocalDiscovery {
     package private(set) var responder: MulticastResponder
     package private(set) var browser: MulticastBrowser
     private var interfaces: [UInt32: DiscoveryInterface] = [:]
     package private(set) var droppedMessages: UInt64 = 0
 
-    /// Links on which the node is present; machines with more have mostly virtual ones.
+    /// The limit on interfaces. On machines with more, most are virtual.
     package static let maximumInterfaces = 32
 
     package init(configuration: LocalDiscoveryConfiguration, random: inout SeededGenerator) {
@@ -20,13 +21,12 @@ package struct LocalDiscovery {
         browser = MulticastBrowser(serviceType: configuration.serviceType)
     }
 
-    /// This node's service instance; another one after a name conflict.
+    /// This node's service instance name. It changes after a name conflict.
     package var instance: DNSName { responder.instance }
 
     package var deadline: BootInstant? { earlier(responder.deadline, browser.deadline) }
 
-    /// Starts on these interfaces, or goes on with these when they changed. The first question is
-    /// sent at once.
+    /// Sets or updates the interfaces to run on. The first query is sent immediately.
     package mutating func setInterfaces(
         _ list: [DiscoveryInterface], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LocalDiscoveryAction]
@@ -36,7 +36,7 @@ package struct LocalDiscovery {
         let news = Dictionary(
             usable.map { ($0.index, $0) }, uniquingKeysWith: { first, _ in first })
         guard news != interfaces else { return }
-        // Links that go away, as those of containers often do, are no reason to start anew.
+        // Removing a link, which is common with containers, does not restart probing or querying.
         let hasNews = news.values.contains { interface in
             let known = interfaces[interface.index]?.addresses ?? []
             return !Set(interface.addresses).isSubset(of: known)
@@ -48,11 +48,11 @@ package struct LocalDiscovery {
         timeout(at: now, random: &random, into: &actions)
     }
 
-    /// Takes a datagram that arrived at port 5353.
+    /// Handles a datagram received on port 5353.
     ///
     /// - Parameters:
-    ///   - interface: the index of the interface where it arrived.
-    ///   - toGroup: whether it was sent to the multicast group, and not to this node alone.
+    ///   - interface: The index of the receiving interface.
+    ///   - toGroup: Whether it was sent to the multicast group rather than by unicast.
     package mutating func receive(
         _ datagram: [UInt8], from source: SocketAddress, interface: UInt32, toGroup: Bool,
         at now: BootInstant, random: inout SeededGenerator,
@@ -67,7 +67,7 @@ package struct LocalDiscovery {
             message.flags.code == .noError
         else { return drop(.malformed, into: &actions) }
         if message.isResponse {
-            // Participants send from the port; anything else is forged (RFC 6762 section 6).
+            // Responses from any other source port must be ignored (RFC 6762 section 6).
             guard source.port == MulticastDNS.port else {
                 return drop(.wrongSource, into: &actions)
             }
@@ -90,17 +90,17 @@ package struct LocalDiscovery {
         browser.timeout(at: now, random: &random, into: &actions)
     }
 
-    /// Asks all links once, out of turn (RFC 6762 section 5.1); call it seldom.
+    /// Sends one unscheduled query on all links (RFC 6762 section 5.1). Use sparingly.
     package mutating func askAgain(at now: BootInstant) {
         browser.askAgain(at: now)
     }
 
-    /// The service at `instance` belongs to no member of this mesh.
+    /// Marks the service at `instance` as not belonging to a member of this mesh.
     package mutating func reject(_ instance: DNSName) {
         browser.reject(instance)
     }
 
-    /// Says goodbye on all links.
+    /// Sends goodbye packets on all links.
     package mutating func shutDown(into actions: inout [LocalDiscoveryAction]) {
         responder.shutDown(into: &actions)
     }

@@ -1,12 +1,12 @@
 import MeshBase
 import NetAddress
 
-/// An interface on which this node is present in multicast DNS.
+/// An interface on which this node runs multicast DNS.
 package struct DiscoveryInterface: Hashable, Sendable {
     package var index: UInt32
     /// Addresses of this node on the interface, link-local ones included, in any order.
     package var addresses: [IPAddress]
-    /// The blocks that are on this link, to recognise messages from beyond it.
+    /// The on-link prefixes, used to detect off-link messages.
     package var prefixes: [IPPrefix]
 
     package init(index: UInt32, addresses: [IPAddress], prefixes: [IPPrefix] = []) {
@@ -15,7 +15,7 @@ package struct DiscoveryInterface: Hashable, Sendable {
         self.prefixes = prefixes.sorted()
     }
 
-    /// The families that the interface can speak.
+    /// The address families that the interface has addresses for.
     var families: [DiscoveryFamily] {
         var result: [DiscoveryFamily] = []
         if addresses.contains(where: \.isIPv4) { result.append(.ipv4) }
@@ -46,13 +46,13 @@ package enum DiscoveryDestination: Hashable, Sendable {
     case unicast(SocketAddress, interface: UInt32)
 }
 
-/// What the interpreter shall do, in this order.
+/// An action for the interpreter to perform, in order.
 package enum LocalDiscoveryAction: Hashable, Sendable {
     /// Send from port 5353.
     case send([UInt8], to: DiscoveryDestination)
-    /// A service is complete, or something about it changed.
+    /// A service was resolved or has changed.
     case found(LocalService)
-    /// A service said goodbye or was not heard of for as long as it promised.
+    /// A service sent a goodbye or its TTL expired.
     case lost(instance: DNSName)
     case dropped(DNSDropReason)
 }
@@ -60,14 +60,14 @@ package enum LocalDiscoveryAction: Hashable, Sendable {
 /// A service of another node on the link.
 package struct LocalService: Hashable, Sendable {
     package var instance: DNSName
-    /// Where it listens, sorted; link-local addresses carry the interface as scope.
+    /// The service's addresses, sorted. Link-local addresses are scoped to the interface.
     package var addresses: [SocketAddress]
     package var port: UInt16
     /// The strings of the TXT record, `key=value` each (RFC 6763 section 6).
     package var texts: [[UInt8]]
 }
 
-/// What this node offers and looks for.
+/// The service that this node advertises and browses for.
 package struct LocalDiscoveryConfiguration: Sendable {
     /// For example `_edgevpn._udp.local`.
     package var serviceType: DNSName
@@ -82,18 +82,18 @@ package struct LocalDiscoveryConfiguration: Sendable {
     }
 }
 
-/// Constants of RFC 6762, and bounds of ours.
+/// Constants from RFC 6762, and local limits.
 package enum MulticastDNS {
     /// Section 3.
     package static let port: UInt16 = 5353
-    /// A link's MTU less headers; what a section 17 message may have at most is 9,000.
+    /// A typical link MTU minus headers. Section 17 allows up to 9,000 bytes.
     static let messageLimit = 1_400
     static let receiveLimit = 9_000
-    /// Section 10: records that name a host.
+    /// Section 10: the TTL of records that contain a hostname.
     static let hostTTL: UInt32 = 120
     /// Section 10: other records, 75 minutes.
     static let sharedTTL: UInt32 = 4_500
-    /// Section 6.7: for resolvers that know nothing of multicast.
+    /// Section 6.7: the TTL in legacy unicast responses.
     static let legacyTTL: UInt32 = 10
     /// Section 8.1.
     static let probeCount = 3
@@ -101,23 +101,23 @@ package enum MulticastDNS {
     /// Section 8.3: at least two, a second apart.
     static let announcementCount = 2
     static let announcementInterval: Duration = .seconds(1)
-    /// Section 6: several may answer a question for a shared record.
+    /// Section 6: the response delay for shared records, which may have several responders.
     static let sharedDelay: ClosedRange<Duration> = .milliseconds(20)...(.milliseconds(120))
-    /// Section 7.2: more known answers are under way.
+    /// Section 7.2: the response delay when more known answers follow.
     static let moreKnownAnswersDelay: ClosedRange<Duration> =
         .milliseconds(400)...(.milliseconds(500))
     /// Section 6: a record is multicast at most once a second on an interface.
     static let multicastInterval: Duration = .seconds(1)
-    /// Section 5.2: up to an hour between questions, each time three times longer.
+    /// Section 5.2: the query interval triples each time, up to an hour.
     static let maximumQueryInterval: Duration = .seconds(3_600)
     /// Section 10.1: a goodbye takes effect after a second.
     static let goodbyeDelay: Duration = .seconds(1)
-    /// Section 8.1: fifteen conflicts ask for patience.
+    /// Section 8.1: probing slows down after fifteen conflicts.
     static let conflictLimit = 15
     static let conflictDelay: Duration = .seconds(5)
 
     static let local = DNSName(validWire: [5] + Array("local".utf8) + [0])
-    /// RFC 6763 section 9: where all service types of a link are listed.
+    /// RFC 6763 section 9: the name for service type enumeration.
     static let serviceTypes = DNSName(labels: [
         Array("_services".utf8), Array("_dns-sd".utf8), Array("_udp".utf8), Array("local".utf8),
     ])

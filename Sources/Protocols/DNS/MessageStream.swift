@@ -1,5 +1,5 @@
-/// The receiving side of a stream of DNS messages, each behind two bytes of length (RFC 1035
-/// section 4.2.2).
+/// Splits a byte stream into DNS messages, each with a two-byte length prefix (RFC 1035 section
+/// 4.2.2).
 package struct MessageStream {
     private var input: [UInt8] = []
     /// Where in `input` the next message begins.
@@ -7,12 +7,12 @@ package struct MessageStream {
 
     package init() {}
 
-    /// Bytes that no message was made of yet.
+    /// The number of buffered bytes not yet returned as a message.
     package var unreadCount: Int { input.count - position }
 
-    /// Lets `read` append what has arrived.
+    /// Calls `read` to append received bytes to the buffer.
     package mutating func fill<Outcome>(_ read: (inout [UInt8]) -> Outcome) -> Outcome {
-        // Here and not behind each message: a stranger may send thousands in one piece.
+        // Compact here, not after each message: a client may send thousands in one read.
         if position > 0 {
             input.removeFirst(position)
             position = 0

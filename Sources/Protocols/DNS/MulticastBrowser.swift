@@ -1,11 +1,10 @@
 import MeshBase
 import NetAddress
 
-/// Finds the services of one type on the link (RFC 6763 section 4) and keeps them current.
+/// Browses for services of one type on the link (RFC 6763 section 4) and keeps them up to date.
 ///
-/// It learns from answers, from announcements that nobody asked for, and from the probes of a
-/// service that is just starting, so that two nodes that start together need not wait for each
-/// other's announcement.
+/// It learns from responses, unsolicited announcements and probes. Using probes means that two
+/// nodes that start together need not wait for each other's announcement.
 package struct MulticastBrowser {
     private let serviceType: DNSName
     private var interfaces: [DiscoveryInterface] = []
@@ -13,15 +12,18 @@ package struct MulticastBrowser {
     private var queriesSent = 0
     private var nextQuery: BootInstant?
 
-    /// Services on one link: more than machines of any mesh that is found by multicast.
+    /// The limit on cached services. No mesh that is discovered by multicast has more machines.
     package static let maximumServices = 256
-    /// Addresses of one host: a machine with a few interfaces and temporary IPv6 addresses.
+    /// The limit on addresses per host. It allows for several interfaces and temporary IPv6
+    /// addresses.
     static let maximumAddresses = 16
-    /// Bytes of all strings of a TXT record; RFC 6763 section 6.2 recommends 400 or fewer.
+    /// The maximum total size of a TXT record's strings in bytes. RFC 6763 section 6.2 recommends
+    /// at most 400.
     static let maximumTextBytes = 512
-    /// What a probe says is a plan: it is believed until the announcement must have come.
+    /// Records in a probe are tentative, so they are kept only until the announcement is due.
     private static let probeLifetime: UInt32 = 10
-    /// Questions for the missing parts of one service before its next announcement.
+    /// The number of queries for a service's missing records before waiting for its next
+    /// announcement.
     private static let resolveAttempts = 3
 
     package init(serviceType: DNSName) {
@@ -34,12 +36,12 @@ package struct MulticastBrowser {
         }
     }
 
-    /// Somebody is missed: the next question is due now, though others would wait.
+    /// Makes the next query due immediately, to look for a missing peer.
     mutating func askAgain(at now: BootInstant) {
         nextQuery = nextQuery.map { min($0, now) }
     }
 
-    /// The set of interfaces changed; with news among them the links are asked again.
+    /// Updates the interfaces, and restarts querying if any has a new address.
     mutating func setInterfaces(
         _ interfaces: [DiscoveryInterface], hasNews: Bool, at now: BootInstant,
         into actions: inout [LocalDiscoveryAction]
@@ -58,8 +60,7 @@ package struct MulticastBrowser {
         }
     }
 
-    /// The caller found that `instance` is none of ours: it is not reported again and makes room
-    /// first.
+    /// Marks `instance` as a non-member. It is no longer reported and is evicted first.
     package mutating func reject(_ instance: DNSName) {
         services[instance]?.isRejected = true
         services[instance]?.nextQuestion = nil
@@ -67,7 +68,7 @@ package struct MulticastBrowser {
 
     // MARK: Receiving
 
-    /// Takes a response, or a query whose authority section holds the plans of a probe.
+    /// Handles a response, or a probe with its proposed records in the authority section.
     mutating func receive(
         _ message: DNSMessage, interface: UInt32, own: DNSName, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [LocalDiscoveryAction]
@@ -89,7 +90,7 @@ package struct MulticastBrowser {
         }
     }
 
-    /// Takes a PTR, SRV or TXT record; returns the instance that it is about.
+    /// Stores a PTR, SRV or TXT record and returns the instance that it describes.
     private mutating func learn(
         _ record: ResourceRecord, isProbe: Bool, own: DNSName, at now: BootInstant,
         into actions: inout [LocalDiscoveryAction]
@@ -143,9 +144,11 @@ package struct MulticastBrowser {
         name.parent == serviceType
     }
 
-    /// When the table is full, drops a rejected service, else the one that has owed its parts for
-    /// longest: a name alone costs nothing, and a member says everything in one message. Else the
-    /// oldest goes, since anybody on the link can copy what a member says.
+    /// Evicts a service if the table is full.
+    ///
+    /// Rejected services go first. Next is the one that has been unresolved the longest, because a
+    /// bare name is cheap to send and a member sends all its records in one message. Otherwise the
+    /// oldest goes, because any host on the link can replay a member's records.
     private mutating func makeRoom(into actions: inout [LocalDiscoveryAction]) {
         guard services.count >= MulticastBrowser.maximumServices else { return }
         func rank(_ entry: BrowsedService) -> Int {
@@ -159,7 +162,7 @@ package struct MulticastBrowser {
         if entry.reported != nil, !entry.isRejected { actions.append(.lost(instance: instance)) }
     }
 
-    /// Takes the address records of hosts that known services point to.
+    /// Stores the address records for the SRV targets of known services.
     private mutating func learnAddresses(
         _ records: [ResourceRecord], interface: UInt32, isProbe: Bool, at now: BootInstant
     ) -> [DNSName] {
@@ -187,7 +190,7 @@ package struct MulticastBrowser {
         return touched
     }
 
-    /// Tells the caller about a service that became complete, changed, or is complete no longer.
+    /// Reports a service that was resolved, has changed or is no longer resolved.
     private mutating func report(
         _ instance: DNSName, into actions: inout [LocalDiscoveryAction]
     ) {
@@ -206,13 +209,13 @@ package struct MulticastBrowser {
         actions.append(.found(service))
     }
 
-    /// Decides when to ask for what is missing, or for what would expire otherwise.
+    /// Schedules the next query for missing or expiring records.
     private mutating func planQuestion(
         _ instance: DNSName, at now: BootInstant, random: inout SeededGenerator
     ) {
         guard var entry = services[instance], !entry.isRejected else { return }
         if entry.reported != nil, let location = entry.location {
-            // At 80 to 82 % of the lifetime (RFC 6762 section 5.2).
+            // Refresh at 80 to 82% of the TTL (RFC 6762 section 5.2).
             let lifetime = Int64(location.ttl) * 10
             let jitter = Int64.random(in: 0...lifetime * 2, using: &random)
             let due = location.receivedAt + .milliseconds(lifetime * 80 + jitter)
@@ -282,8 +285,8 @@ package struct MulticastBrowser {
         services[instance] = entry
     }
 
-    /// The question for all instances. The first one permits a unicast answer (RFC 6762 section
-    /// 5.4); known answers keep later ones quiet.
+    /// Builds the PTR query for all instances. The first query requests a unicast response (RFC
+    /// 6762 section 5.4), and later ones use known-answer suppression.
     private func browseQuery(at now: BootInstant) -> DNSMessage {
         var message = DNSMessage()
         let isFirst = queriesSent == 0

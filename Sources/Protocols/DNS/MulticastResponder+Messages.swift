@@ -34,8 +34,8 @@ extension MulticastResponder {
             recordClass: RecordClass.internet.marked)
     }
 
-    /// Our records of the given kinds; addresses are those of `interface` alone, since others
-    /// may not be reachable from its link.
+    /// Returns our records of the given kinds. Only the addresses of `interface` are included,
+    /// because others may be unreachable from its link.
     func records(
         _ kinds: RecordKinds, on interface: DiscoveryInterface
     ) -> [ResourceRecord] {
@@ -63,8 +63,7 @@ extension MulticastResponder {
         return result
     }
 
-    /// A response with the given records, and with what a browser would ask for next
-    /// (RFC 6763 section 12).
+    /// Builds a response with the given records and the additional records of RFC 6763 section 12.
     func response(
         with kinds: RecordKinds, on interface: DiscoveryInterface
     ) -> DNSMessage {
@@ -77,8 +76,8 @@ extension MulticastResponder {
         return message
     }
 
-    /// For a resolver that is no multicast DNS participant: it expects its identifier and its
-    /// question back, short lifetimes and no marked classes (RFC 6762 section 6.7).
+    /// Builds a legacy unicast response: it echoes the ID and question, uses short TTLs and clears
+    /// the cache-flush bit (RFC 6762 section 6.7).
     func legacyResponse(
         to query: DNSMessage, _ kinds: RecordKinds, on interface: DiscoveryInterface
     ) -> [UInt8] {
@@ -95,8 +94,8 @@ extension MulticastResponder {
         return response.encoded()
     }
 
-    /// Asks who has our names, with the records that we want to have in the authority section
-    /// (RFC 6762 section 8.2).
+    /// Builds a probe for our names, with the proposed records in the authority section (RFC 6762
+    /// section 8.2).
     func probe(on interface: DiscoveryInterface) -> DNSMessage {
         var message = DNSMessage()
         for name in [instance, host] {

@@ -1,16 +1,18 @@
 import MeshBase
 import NetAddress
 
-/// Offers one service on the link (RFC 6762): probes its names, announces them, answers
-/// questions, says goodbye. Both names are random, so they say nothing about the machine and
-/// hardly ever collide; after a collision new ones are drawn.
+/// Advertises one service on the link (RFC 6762): probes, announces, responds to queries and sends
+/// goodbyes.
+///
+/// The instance name and hostname are random, so they reveal nothing about the machine and rarely
+/// collide. A conflict generates new ones.
 package struct MulticastResponder {
     package private(set) var instance: DNSName
     package private(set) var host: DNSName
     let configuration: LocalDiscoveryConfiguration
     private(set) var interfaces: [DiscoveryInterface] = []
     private var phase: Phase = .silent
-    /// The names were probed and announced, and nobody else has them.
+    /// Probing found no conflict, and the names were announced.
     private var ownsNames = false
     private var responses: [PendingResponse] = []
     private var lastMulticast: [Link: BootInstant] = [:]
@@ -18,7 +20,7 @@ package struct MulticastResponder {
 
     private enum Phase {
         case silent
-        /// `sent` probes are out; the next is due.
+        /// `sent` probes have been sent, and the next is due at `next`.
         case probing(sent: Int, next: BootInstant)
         case announcing(sent: Int, next: BootInstant)
         case established
@@ -30,12 +32,12 @@ package struct MulticastResponder {
         let family: DiscoveryFamily
     }
 
-    /// A multicast response that waits for its moment; at most one per link.
+    /// A delayed multicast response. There is at most one per link.
     private struct PendingResponse {
         let link: Link
         var records: RecordKinds
         var due: BootInstant
-        /// Who has announced more known answers.
+        /// The querier that set the TC bit to indicate more known answers.
         var querier: SocketAddress?
     }
 
@@ -53,8 +55,8 @@ package struct MulticastResponder {
         return result
     }
 
-    /// The set of interfaces changed; with news among them the names are probed again
-    /// (RFC 6762 section 8). Meanwhile names that were won are still answered for.
+    /// Updates the interfaces, and probes again if any has a new address (RFC 6762 section 8).
+    /// Queries for names that it already owns are still answered meanwhile.
     mutating func setInterfaces(
         _ interfaces: [DiscoveryInterface], hasNews: Bool, at now: BootInstant,
         random: inout SeededGenerator
@@ -76,7 +78,7 @@ package struct MulticastResponder {
 
     // MARK: Receiving
 
-    /// Takes a query that arrived on `interface`, and answers it now or later.
+    /// Handles a query received on `interface`, and sends or schedules the response.
     mutating func receive(
         query message: DNSMessage, from source: SocketAddress, interface: DiscoveryInterface,
         at now: BootInstant, random: inout SeededGenerator,
@@ -101,8 +103,8 @@ package struct MulticastResponder {
         }
         let earliest = lastMulticast[link].map { $0 + MulticastDNS.multicastInterval }
         let isRecent = earliest.map { now < $0 } ?? false
-        // A unicast answer may end at another responder of the machine that shares the port, so
-        // multicast goes first whenever the rate rule allows it (RFC 6762 sections 5.4 and 15.1).
+        // A unicast response may be delivered to another process that shares the port, so prefer
+        // multicast whenever the rate limit allows (RFC 6762 sections 5.4 and 15.1).
         if wanted.prefersUnicast, isRecent {
             let bytes = response(with: records, on: interface).encoded()
             actions.append(.send(bytes, to: .unicast(source, interface: interface.index)))
@@ -117,7 +119,7 @@ package struct MulticastResponder {
         schedule(records, on: link, due: due, querier: hasMore ? source : nil)
     }
 
-    /// Looks for records of others under our names (RFC 6762 section 9).
+    /// Checks a response for records that conflict with our names (RFC 6762 section 9).
     mutating func receive(
         response message: DNSMessage, at now: BootInstant, random: inout SeededGenerator
     ) {
@@ -141,8 +143,8 @@ package struct MulticastResponder {
         interfaces.contains { $0.addresses.contains(ip) }
     }
 
-    /// Two nodes probe the same name at once: the one with the greater records wins
-    /// (RFC 6762 section 8.2). Our own probe that comes back on a second interface is no rival.
+    /// Resolves simultaneous probes for one name: the lexicographically later records win (RFC 6762
+    /// section 8.2). Our own probe, received on a second interface, is not a conflict.
     private func losesTieBreak(_ message: DNSMessage) -> Bool {
         guard case .probing = phase else { return false }
         let theirs = message.authorities.filter { $0.name == instance }.map(comparisonKey)
@@ -167,7 +169,8 @@ package struct MulticastResponder {
         phase = .probing(sent: 0, next: now + wait)
     }
 
-    /// Records that the questions ask for, and whether all who ask would like a unicast answer.
+    /// Returns the requested records, and whether every matching question asks for a unicast
+    /// response.
     private func wantedRecords(
         _ questions: [DNSQuestion]
     ) -> (kinds: RecordKinds, prefersUnicast: Bool) {
@@ -202,8 +205,8 @@ package struct MulticastResponder {
         return []
     }
 
-    /// Our records among `answers` that live at least half as long as we would say
-    /// (RFC 6762 section 7.1).
+    /// Returns our records that appear in `answers` with at least half their TTL left (RFC 6762
+    /// section 7.1).
     private func known(
         _ answers: [ResourceRecord], on interface: DiscoveryInterface
     ) -> RecordKinds {
@@ -290,7 +293,7 @@ package struct MulticastResponder {
             : .announcing(sent: sent + 1, next: now + MulticastDNS.announcementInterval)
     }
 
-    /// Tells the link that the service ends (RFC 6762 section 10.1).
+    /// Sends goodbye packets for the service (RFC 6762 section 10.1).
     mutating func shutDown(into actions: inout [LocalDiscoveryAction]) {
         if ownsNames {
             multicast(into: &actions) { interface in

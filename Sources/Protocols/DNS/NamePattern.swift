@@ -1,31 +1,31 @@
-/// A regular expression over names, compiled once: for the users of meshes whose names were
-/// patterns.
+/// A compiled regular expression over DNS names, for users who migrate from meshes with regex
+/// records.
 ///
-/// It matches a whole name, without regard to case, in time linear in the name whatever the
-/// pattern (K. Thompson, "Regular Expression Search Algorithm", 1968): a member of the mesh writes
-/// patterns, and every question for an unknown name meets them.
+/// It matches the whole name, case-insensitively, in linear time (K. Thompson, "Regular Expression
+/// Search Algorithm", 1968). That matters because any member can publish patterns, and every query
+/// for an unknown name is matched against them.
 ///
-/// Syntax: literals, `.`, `[a-z]`, `[^.]`, `\d`, `\w`, `\.`, groups, `|`, `*`, `+`, `?`, `{2,4}`.
-/// `^` in front and `$` at the end mean nothing, since the whole name must match.
+/// Syntax: literals, `.`, `[a-z]`, `[^.]`, `\d`, `\w`, `\.`, groups, `|`, `*`, `+`, `?`, `{2,4}`. A
+/// leading `^` and a trailing `$` are ignored.
 package struct NamePattern: Hashable, Sendable {
     package let text: String
     /// The bytes that every match begins with, lower case.
     let literalPrefix: [UInt8]
     private let program: [Instruction]
 
-    /// Steps that one byte of a name may take.
+    /// The maximum number of steps per input byte.
     var size: Int { program.count }
 
-    /// Enough for what people write; the work for one name is at most this times its length.
+    /// Enough for realistic patterns. Matching takes at most this many steps per byte of the name.
     package static let maximumInstructions = 256
-    /// Groups within groups: reading them takes one call each.
+    /// The limit on group nesting, because the parser recurses for each level.
     private static let maximumDepth = 16
 
     private enum Instruction: Hashable, Sendable {
         case byte(UInt8)
         case any
         case set(ByteSet)
-        /// Goes on at both places.
+        /// Continues at both instructions.
         case fork(Int, Int)
         case jump(Int)
         case match
@@ -59,7 +59,7 @@ package struct NamePattern: Hashable, Sendable {
         }
     }
 
-    /// `nil` when the pattern is broken or larger than ``maximumInstructions``.
+    /// Returns `nil` if the pattern is invalid or exceeds ``maximumInstructions``.
     package init?(_ text: String) {
         var parser = Parser(text)
         guard let tree = parser.parse() else { return nil }
@@ -103,7 +103,7 @@ package struct NamePattern: Hashable, Sendable {
         return current.places.contains { program[$0] == .match }
     }
 
-    /// Places in the program that a match may go on from, each once.
+    /// The set of active instruction indices.
     private struct Threads {
         private(set) var places: [Int] = []
         private var isKnown: [Bool]
@@ -197,7 +197,7 @@ package struct NamePattern: Hashable, Sendable {
         init(_ text: String) {
             rest = Array(text.utf8)[...]
             if rest.first == UInt8(ascii: "^") { rest.removeFirst() }
-            // A dollar sign behind a backslash is one that the name must have.
+            // An escaped dollar sign is a literal.
             if rest.last == UInt8(ascii: "$"), rest.dropLast().last != UInt8(ascii: "\\") {
                 rest.removeLast()
             }
@@ -242,7 +242,7 @@ package struct NamePattern: Hashable, Sendable {
                 defer { depth -= 1 }
                 if take("?"), !take(":") { return nil }
                 guard let inner = parseChoice(), take(")") else { return nil }
-                // What matches nothing but nothing could be repeated without end.
+                // Reject an empty group, which could repeat forever.
                 if case .sequence(let parts) = inner, parts.isEmpty { return nil }
                 return inner
             case UInt8(ascii: "*"), UInt8(ascii: "+"), UInt8(ascii: "?"), UInt8(ascii: "{"),
@@ -264,7 +264,8 @@ package struct NamePattern: Hashable, Sendable {
                 word.formUnion(.range(97...122))
                 word.insert(UInt8(ascii: "_"))
                 return .set(byte == UInt8(ascii: "w") ? word : word.inverted)
-            // Other letters and digits have meanings elsewhere that are none here.
+            // Reject other alphanumeric escapes: other engines give them meanings that are not
+            // supported here.
             case 48...57, 65...90, 97...122: return nil
             case 0x21...0x7E: return .byte(byte)
             default: return nil
@@ -321,7 +322,7 @@ package struct NamePattern: Hashable, Sendable {
             default: return atom
             }
             rest.removeFirst()
-            // Lazy or not, the same names match.
+            // Lazy and greedy quantifiers match the same names.
             _ = take("?")
             return result
         }

@@ -5,8 +5,8 @@ struct ReverseZone: Sendable {
     let apex: DNSName
     let prefix: IPPrefix
 
-    /// The zones that together cover `prefix` exactly: zones end at whole octets of IPv4 and whole
-    /// nibbles of IPv6, so an odd length takes up to 128 of them.
+    /// Returns the zones that exactly cover `prefix`. Zones are aligned to octets (IPv4) or nibbles
+    /// (IPv6), so an unaligned prefix needs up to 128 zones.
     static func zones(for prefix: IPPrefix) -> [ReverseZone] {
         let step = prefix.address.isIPv4 ? 8 : 4
         let rounded = (prefix.length + step - 1) / step * step
@@ -32,8 +32,8 @@ struct ReverseHost: Hashable, Comparable, Sendable {
 }
 
 extension NameTable {
-    /// Names in reverse zones are read back into addresses, so no table of them is needed: a name
-    /// exists when some address lies under it.
+    /// Answers a reverse query by parsing the name into a prefix, so no table of reverse names is
+    /// needed. A name exists if a host address lies within its prefix.
     func resolveReverse(_ question: DNSQuestion, apex: DNSName, into answer: inout NameAnswer) {
         if question.name == apex {
             answer.answers = apexRecords(apex).selected(by: question.type)
@@ -72,12 +72,12 @@ extension NameTable {
     }
 }
 
-/// The zones of the reverse names of a network.
+/// Returns the apexes of the reverse zones that cover `network`.
 package func reverseApexes(of network: IPPrefix) -> [DNSName] {
     ReverseZone.zones(for: network).map(\.apex)
 }
 
-/// The name under which the records of `prefix` live; its length is whole octets or nibbles.
+/// Returns the reverse name of `prefix`, whose length must be whole octets or nibbles.
 package func reverseName(_ prefix: IPPrefix) -> DNSName? {
     var labels: [[UInt8]] = []
     let bytes = prefix.address.bytes
@@ -96,8 +96,8 @@ package func reverseName(_ prefix: IPPrefix) -> DNSName? {
     return DNSName(labels: labels)
 }
 
-/// The address block that a name in a reverse zone stands for; `nil` when a label is not a number
-/// in its one canonical spelling.
+/// Returns the prefix that a reverse name represents, or `nil` if a label is not a number in
+/// canonical form.
 func reversePrefix(of name: DNSName) -> IPPrefix? {
     var labels = Array(name.labels.reversed())
     guard labels.count > 2, text(labels[0]) == "arpa" else { return nil }

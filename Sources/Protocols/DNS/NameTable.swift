@@ -1,46 +1,47 @@
 import MeshBase
 import NetAddress
 
-/// The names of a mesh at one moment: an immutable snapshot, rebuilt when the ledger changes and
-/// handed to the name server's thread as a whole.
+/// An immutable snapshot of the mesh's DNS records. It is rebuilt when the ledger changes and
+/// passed to the DNS server's thread.
 ///
-/// It is authoritative for the zone and for the reverse zones of the overlay's prefixes
-/// (RFC 1035 section 3.5, RFC 3596 section 2.5). What it owns is never asked elsewhere.
+/// It is authoritative for the zone and for the reverse zones of the overlay's prefixes (RFC 1035
+/// section 3.5, RFC 3596 section 2.5). Queries for those zones are never forwarded.
 package struct NameTable: Sendable {
     package let zone: DNSName
-    /// Host names that cannot be names in the zone, for a warning.
+    /// Hostnames that could not be added to the zone, to report in a warning.
     package let rejectedHosts: [String]
     let reverseZones: [ReverseZone]
     let reverseHosts: [ReverseHost]
-    /// The overlay's address blocks.
+    /// The overlay's prefixes.
     let prefixes: [IPPrefix]
-    /// Records by owner. Names between an owner and the zone are present without records, so that
-    /// they exist (RFC 4592 section 2.2.2).
+    /// Records by owner name. Empty non-terminals are included so that they exist (RFC 4592 section
+    /// 2.2.2).
     private let owners: [DNSName: [ResourceRecord]]
-    /// For names that nothing else covers, the first that matches.
+    /// The fallback for names without records. The first matching pattern wins.
     private let patterns: [PatternRecords]
     private let startOfAuthority: StartOfAuthority
     private let nameServer: DNSName
 
-    /// Seconds that positive answers may be kept: short, because machines come and go.
+    /// The TTL of positive answers in seconds. It is short because machines join and leave.
     package static let positiveTTL: UInt32 = 20
-    /// Seconds that negative answers may be kept: a machine that just joined must be found soon.
+    /// The TTL of negative answers in seconds. It is short so that a new machine resolves quickly.
     package static let negativeTTL: UInt32 = 10
-    /// Aliases followed inside the zone for one question; a loop ends here.
+    /// The maximum length of a CNAME chain within the zone, which also stops loops.
     static let maximumAliases = 8
-    /// Bytes of names that one question has patterns tried on: its own name and one alias, at least.
+    /// The maximum number of name bytes matched against patterns per query: enough for the query
+    /// name and one CNAME target.
     private static let maximumPatternInput = 2 * DNSName.maximumLength
-    /// Owners in one table: 10,000 machines with services; about 10 MB.
+    /// The limit on owner names: enough for 10,000 machines with services, in about 10 MB.
     static let maximumOwners = 65_536
 
     /// - Parameters:
-    ///   - zone: for example `mesh.internal`.
-    ///   - nameServer: this node's own host name in the zone; the zone's NS record.
-    ///   - serial: the SOA serial; grows with every change that is published.
-    ///   - prefixes: the overlay's address blocks, whose reverse zones the table owns.
-    ///   - hosts: names relative to the zone, with their overlay addresses.
-    ///   - records: further records inside the zone (services, aliases, `*.` wildcards).
-    ///   - patterns: records of names that neither a host, a record nor a wildcard covers.
+    ///   - zone: For example `mesh.internal`.
+    ///   - nameServer: This node's hostname in the zone, used for the NS record.
+    ///   - serial: The SOA serial, which increases with every published change.
+    ///   - prefixes: The overlay's prefixes, whose reverse zones the table serves.
+    ///   - hosts: Names relative to the zone, with their overlay addresses.
+    ///   - records: Other records in the zone (services, aliases, `*.` wildcards).
+    ///   - patterns: Records for names that match no host, record or wildcard.
     package init(
         zone: DNSName, nameServer: String, serial: UInt32, prefixes: [IPPrefix],
         hosts: [HostNames], records: [ResourceRecord] = [], patterns: [PatternRecords] = []
@@ -63,7 +64,7 @@ package struct NameTable: Sendable {
         reverseHosts = builder.reverse.sorted()
     }
 
-    /// The zone alone, before the node knows any name.
+    /// Creates an empty zone, for use before any records are known.
     package init(zone: DNSName) {
         self.init(zone: zone, nameServer: "ns", serial: 1, prefixes: [], hosts: [])
     }
@@ -71,7 +72,7 @@ package struct NameTable: Sendable {
     /// The apexes of the reverse zones.
     package var reverseApexes: [DNSName] { reverseZones.map(\.apex) }
 
-    /// Whether the table answers for `name`; such a name is never forwarded.
+    /// Whether the table is authoritative for `name`. Such names are never forwarded.
     package func owns(_ name: DNSName) -> Bool {
         authority(over: name) != nil
     }
@@ -82,7 +83,7 @@ package struct NameTable: Sendable {
         return reverseZones.first { name.isWithin($0.apex) }?.apex
     }
 
-    /// Answers `question` when the table owns its name; `nil` otherwise.
+    /// Answers `question`, or returns `nil` if the table is not authoritative for it.
     package func answer(_ question: DNSQuestion) -> NameAnswer? {
         guard let apex = authority(over: question.name) else { return nil }
         var answer = NameAnswer()
@@ -153,7 +154,7 @@ package struct NameTable: Sendable {
                     ResourceRecord(name, $0.data, ttl: $0.ttl, recordClass: $0.recordClass)
                 }
             }
-            // Only the closest name that exists may have the wildcard.
+            // Only the closest encloser's wildcard applies.
             if candidate == zone || owners[candidate] != nil { break }
             ancestor = candidate.parent
         }
@@ -174,7 +175,7 @@ package struct NameTable: Sendable {
         ]
     }
 
-    /// Addresses of the names that `records` point to, which save the client a question.
+    /// Returns the address records of the targets of `records`, which saves the client a query.
     private func glue(for records: [ResourceRecord]) -> [ResourceRecord] {
         var result: [ResourceRecord] = []
         for record in records.prefix(8) {
@@ -203,7 +204,7 @@ package struct HostNames: Hashable, Sendable {
     /// Relative to the zone: `node-1`, or `web.rack2`.
     package var name: String
     package var addresses: [IPAddress]
-    /// The addresses are another machine's too, and lead back to that one's name only.
+    /// The addresses also belong to another name, and reverse lookups return only that name.
     package var isAlias: Bool
 
     package init(name: String, addresses: [IPAddress], isAlias: Bool = false) {
@@ -213,7 +214,7 @@ package struct HostNames: Hashable, Sendable {
     }
 }
 
-/// What a ``NameTable`` says about a question.
+/// The result of a lookup in a ``NameTable``.
 package struct NameAnswer: Hashable, Sendable {
     package var code = ResponseCode.noError
     package var answers: [ResourceRecord] = []
@@ -222,15 +223,15 @@ package struct NameAnswer: Hashable, Sendable {
     /// The name or the type does not exist, so the SOA record belongs in the authority section
     /// (RFC 2308 section 2).
     var needsAuthority = false
-    /// Where the last alias leads, when that is not in the table.
+    /// The target of the last CNAME, if it is outside the table's zones.
     var foreignTarget: DNSName?
-    /// About a name that is not ours.
+    /// The name is outside our zones, so the response is not authoritative.
     var isForeign = false
 }
 
 extension [ResourceRecord] {
-    /// The records that answer a question for `asked`. ANY gets the records of one type, the first:
-    /// everything would serve amplification more than clients (RFC 8482 section 4.1).
+    /// Returns the records of type `asked`. ANY returns only the first RRset, to limit
+    /// amplification (RFC 8482 section 4.1).
     func selected(by asked: RecordType) -> [ResourceRecord] {
         guard let type = asked == .any ? first?.type : asked else { return [] }
         return filter { $0.type == type }
@@ -270,7 +271,7 @@ private struct NameTableBuilder {
         owners[record.name, default: []].append(record)
     }
 
-    /// Makes `name` and the names above it exist.
+    /// Creates `name` and its ancestors in the zone.
     private mutating func reserve(_ name: DNSName) -> Bool {
         guard owners.count < NameTable.maximumOwners else { return false }
         var current: DNSName? = name

@@ -1,24 +1,24 @@
 import MeshBase
 import NetAddress
 
-/// A question on its way to upstreams, and everybody who waits for it: nobody, when an answer is
-/// fetched ahead of need.
+/// A query that is being resolved upstream, and the clients waiting for it. A prefetch has no
+/// clients.
 struct PendingQuestion {
     let key: QuestionKey
-    /// The order of questions.
+    /// Orders queries by creation.
     let serial: UInt64
     var waiting: [Waiting]
-    /// Tries without an outcome yet; the later ones are hedges.
+    /// Attempts in flight. All but the first are hedged requests.
     var live: [Attempt] = []
-    /// Tries made.
+    /// The number of attempts made.
     var attempts = 0
     var asked: Set<SocketAddress> = []
-    /// When another upstream is asked beside the live ones.
+    /// When to send a hedged request to another upstream.
     var hedgeAt: BootInstant?
-    /// When those who wait get the stale answer that there is (RFC 8767 section 5).
+    /// When to serve the stale answer to the waiting clients (RFC 8767 section 5).
     var staleAt: BootInstant?
     let givenUpAt: BootInstant
-    /// The best reply that was not an answer.
+    /// The error reply to return if no upstream answers.
     var failure: UpstreamReply?
 
     struct Waiting {
@@ -40,14 +40,14 @@ struct PendingQuestion {
     }
 }
 
-/// One message to one upstream.
+/// One query sent to one upstream.
 struct Attempt {
     let exchange: UInt64
     let upstream: SocketAddress
     let transport: DNSTransport
     let queryID: UInt16
-    /// The name as we spelled it, with random case: some twenty more bits that a forger must guess
-    /// (draft-vixie-dnsext-dns0x20).
+    /// The query name as sent, with randomized case. That adds about twenty bits that a spoofer
+    /// must guess (draft-vixie-dnsext-dns0x20).
     let spelledName: [UInt8]
     let mappings: [PrefixMapping]
     let usesEDNS: Bool
@@ -55,8 +55,8 @@ struct Attempt {
     let deadline: BootInstant
     var forgeries = 0
 
-    /// The query for the upstream: recursion wanted, our EDNS, the client's DO and CD, and AD to
-    /// learn whether the answer was validated (RFC 6840 section 5.7).
+    /// Builds the upstream query with RD, our EDNS options and the client's DO and CD bits. It sets
+    /// AD to learn whether the answer was validated (RFC 6840 section 5.7).
     func message(_ key: QuestionKey) -> [UInt8] {
         var flags: DNSFlags = .recursionDesired
         if usesEDNS { flags.insert(.authenticData) }
@@ -76,14 +76,14 @@ struct Attempt {
         return writer.bytes
     }
 
-    /// What bytes on the exchange are.
+    /// How to handle a message received on the exchange.
     enum Verdict {
         case reply(UpstreamReply)
         case askOverTCP
         case askWithoutEDNS
-        /// From the upstream, but of no use.
+        /// An unusable response from the upstream.
         case broken
-        /// Perhaps forged: the exchange goes on.
+        /// Possibly spoofed. The exchange stays open.
         case drop(DNSDropReason)
     }
 
@@ -105,7 +105,7 @@ struct Attempt {
             question == mappings.lanQuestion(key.question)
         else { return .drop(.wrongQuestion) }
         if transport == .udp {
-            // A server that does not keep the case is asked over TCP, where it does not matter.
+            // If the server does not preserve case, retry over TCP, which needs no 0x20 check.
             guard question.name.wire == spelledName, !flags.contains(.truncated) else {
                 return .askOverTCP
             }
@@ -129,7 +129,7 @@ struct Attempt {
     }
 }
 
-/// The name with the case of every letter drawn anew.
+/// Returns the name with the case of each letter randomized.
 func respelled(_ name: DNSName, random: inout SeededGenerator) -> [UInt8] {
     var bits = random.next()
     var available = 64

@@ -17,7 +17,7 @@ package struct PrefixMapping: Hashable, Sendable {
         return IPAddress(bytes: zip(host, advertised.address.bytes).map { $0 | $1 })
     }
 
-    /// The same for a reverse name; `nil` unless all addresses below the name are in the LAN.
+    /// Maps a reverse name. Returns `nil` unless every address under the name is in the LAN.
     fileprivate func map(_ name: DNSName) -> DNSName? {
         guard let block = reversePrefix(of: name), block.length >= lan.length,
             let address = map(block.address)

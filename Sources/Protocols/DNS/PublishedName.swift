@@ -1,9 +1,8 @@
 import MeshBase
 
-/// Whose questions published records answer: a name of the zone, or every name that a pattern
-/// matches.
+/// The owner of published records: a name in the zone, or every name that matches a pattern.
 package enum PublishedOwner: Hashable, Sendable {
-    /// Absolute.
+    /// A fully qualified name.
     case name(DNSName)
     case pattern(NamePattern)
 }
@@ -19,18 +18,19 @@ package struct PublishedRecord: Hashable, Sendable {
     }
 }
 
-/// What one member publishes under one name: an entry of the ledger's bucket `dns`.
+/// The records that one member publishes under one name, stored as an entry in the ledger's `dns`
+/// bucket.
 ///
-/// The key is the name relative to the zone (`@` for the zone itself, `*.` in front for a
-/// wildcard), or a pattern between slashes. The value has one record a line: `TTL TYPE DATA` in the
-/// presentation format.
+/// The key is the name relative to the zone (`@` for the apex, a `*.` prefix for a wildcard), or a
+/// pattern between slashes. The value has one record per line: `TTL TYPE DATA` in presentation
+/// format.
 package struct PublishedName: Hashable, Sendable {
     package let owner: PublishedOwner
     package var records: [PublishedRecord]
 
-    /// Names are not copies of the world's; a day is what resolvers keep at most.
+    /// One day, the longest that resolvers cache a record.
     package static let maximumTTL: UInt32 = 86_400
-    /// More do not fit a UDP answer, and a value has 4 KiB.
+    /// More would not fit in a UDP response or in a 4 KiB ledger value.
     package static let maximumRecords = 64
 
     package init(owner: PublishedOwner, records: [PublishedRecord]) {
@@ -38,7 +38,7 @@ package struct PublishedName: Hashable, Sendable {
         self.records = records
     }
 
-    /// The owner that `text` names; `nil` when it is neither a name of `zone` nor a pattern.
+    /// Parses `text`. Returns `nil` if it is neither a name in `zone` nor a pattern.
     package static func owner(_ text: String, zone: DNSName) -> PublishedOwner? {
         if text.utf8.count >= 2, text.hasPrefix("/"), text.hasSuffix("/") {
             return NamePattern(String(text.dropFirst().dropLast())).map { .pattern($0) }
@@ -50,7 +50,7 @@ package struct PublishedName: Hashable, Sendable {
         return name.appending(zone).map { .name($0) }
     }
 
-    /// The ledger's key for `owner`: equal for every spelling of a name.
+    /// Returns the canonical ledger key for `owner`.
     package static func key(_ owner: PublishedOwner, zone: DNSName) -> String {
         switch owner {
         case .pattern(let pattern): return "/\(pattern.text)/"
@@ -69,8 +69,8 @@ package struct PublishedName: Hashable, Sendable {
         )
     }
 
-    /// Reads an entry; lines that are no records are left out, so that a newer version's types do
-    /// not cost the others. `nil` when nothing is left.
+    /// Parses a ledger entry. Invalid lines are skipped, so that record types from a newer version
+    /// do not invalidate the rest. Returns `nil` if no record remains.
     package init?(key: String, value: [UInt8], zone: DNSName) {
         guard let owner = PublishedName.owner(key, zone: zone),
             PublishedName.key(owner, zone: zone) == key
@@ -88,8 +88,8 @@ package struct PublishedName: Hashable, Sendable {
 }
 
 extension PublishedName {
-    /// Bytes of memory that serving it takes, rounded up: with its copies in two tables while one replaces
-    /// the other, and the names above its own.
+    /// An upper estimate of the memory needed to serve it, in bytes. It includes the name's
+    /// ancestors, and a second copy for when the table is replaced.
     package var footprint: Int {
         let ofOwner =
             switch owner {
@@ -101,7 +101,7 @@ extension PublishedName {
 }
 
 extension RecordData {
-    /// An array takes some 64 bytes beside its content.
+    /// Each array has about 64 bytes of overhead.
     fileprivate var heapBytes: Int {
         switch self {
         case .address, .soa: 0

@@ -1,27 +1,27 @@
 import NetAddress
 
-/// Decides what of everybody's published records is served; equal on all nodes that hold the same
-/// ledger and see the same machines alive.
+/// Selects which published records are served. The result is the same on all nodes that have the
+/// same ledger and the same view of liveness.
 ///
-/// - A machine's host name is its own: what others publish there does not count, and it has no
-///   alias.
-/// - At any other name the records of all authors stand together. An alias excludes everything else
-///   (RFC 1034 section 3.6.2), so there the author with the smallest id decides.
-/// - Records follow machines: what leads to one that is dead or gone is not served, and a service
-///   of which nothing is left is not listed.
+/// - Only a machine itself can publish records at its hostname, and never a CNAME.
+/// - At any other name, the records of all authors are merged. A CNAME excludes all other records
+///   (RFC 1034 section 3.6.2), so in a conflict the author with the lowest ID wins.
+/// - Records that point to a dead or departed machine are not served, and a service with no
+///   remaining targets is not listed.
 package struct PublishedZone: Hashable, Sendable {
     package private(set) var records: [ResourceRecord] = []
     package private(set) var patterns: [PatternRecords] = []
 
-    /// The work for a name that nobody has is at most this many steps for each of its bytes; a
-    /// usual pattern takes twenty.
+    /// The limit on the total size of all patterns, which bounds the steps per byte of an unknown
+    /// name. A typical pattern has twenty instructions.
     private static let maximumPatternSize = 8 * NamePattern.maximumInstructions
-    /// At one name, of all authors: an address of each machine of a large mesh.
+    /// The limit on records per name across all authors: one address for each machine in a large
+    /// mesh.
     static let maximumRecordsOfName = 1_024
 
     /// - Parameters:
-    ///   - machines: every machine with its name relative to the zone, alive or not.
-    ///   - publications: by author in the order of their ids, then by key.
+    ///   - machines: Every machine, alive or not, with its name relative to the zone.
+    ///   - publications: Sorted by author ID, then by key.
     package init(zone: DNSName, machines: [PublishedMachine], publications: [Publication]) {
         let hosts = MachineNames(zone: zone, machines: machines)
         var claimed: [DNSName: Claim] = [:]
@@ -53,7 +53,7 @@ package struct PublishedZone: Hashable, Sendable {
         serve(claimed, order, hosts, zone: zone)
     }
 
-    /// What questions are answered with, by whose name or pattern it stands under.
+    /// The served records by owner name or pattern.
     package var served: [PublishedOwner: Set<RecordData>] {
         var result: [PublishedOwner: Set<RecordData>] = [:]
         for record in records { result[.name(record.name), default: []].insert(record.data) }
@@ -87,8 +87,8 @@ package struct PublishedZone: Hashable, Sendable {
         records += browsingRecords(zone)
     }
 
-    /// What a browser of services asks first: the types of services (RFC 6763 section 9), and where
-    /// to look (section 11).
+    /// Returns the DNS-SD records for service type enumeration (RFC 6763 section 9) and browsing
+    /// domains (section 11).
     private func browsingRecords(_ zone: DNSName) -> [ResourceRecord] {
         var types: Set<DNSName> = []
         for record in records where record.type == .ptr {
@@ -130,7 +130,8 @@ package struct PublishedZone: Hashable, Sendable {
 
 /// What one member publishes under one name.
 package struct Publication: Hashable, Sendable {
-    /// The author's place in ``PublishedZone/init(zone:machines:publications:)``'s machines.
+    /// The author's index in the `machines` passed to
+    /// ``PublishedZone/init(zone:machines:publications:)``.
     package var author: Int
     package var content: PublishedName
 
@@ -140,7 +141,7 @@ package struct Publication: Hashable, Sendable {
     }
 }
 
-/// A machine as far as names are concerned.
+/// A machine's hostname, addresses and liveness.
 package struct PublishedMachine: Hashable, Sendable {
     package var name: String
     package var addresses: [IPAddress]
@@ -159,7 +160,7 @@ package struct PatternRecords: Hashable, Sendable {
     let records: [PublishedRecord]
 }
 
-/// Which names and addresses are machines', and whether those are there.
+/// Maps hostnames to machines, and tracks the names and addresses of dead machines.
 private struct MachineNames {
     private var owners: [DNSName: Int] = [:]
     private var deadNames: Set<DNSName> = []
@@ -191,7 +192,7 @@ private struct MachineNames {
 }
 
 extension RecordData {
-    /// Says where something is.
+    /// Whether the record locates a host or service (A, AAAA, SRV or MX).
     fileprivate var isPlace: Bool {
         switch self {
         case .address, .srv, .mx: true

@@ -1,13 +1,13 @@
 import NetAddress
 
-/// Addresses that a public name has no business with: a page of that name could otherwise make a
-/// browser talk to machines that only the reader's network can reach ("DNS rebinding").
+/// Whether `address` is private, so that a public name must not resolve to it. Otherwise a web page
+/// could use DNS rebinding to make a browser reach hosts on the user's network.
 package func isLocalOnly(_ address: IPAddress) -> Bool {
     let ip = address.unmapped
     if ip.isUnspecified || ip.isLoopback || ip.isLinkLocal { return true }
     switch ip {
     case .v4(let value):
-        // RFC 1918 section 3, RFC 6598 section 7, and 0.0.0.0/8, which Linux takes for itself.
+        // RFC 1918 section 3, RFC 6598 section 7, and 0.0.0.0/8, which Linux treats as local.
         return value >> 24 == 10 || value >> 20 == 0xAC1 || value >> 16 == 0xC0A8
             || value >> 22 == 0x6440 >> 6 || value >> 24 == 0
     case .v6(0x0064_FF9B_0000_0000, let low) where low >> 32 == 0:

@@ -1,8 +1,10 @@
 import MeshBase
 
-/// How the data of a record type that travels as ``RecordData/opaque(_:_:)`` is built, as far as
-/// names in it and its lengths matter: a name may arrive compressed and must not leave so
-/// (RFC 3597 section 4), so its bytes mean nothing outside their message until it is expanded.
+/// The RDATA layout of a type stored as ``RecordData/opaque(_:_:)``, in enough detail to find
+/// embedded names and check lengths.
+///
+/// A name may arrive compressed, and must be expanded before it is copied to another message (RFC
+/// 3597 section 4).
 struct RecordLayout {
     let fields: [Field]
     /// Whether any number of bytes may follow the fields.
@@ -11,7 +13,7 @@ struct RecordLayout {
     enum Field {
         case bytes(Int)
         case name
-        /// A length byte and as many bytes.
+        /// A length-prefixed character string.
         case text
     }
 
@@ -20,7 +22,7 @@ struct RecordLayout {
         self.hasTail = hasTail
     }
 
-    /// The layout of `type`; `nil` for types whose data is not looked at (RFC 3597 section 5).
+    /// Returns the layout of `type`, or `nil` if its RDATA is fully opaque (RFC 3597 section 5).
     static func of(_ type: RecordType) -> RecordLayout? { table[type] }
 
     private static let table: [RecordType: RecordLayout] = [

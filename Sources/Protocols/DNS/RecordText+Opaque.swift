@@ -8,7 +8,7 @@ enum ServiceParameter {
         ("ech", 5), ("ipv6hint", 6),
     ]
 
-    /// Reads `key=value`; the forms of `mandatory` and `ech` are left to `keyN=`.
+    /// Parses `key=value`. `mandatory` and `ech` must be written as `keyN=`.
     static func read(_ bytes: [UInt8]) -> (key: UInt16, value: [UInt8])? {
         let parts = bytes.split(
             separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
@@ -35,7 +35,8 @@ enum ServiceParameter {
         }
     }
 
-    /// The items between commas; a backslash takes the next byte as it is. `nil` when none follows.
+    /// Splits a comma-separated list, in which a backslash escapes the next byte. Returns `nil` for
+    /// a trailing backslash.
     private static func listItems(_ bytes: ArraySlice<UInt8>) -> [[UInt8]]? {
         var items: [[UInt8]] = [[]]
         var rest = bytes
@@ -51,7 +52,7 @@ enum ServiceParameter {
         return items
     }
 
-    /// The list of length-prefixed items as text; `nil` when it is none.
+    /// Formats a list of length-prefixed items. Returns `nil` if it is malformed.
     private static func listText(_ value: ArraySlice<UInt8>) -> String? {
         var list: [UInt8] = []
         var rest = value
@@ -91,7 +92,7 @@ enum ServiceParameter {
     }
 }
 
-/// The text of data without a case of its own; the generic form when it is not what its type says.
+/// Formats opaque RDATA, using the generic format if it is not valid for its type.
 func opaqueText(_ type: RecordType, _ raw: [UInt8]) -> String {
     var reader = DNSReader(raw)
     if let text = try? composedText(type, &reader, raw), reader.offset == raw.count { return text }
@@ -137,7 +138,7 @@ private func hexPair(_ byte: UInt8) -> String {
     return digits.count == 1 ? "0\(digits)" : digits
 }
 
-/// In quotation marks, with escapes for what is not visible ASCII.
+/// Returns `bytes` as a quoted string, with non-printable characters escaped.
 func quotedText(_ bytes: [UInt8]) -> String {
     bytes.reduce(into: "\"") { text, byte in
         switch byte {

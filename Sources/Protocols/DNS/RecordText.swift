@@ -1,16 +1,16 @@
 import MeshBase
 import NetAddress
 
-// Records as people write them: the presentation format of RFC 1035 section 5.1 and of each type's
-// own document, and that of RFC 3597 section 5 for all others.
+// The presentation format of records: RFC 1035 section 5.1, each type's own RFC, and the generic
+// format of RFC 3597 section 5 for all other types.
 
-/// What is wrong with the text of a record.
+/// An error in a record's presentation format.
 package enum RecordTextProblem: Error, Hashable, Sendable {
-    /// No type of this name, or none that people may publish.
+    /// The type is unknown or cannot be published.
     case type(String)
-    /// The data does not have the form that follows.
+    /// The data does not match the given syntax.
     case form(String)
-    /// A name with dots that is neither in the zone nor marked as absolute by a final dot.
+    /// A dotted name that is outside the zone and has no trailing dot.
     case ambiguousName(String)
 
     package var message: String {
@@ -56,8 +56,8 @@ extension RecordType: CustomStringConvertible {
         }
     }
 
-    /// Whether people may publish it: not what belongs to the zone itself or to its signatures,
-    /// and nothing that is no data (RFC 6895 section 3.1).
+    /// Whether users can publish this type. Excludes zone infrastructure, DNSSEC and meta types
+    /// (RFC 6895 section 3.1).
     package var isPublishable: Bool {
         switch self {
         case .ns, .soa, .dname, .opt, .ds, .rrsig, .nsec, .dnskey, .nsec3, .nsec3Parameters: false
@@ -67,8 +67,8 @@ extension RecordType: CustomStringConvertible {
 }
 
 extension RecordData {
-    /// Reads the data of a record that people may publish. Names without a final dot are relative
-    /// to `zone`, unless they end in it.
+    /// Parses the RDATA of a publishable record. Names without a trailing dot are relative to
+    /// `zone`, unless they already end in it.
     package init(
         _ type: RecordType, text: String, zone: DNSName
     ) throws(RecordTextProblem) {
@@ -94,8 +94,8 @@ extension RecordData {
             var texts: [[UInt8]] = []
             repeat {
                 let bytes = try fields.next { $0.bytes }
-                // A longer text travels as several strings that belong together
-                // (RFC 7208 section 3.3).
+                // Long text is split into several strings, which clients concatenate (RFC 7208
+                // section 3.3).
                 for start in stride(from: 0, to: max(1, bytes.count), by: 255) {
                     texts.append(Array(bytes[start..<min(start + 255, bytes.count)]))
                 }
@@ -111,7 +111,7 @@ extension RecordData {
         guard fields.isAtEnd else { throw fields.problem }
     }
 
-    /// Checks bytes of a record by reading them as if they had come over the wire.
+    /// Validates raw RDATA by decoding it as part of a message.
     private init(
         _ type: RecordType, generic raw: [UInt8], form: String
     ) throws(RecordTextProblem) {
@@ -167,7 +167,7 @@ extension RecordData {
         }
     }
 
-    /// What ``init(_:text:zone:)`` reads back as the same data.
+    /// The presentation format, which round-trips through ``init(_:text:zone:)``.
     package var text: String {
         switch self {
         case .address(let ip): "\(ip)"
@@ -185,18 +185,17 @@ extension RecordData {
 }
 
 extension DNSName {
-    /// With the final dot.
+    /// The name with a trailing dot.
     package var absoluteText: String { isRoot ? "." : "\(self)." }
 }
 
-/// One word of a record's text, with its escapes resolved.
+/// One token of a record's text, with escapes resolved.
 struct RecordWord {
     let bytes: [UInt8]
-    /// As it was written, for names, which have escapes of their own.
+    /// The original text, for names, which have their own escaping.
     let text: String
 
-    /// Splits at blanks outside of quotation marks; `nil` when a quotation or an escape does not
-    /// end.
+    /// Splits at unquoted whitespace. Returns `nil` for an unterminated quote or escape.
     static func split(_ text: String) -> [RecordWord]? {
         var words: [RecordWord] = []
         let all = Array(text.utf8)
@@ -246,7 +245,7 @@ struct RecordWord {
     }
 }
 
-/// The words of one record, taken from the front.
+/// A cursor over the tokens of one record.
 struct RecordFields {
     private var words: ArraySlice<RecordWord>
     private let zone: DNSName
@@ -274,20 +273,20 @@ struct RecordFields {
         try next { $0.bytes.count <= 255 ? [UInt8($0.bytes.count)] + $0.bytes : nil }
     }
 
-    /// All words that are left, each read and joined to the one before.
+    /// Parses all remaining tokens and concatenates the results.
     mutating func rest(_ read: (RecordWord) -> [UInt8]?) throws(RecordTextProblem) -> [UInt8] {
         var result: [UInt8] = []
         while !isAtEnd { result += try next(read) }
         return result
     }
 
-    /// Takes `\# LENGTH` of RFC 3597, if it is there and the length is that of what follows.
+    /// Consumes the `\# LENGTH` marker of RFC 3597, if present and if the length matches the data.
     mutating func takeMarker() -> Bool {
         guard words.first?.text == "\\#", words.count >= 2,
             let length = Int(words[words.startIndex + 1].text)
         else { return false }
         let digits = words.dropFirst(2).reduce(0) { $0 + $1.bytes.count }
-        // Divided: the length is whatever somebody wrote, and twice that may be no number.
+        // Divide instead of multiplying: the length is untrusted, and doubling it could overflow.
         guard digits.isMultiple(of: 2), digits / 2 == length else { return false }
         words = words.dropFirst(2)
         return true
@@ -317,8 +316,8 @@ struct RecordFields {
 }
 
 extension DNSName {
-    /// A name in a record's data. A name with dots, neither in the zone nor a service's, is most
-    /// likely meant as it is, and would be something else by the rules of zone files: it is refused.
+    /// Parses a name in RDATA. Rejects a dotted name that is neither in the zone nor a service
+    /// name: it is probably meant as fully qualified, but zone file rules would make it relative.
     init(dataText text: String, zone: DNSName, problem: RecordTextProblem)
         throws(RecordTextProblem)
     {

@@ -1,13 +1,14 @@
 import MeshBase
 import NetAddress
 
-// The way back: judging what upstreams say, and telling everybody who waits.
+// Validates upstream replies and responds to the waiting clients.
 
 extension Resolver {
-    /// Wrong replies on one exchange before it moves to TCP, where they cannot be forged blindly.
+    /// The number of mismatched replies after which an exchange switches to TCP, where blind
+    /// spoofing is impossible.
     private static let forgeryLimit = 10
 
-    /// Takes bytes that arrived on the socket of `exchange`.
+    /// Handles a message received on the socket of `exchange`.
     package mutating func receive(
         reply bytes: [UInt8], exchange: UInt64, from source: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
@@ -70,7 +71,7 @@ extension Resolver {
         guard isCurrent(probe, source) else { return drop(.wrongSource, into: &actions) }
         let verdict = probe.judge(bytes, Resolver.probeKey) { _ in false }
         if case .drop(let reason) = verdict { return drop(reason, into: &actions) }
-        // Whatever it says, it is there.
+        // Any response shows that the upstream is reachable.
         health[probe.upstream]?.noteReply(after: now - probe.sentAt)
         probes[probe.exchange] = nil
         actions.append(.closeExchange(probe.exchange))
@@ -81,21 +82,20 @@ extension Resolver {
         actions.append(.dropped(reason))
     }
 
-    /// False for another source, and for an upstream that was replaced meanwhile.
+    /// Returns `false` if the source is wrong or the upstream is no longer configured.
     private func isCurrent(_ attempt: Attempt, _ source: SocketAddress) -> Bool {
         health[attempt.upstream] != nil && attempt.upstream.ip == source.ip
             && attempt.upstream.port == source.port
     }
 
-    /// Another upstream is being asked, or can be.
+    /// Whether another attempt is in flight or an untried upstream remains.
     private func hasOtherHope(_ key: QuestionKey) -> Bool {
         guard let question = pending[key] else { return false }
         return question.live.count > 1
             || servers(for: key.question.name).contains { !question.asked.contains($0) }
     }
 
-    /// Which addresses an answer for `name` may not have. A route says that its names are local,
-    /// an exemption that they may be.
+    /// Returns the rebinding filter for `name`. Names under a route or a local suffix are exempt.
     private func forbidden(for name: DNSName) -> (IPAddress) -> Bool {
         let isExempt =
             route(of: name) != nil || configuration.localSuffixes.contains { name.isWithin($0) }
@@ -115,7 +115,7 @@ extension Resolver {
         repeatOverTCP(attempt, key, at: now, random: &random, into: &actions)
     }
 
-    /// Repeats the question to the same upstream over TCP.
+    /// Retries the query over TCP with the same upstream.
     private mutating func repeatOverTCP(
         _ attempt: Attempt, _ key: QuestionKey, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
@@ -127,7 +127,7 @@ extension Resolver {
         send(key, to: attempt.upstream, over: .tcp, at: now, random: &random, into: &actions)
     }
 
-    /// Tries the next upstream when no try is under way any more.
+    /// Tries the next upstream if no attempt is in flight.
     private mutating func goOn(
         _ key: QuestionKey, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
@@ -136,16 +136,16 @@ extension Resolver {
         tryNext(key, at: now, random: &random, into: &actions)
     }
 
-    // MARK: Ending
+    // MARK: Completion
 
-    /// Ends the question. Without an answer an old one is better than none (RFC 8767).
+    /// Completes the query, falling back to a stale answer on failure (RFC 8767).
     mutating func finish(
         _ key: QuestionKey, with reply: UpstreamReply?, winner: Attempt? = nil,
         at now: BootInstant, into actions: inout [ResolverAction]
     ) {
         guard let question = pending.removeValue(forKey: key) else { return }
         for attempt in question.live {
-            // Who was overtaken by a hedge is as good as silent.
+            // An attempt that lost to a hedged request counts as a timeout.
             let wait = now - attempt.sentAt
             if attempt.exchange != winner?.exchange, wait >= UpstreamHealth.minimumHedgeDelay {
                 health[attempt.upstream]?.noteSilence(at: now)
@@ -169,7 +169,7 @@ extension Resolver {
         respond(question.waiting, failure, age: 0, stale: false, into: &actions)
     }
 
-    /// Gives the stale answer to those who wait; the question goes on without them.
+    /// Serves the stale answer to the waiting clients. Resolution continues in the background.
     mutating func serveStale(
         _ key: QuestionKey, at now: BootInstant, _ actions: inout [ResolverAction]
     ) {
@@ -195,7 +195,7 @@ extension Resolver {
         }
     }
 
-    /// Sends a response and tells the log of it, if there is one.
+    /// Sends a response, and logs the query if logging is enabled.
     func reply(
         _ response: [UInt8], to waiting: PendingQuestion.Waiting, _ origin: AnswerOrigin,
         into actions: inout [ResolverAction]

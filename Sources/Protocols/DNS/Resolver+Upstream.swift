@@ -1,25 +1,26 @@
 import MeshBase
 import NetAddress
 
-// The way out: joining a question under way, choosing upstreams, hedging, giving up.
-// `Resolver+Replies.swift` holds the way back.
+// Sends queries upstream: coalescing, upstream selection, hedging and timeouts.
+// `Resolver+Replies.swift` handles the replies.
 
 extension Resolver {
-    /// Time for the first try, the second and later ones: together less than the five seconds that
-    /// a stub resolver waits.
+    /// Timeouts for the first, second and later attempts. The total is below a stub resolver's
+    /// five-second timeout.
     private static let attemptTimeouts: [Duration] = [
         .milliseconds(1000), .milliseconds(1500), .seconds(2),
     ]
     private static let totalTimeout: Duration = .milliseconds(4500)
-    /// After which a stale answer is served while the search goes on (RFC 8767 section 5).
+    /// The delay before a stale answer is served while resolution continues (RFC 8767 section 5).
     private static let staleAnswerDelay: Duration = .milliseconds(1800)
     private static let maximumAttempts = 4
-    /// Tries of one question at a time.
+    /// The limit on concurrent attempts per query.
     private static let maximumLive = 3
-    /// One question of so many goes to the second choice, to learn how fast that is.
+    /// One in this many queries goes to the second-best upstream, to measure its latency.
     private static let explorationInterval: UInt64 = 64
 
-    /// The upstreams for `name`: those of the longest route that covers it, else the general ones.
+    /// Returns the upstreams of the longest route that matches `name`, or else the default
+    /// upstreams.
     func servers(for name: DNSName) -> [SocketAddress] {
         if let route = route(of: name) { return route.upstreams }
         return SpecialName(name) == nil ? configuration.upstreams : []
@@ -30,9 +31,9 @@ extension Resolver {
             .max { $0.suffix.wire.count < $1.suffix.wire.count }
     }
 
-    // MARK: Asking
+    // MARK: Forwarding
 
-    /// Joins a question that is on its way, or sends one.
+    /// Joins an identical pending query, or starts a new one.
     mutating func ask(
         _ query: ClientQuery, client: DNSClient, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
@@ -40,8 +41,8 @@ extension Resolver {
         let key = query.key
         let waiting = PendingQuestion.Waiting(client: client, query: query)
         if let count = pending[key]?.waiting.count {
-            // A forwarding loop through another resolver ends here too: the question that comes
-            // back waits for itself until both time out.
+            // This also breaks a forwarding loop through another resolver: the looped query waits
+            // for itself until both time out.
             if count < Resolver.maximumWaiting {
                 pending[key]?.waiting.append(waiting)
                 return
@@ -54,7 +55,7 @@ extension Resolver {
         reply(query.emptyResponse(.serverFailure), to: waiting, .failure, into: &actions)
     }
 
-    /// Fetches the answer for `key` anew before it ends, so that nobody has to wait for it.
+    /// Refreshes the answer for `key` before it expires, so that no client has to wait.
     mutating func prefetch(
         _ key: QuestionKey, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
@@ -79,7 +80,7 @@ extension Resolver {
         probe(servers(for: key.question.name), at: now, random: &random, into: &actions)
     }
 
-    /// Asks another upstream, or ends the question when its tries are used up.
+    /// Queries another upstream, or fails the query if no attempts remain.
     mutating func tryNext(
         _ key: QuestionKey, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
@@ -101,8 +102,8 @@ extension Resolver {
         configuration.secureUpstreams.contains(upstream) ? .tls : .udp
     }
 
-    /// The first upstream in good health that was not asked yet, unless a later one is much
-    /// faster; round and round when all were asked.
+    /// Picks the first healthy, untried upstream, unless a later one is much faster. Uses round
+    /// robin once all have been tried.
     private func choose(
         from servers: [SocketAddress], for question: PendingQuestion, at now: BootInstant
     ) -> SocketAddress {
@@ -122,12 +123,12 @@ extension Resolver {
         return best
     }
 
-    /// Avoided, or waiting for the outcome of a probe.
+    /// Whether the upstream is in backoff or has yet to pass a probe.
     private func isAvoided(_ upstream: SocketAddress, at now: BootInstant) -> Bool {
         health[upstream].map { $0.isUnderSuspicion || $0.isAvoided(at: now) } ?? false
     }
 
-    /// Makes one try under a new exchange with a new identifier.
+    /// Starts an attempt with a new exchange and query ID.
     mutating func send(
         _ key: QuestionKey, to upstream: SocketAddress, over transport: DNSTransport,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [ResolverAction]
@@ -172,12 +173,11 @@ extension Resolver {
 
     // MARK: Probes
 
-    /// What a probe asks: every resolver knows who serves the root.
+    /// The probe query. Every resolver knows the root's NS records.
     static let probeKey = QuestionKey(
         question: DNSQuestion(.root, .ns), dnssecOK: false, checkingDisabled: false)
 
-    /// Looks whether upstreams whose time of avoidance is over are back, without making a client
-    /// wait for it.
+    /// Probes upstreams whose backoff has expired, without delaying any client.
     private mutating func probe(
         _ servers: [SocketAddress], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
@@ -198,7 +198,7 @@ extension Resolver {
 
     // MARK: Time
 
-    /// Gives up on tries whose time is over, hedges those that take long.
+    /// Cancels expired attempts and hedges slow ones.
     package mutating func timeout(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
@@ -239,7 +239,7 @@ extension Resolver {
         tryNext(key, at: now, random: &random, into: &actions)
     }
 
-    /// Ends one try; the question goes on.
+    /// Cancels one attempt. The query stays pending.
     mutating func withdraw(
         _ attempt: Attempt, of key: QuestionKey, into actions: inout [ResolverAction]
     ) {

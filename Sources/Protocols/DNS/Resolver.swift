@@ -1,35 +1,36 @@
 import MeshBase
 import NetAddress
 
-/// The embedded resolver: answers the mesh's own names from a ``NameTable`` and forwards the rest.
+/// The embedded resolver. It answers queries for the zone from a ``NameTable`` and forwards the
+/// rest.
 ///
-/// A query goes: check the bytes, refuse what nobody may ask, the table, the cache, a question of
-/// the same kind already on its way, and at last an upstream. `Resolver+Upstream.swift` holds
-/// the way out, `Resolver+Replies.swift` the way back.
+/// A query passes through parsing, access control, the table, the cache and coalescing with
+/// identical pending queries, and only then goes upstream. `Resolver+Upstream.swift` sends queries,
+/// and `Resolver+Replies.swift` handles replies.
 package struct Resolver {
-    /// The names of the mesh; replaced as a whole.
+    /// The mesh's records. Always replaced as a whole.
     package var table: NameTable
     package internal(set) var counters = ResolverCounters()
     var configuration: ResolverConfiguration
     var cache: AnswerCache
     var pending: [QuestionKey: PendingQuestion] = [:]
-    /// The question of every try under way.
+    /// The query key of each attempt in flight.
     var exchanges: [UInt64: QuestionKey] = [:]
-    /// Tries that find out whether an upstream is back.
+    /// Health probes in flight.
     var probes: [UInt64: Attempt] = [:]
     /// An entry for every configured upstream.
     var health: [SocketAddress: UpstreamHealth] = [:]
     var nextExchange: UInt64 = 1
     var limiter: SourceLimiter
-    /// Drawn when the first client sends a cookie.
+    /// Generated when the first client sends a cookie.
     var cookieSecrets: CookieSecrets?
     /// Never later than the earliest event of ``pending`` and ``probes``.
     var earliestDeadline: BootInstant?
 
-    /// Tries under way at once: each holds one socket of the shell, and a process often may
-    /// have no more than 1,024 descriptors.
+    /// The limit on concurrent attempts. Each uses one socket, and processes are often limited to
+    /// 1,024 descriptors.
     package static let maximumPending = 256
-    /// Clients that wait for one question; more are told to try later.
+    /// The limit on clients waiting for one query. Further clients get SERVFAIL.
     static let maximumWaiting = 128
     /// The largest message over TCP (RFC 1035 section 4.2.2).
     static let maximumStreamMessage = 65_535
@@ -44,7 +45,7 @@ package struct Resolver {
 
     package var upstreams: [SocketAddress] { configuration.upstreams }
 
-    /// Replaces the upstreams. Questions on their way to an old one end with it.
+    /// Replaces the upstreams. Attempts in flight to a removed upstream fail.
     package mutating func setUpstreams(_ upstreams: [SocketAddress]) {
         guard upstreams != configuration.upstreams else { return }
         configuration.upstreams = upstreams
@@ -52,7 +53,7 @@ package struct Resolver {
         cache.removeAll()
     }
 
-    /// Replaces the upstreams of single suffixes.
+    /// Replaces the split DNS routes.
     package mutating func setRoutes(_ routes: [ResolverRoute]) {
         guard routes != configuration.routes else { return }
         configuration.routes = routes
@@ -60,7 +61,7 @@ package struct Resolver {
         cache.removeAll()
     }
 
-    /// Replaces those who may ask beside the configured clients.
+    /// Replaces the local clients, which are allowed in addition to the configured ones.
     package mutating func setLocalClients(_ clients: LocalClients) {
         configuration.localClients = clients
     }
@@ -73,15 +74,15 @@ package struct Resolver {
         health = adopted
     }
 
-    /// Sources of queries that are remembered for their rate.
+    /// The number of sources that the rate limiter tracks.
     package var knownSources: Int { limiter.count }
 
-    /// When ``timeout(at:random:into:)`` wants to be called; it may find nothing to do.
+    /// When to call ``timeout(at:random:into:)`` next. It may be earlier than necessary.
     package var deadline: BootInstant? {
         pending.isEmpty && probes.isEmpty ? nil : earliestDeadline
     }
 
-    /// Takes a query of a client.
+    /// Handles a client's query.
     package mutating func receive(
         query bytes: [UInt8], from client: DNSClient, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
@@ -106,9 +107,9 @@ package struct Resolver {
         }
     }
 
-    /// What a source gets beyond its share: REFUSED over TCP; over UDP silence, and every second
-    /// time a response that is cut. A client that receives it comes back over TCP, where a forger
-    /// of its address cannot spend its share.
+    /// Handles a rate-limited query. TCP clients get REFUSED. Over UDP, every second query gets a
+    /// truncated response and the rest are dropped. A real client then retries over TCP, where a
+    /// spoofer cannot use up its quota.
     private func limit(
         _ query: ClientQuery, _ client: DNSClient, into actions: inout [ResolverAction]
     ) {
@@ -121,13 +122,13 @@ package struct Resolver {
         }
     }
 
-    /// Counts the query, and whether its source may have an answer.
+    /// Counts the query and returns whether its source is within the rate limit.
     private mutating func admit(
         _ client: DNSClient, isVerified: Bool, at now: BootInstant
     ) -> Bool {
         counters.queries += 1
         if client.transport == .tcp { counters.streamQueries += 1 }
-        // A connection proves its address.
+        // A TCP connection proves the source address.
         let isProven = isVerified || client.transport == .tcp
         let isAdmitted =
             configuration.localClients.contains(client.address.ip.unmapped)
@@ -136,8 +137,8 @@ package struct Resolver {
         return isAdmitted
     }
 
-    /// Prepares the cookie of the response; whether the query's shows that the client receives
-    /// what goes to its address. A wrong one is as good as none (RFC 7873 section 5.2.4).
+    /// Prepares the response cookie, and returns whether the query's cookie proves its source
+    /// address. An invalid cookie is treated as absent (RFC 7873 section 5.2.4).
     private mutating func checkCookie(
         of query: inout ClientQuery, _ client: DNSClient, at now: BootInstant,
         random: inout SeededGenerator
@@ -170,12 +171,12 @@ package struct Resolver {
 
     private enum Immediate {
         case response([UInt8], AnswerOrigin)
-        /// From the cache, where it will end soon.
+        /// A cache hit that is about to expire.
         case expiring([UInt8])
         case unknown
     }
 
-    /// The response, when no upstream is needed for it.
+    /// Answers the query locally, if no upstream is needed.
     private mutating func answerAtOnce(
         _ query: inout ClientQuery, client: DNSClient, at now: BootInstant
     ) -> Immediate {
@@ -183,9 +184,9 @@ package struct Resolver {
             return .response(query.emptyResponse(.refused), .refusal)
         }
         let limit = responseLimit(query, client)
-        // A cache must not be read by clients that did not ask for recursion.
+        // Clients that do not request recursion must not be able to snoop the cache.
         let mayRecurse = query.flags.contains(.recursionDesired)
-        // A zone transfer is between the servers of a zone.
+        // Zone transfers are only for a zone's own servers.
         let isTransfer = query.question.type == .axfr || query.question.type == .ixfr
         if let answer = table.answer(query.question) {
             guard let target = answer.foreignTarget, mayRecurse,
@@ -257,14 +258,14 @@ extension ClientQuery {
             checkingDisabled: flags.contains(.checkingDisabled))
     }
 
-    /// The response with the records of `answer`: additional records are left out first when they
-    /// do not fit, then the answers that do not, and the response says so (RFC 2181 section 9).
+    /// Builds the response for `answer`. If it does not fit, additional records are dropped first.
+    /// Dropping answers sets the TC bit (RFC 2181 section 9).
     func response(with answer: NameAnswer, limit: Int) -> [UInt8] {
         guard answer.code != .refused else { return emptyResponse(.refused) }
         var writer = beginResponse(answer.code)
         let flags = responseFlags(answer.code).union(answer.isForeign ? [] : .authoritative)
         writer.setFlags(flags)
-        // Clients take the first address: each gets another one.
+        // Rotate the records, because clients use the first address.
         let start = answer.answers.count > 1 ? Int(id) % answer.answers.count : 0
         let rotates = start > 0 && answer.answers.allSatisfy { $0.type == question.type }
         let records = answer.answers
@@ -289,7 +290,7 @@ extension ClientQuery {
 }
 
 extension NameAnswer {
-    /// Instead of everything that the world has for a name (RFC 8482 section 4.2).
+    /// The synthesized HINFO answer to an ANY query (RFC 8482 section 4.2).
     static func anyRefusal(_ query: ClientQuery) -> NameAnswer {
         var answer = NameAnswer()
         let text = Array("RFC8482".utf8)

@@ -4,18 +4,18 @@ import NetAddress
 package enum DNSTransport: Hashable, Sendable {
     case udp
     case tcp
-    /// Only towards upstreams (RFC 7858).
+    /// Only for upstreams (RFC 7858).
     case tls
 }
 
-/// Who asked, in terms that the I/O shell can send to.
+/// Identifies a client so that the I/O shell can send it a response.
 package struct DNSClient: Hashable, Sendable {
     package var address: SocketAddress
     package var transport: DNSTransport
-    /// The shell's number of the listener (UDP) or connection (TCP).
+    /// The shell's ID for the listener (UDP) or connection (TCP).
     package var channel: UInt64
-    /// The address that was asked, from which the response must come; `nil` when the channel has
-    /// one address.
+    /// The query's destination address, which the response must come from. `nil` if the channel has
+    /// only one address.
     package var local: IPAddress?
 
     package init(
@@ -29,26 +29,24 @@ package struct DNSClient: Hashable, Sendable {
 }
 
 package struct ResolverConfiguration: Sendable {
-    /// Asked in this order, unless a later one is much faster. Empty: names that are not the mesh's
-    /// are refused, unless a route covers them.
+    /// Queried in this order, unless a later one is much faster. If empty, names outside the mesh
+    /// get REFUSED unless a route matches them.
     package var upstreams: [SocketAddress]
-    /// Those of the upstreams, also of routes, that are asked over TLS and never otherwise.
+    /// The upstreams, including those of routes, that are queried only over TLS.
     package var secureUpstreams: Set<SocketAddress> = []
-    /// Upstreams of single suffixes ("split DNS"); the longest suffix decides.
+    /// Split DNS routes. The longest matching suffix wins.
     package var routes: [ResolverRoute]
-    /// Suffixes whose names may have private addresses, beside those with a route.
+    /// Suffixes that may resolve to private addresses, in addition to those with a route.
     package var localSuffixes: [DNSName]
-    /// Who may ask beside the overlay's machines; everybody when empty.
+    /// The clients allowed in addition to overlay addresses. If empty, all clients are allowed.
     package var clients: [IPPrefix]
-    /// Who else may ask, and as much as they like.
+    /// Further allowed clients, which are exempt from rate limiting.
     package var localClients = LocalClients()
-    /// Entries of the answer cache.
+    /// The maximum number of cache entries.
     package var cacheCapacity: Int
-    /// Queries of one source that are answered per second; 0 for all. Loopback and
-    /// ``localClients`` are not limited.
+    /// The rate limit per source, or 0 for no limit. Loopback and ``localClients`` are exempt.
     package var queriesPerSecond: Int
-    /// Whether ``ResolverAction/answered(_:)`` tells who asked for what. Off by default: it is what
-    /// people do all day.
+    /// Whether to emit ``ResolverAction/answered(_:)`` for each query. Off by default for privacy.
     package var logsQueries: Bool
 
     package init(
@@ -66,7 +64,7 @@ package struct ResolverConfiguration: Sendable {
     }
 }
 
-/// Upstreams that know the names under a suffix. Without upstreams such names are refused.
+/// The upstreams for names under a suffix. If there are none, such names get REFUSED.
 package struct ResolverRoute: Hashable, Sendable {
     package var suffix: DNSName
     package var upstreams: [SocketAddress]
@@ -81,8 +79,8 @@ package struct ResolverRoute: Hashable, Sendable {
 }
 
 extension [ResolverRoute] {
-    /// These routes and what machines elsewhere offer: never a suffix below one of these, names that mean
-    /// the same everywhere, or all names.
+    /// Adds the routes that peers advertise, except those for the root, a special-use name or a
+    /// suffix that is already routed.
     package func adding(_ offered: [ResolverRoute]) -> [ResolverRoute] {
         self
             + offered.filter { route in
@@ -96,7 +94,7 @@ extension [ResolverRoute] {
 package struct AnsweredQuery: Hashable, Sendable {
     package var client: DNSClient
     package var question: DNSQuestion
-    /// Without its EDNS bits.
+    /// The response code without its extended EDNS bits.
     package var code: ResponseCode
     package var origin: AnswerOrigin
 }
@@ -106,67 +104,67 @@ package enum AnswerOrigin: String, Hashable, Sendable {
     case zone
     case cache
     case upstream
-    /// From the cache, after its time (RFC 8767).
+    /// From an expired cache entry (RFC 8767).
     case stale
     case failure
     case refusal
 }
 
-/// What the shell shall do, in this order.
+/// An action for the I/O shell to perform, in order.
 package enum ResolverAction: Hashable, Sendable {
     /// Send a response; over TCP the shell adds the length.
     case reply(to: DNSClient, [UInt8])
     /// Open a socket with a fresh random port for `exchange`, connect it to the upstream and send.
     case queryUpstream(exchange: UInt64, to: SocketAddress, over: DNSTransport, [UInt8])
-    /// Close the socket of `exchange`; nothing that arrives there matters any more.
+    /// Close the socket of `exchange`.
     case closeExchange(UInt64)
     case dropped(DNSDropReason)
     /// Only when ``ResolverConfiguration/logsQueries`` is set; follows the reply.
     case answered(AnsweredQuery)
 }
 
-/// Why bytes were ignored.
+/// Why a message was dropped.
 package enum DNSDropReason: String, Hashable, Sendable, CaseIterable {
     /// Fewer bytes than a header.
     case tooShort
-    /// A response where a query belongs.
+    /// A response was received where a query was expected.
     case unexpectedResponse
-    /// An upstream's bytes that are not a response.
+    /// An upstream sent a message that is not a response.
     case notAResponse
-    /// More queries of one source than it may send.
+    /// The source exceeded its rate limit.
     case rateLimited
-    /// The exchange is over or never was.
+    /// The exchange is closed or never existed.
     case unknownExchange
-    /// From another address than the upstream's.
+    /// The source address is not the upstream's.
     case wrongSource
-    /// The identifier or the question is not the one we sent.
+    /// The ID or the question does not match the query.
     case wrongQuestion
     /// A multicast DNS message that cannot be decoded.
     case malformed
-    /// A multicast DNS message from beyond the link (RFC 6762 section 11).
+    /// A multicast DNS message from an off-link source (RFC 6762 section 11).
     case offLink
     /// A multicast DNS message on an interface that we do not serve.
     case unknownInterface
 }
 
-/// What the resolver counted since it was made.
+/// Cumulative resolver counters.
 package struct ResolverCounters: Hashable, Sendable {
     package var queries: UInt64 = 0
-    /// Of the queries, those over TCP.
+    /// Queries received over TCP.
     package var streamQueries: UInt64 = 0
-    /// Queries that were malformed or asked for something else than a name.
+    /// Queries that were malformed or unsupported.
     package var rejected: UInt64 = 0
-    /// Queries beyond the bound of their source.
+    /// Queries over their source's rate limit.
     package var rateLimited: UInt64 = 0
     package var ownAnswers: UInt64 = 0
     package var cacheHits: UInt64 = 0
     package var staleAnswers: UInt64 = 0
     package var upstreamQueries: UInt64 = 0
-    /// Second and third upstreams asked because the first took long.
+    /// Hedged requests sent because the first upstream was slow.
     package var hedges: UInt64 = 0
-    /// Answers fetched anew before they ended.
+    /// Answers refreshed before they expired.
     package var prefetches: UInt64 = 0
-    /// Replies from which private addresses were taken out.
+    /// Replies from which private addresses were removed.
     package var filteredReplies: UInt64 = 0
     package var failures: UInt64 = 0
     package var dropped: UInt64 = 0

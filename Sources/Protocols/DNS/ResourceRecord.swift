@@ -97,7 +97,7 @@ package struct DNSFlags: OptionSet, Hashable, Sendable {
     }
 }
 
-/// What is asked.
+/// An entry in the question section.
 package struct DNSQuestion: Hashable, Sendable {
     package var name: DNSName
     package var type: RecordType
@@ -130,7 +130,7 @@ package struct ResourceRecord: Hashable, Sendable {
     package var type: RecordType { data.type }
 }
 
-/// The data of a record. Types without a case of their own travel as ``opaque`` (RFC 3597).
+/// A record's RDATA. Types without their own case are stored as ``opaque`` (RFC 3597).
 package enum RecordData: Hashable, Sendable {
     /// A or AAAA, by family.
     case address(IPAddress)
@@ -167,7 +167,7 @@ package struct StartOfAuthority: Hashable, Sendable {
     package var refresh: UInt32
     package var retry: UInt32
     package var expire: UInt32
-    /// How long a negative answer may be kept (RFC 2308 section 4).
+    /// The negative caching TTL (RFC 2308 section 4).
     package var minimum: UInt32
 
     package init(

@@ -1,16 +1,16 @@
 import MeshBase
 import NetAddress
 
-/// Server cookies (RFC 7873) in the layout of RFC 9018 section 4: version, three zero bytes, four
-/// bytes of time, eight bytes of SipHash-2-4. They prove that a client receives what is sent to its
-/// address.
+/// Server cookies (RFC 7873) in the format of RFC 9018 section 4: a version, three zero bytes, a
+/// four-byte timestamp and an eight-byte SipHash-2-4. They prove that a client can receive at its
+/// source address.
 package struct ServerCookie: Sendable {
     private let secret: [UInt8]
 
-    /// Bytes of the client's part.
+    /// The size of the client cookie in bytes.
     static let clientSize = 8
     private static let size = 24
-    /// RFC 9018 section 4.3: an hour old is too old, five minutes ahead is somebody else's clock.
+    /// RFC 9018 section 4.3: accept cookies up to an hour old or five minutes in the future.
     private static let maximumAge: Int32 = 3600
     private static let maximumLead: Int32 = 300
 
@@ -19,9 +19,10 @@ package struct ServerCookie: Sendable {
         self.secret = secret
     }
 
-    /// The whole option for a response: the client's part of `option` and a new server's part.
+    /// Returns the response's COOKIE option: the client cookie from `option` and a new server
+    /// cookie.
     ///
-    /// - Parameter seconds: of a clock that only this server reads; it need not be the time of day.
+    /// - Parameter seconds: The time on a server-local clock, which need not be the wall clock.
     package func option(for option: [UInt8], of client: IPAddress, at seconds: UInt32) -> [UInt8] {
         var result = Array(option.prefix(ServerCookie.clientSize))
         result += [1, 0, 0, 0]
@@ -36,7 +37,7 @@ package struct ServerCookie: Sendable {
         return result
     }
 
-    /// Whether `option` holds a server's part that was made here for `client` lately.
+    /// Whether `option` contains an unexpired server cookie that this server issued to `client`.
     package func isValid(_ option: [UInt8], of client: IPAddress, at seconds: UInt32) -> Bool {
         guard option.count == ServerCookie.size else { return false }
         let made = loadUInt32(option, at: 12)
@@ -45,15 +46,15 @@ package struct ServerCookie: Sendable {
             return false
         }
         let expected = self.option(for: option, of: client, at: made)
-        // Without a branch per byte, so that the time tells nothing.
+        // Compare in constant time.
         var difference: UInt8 = 0
         for index in 0..<ServerCookie.size { difference |= expected[index] ^ option[index] }
         return difference == 0
     }
 }
 
-/// The secrets of a server: a new one every day, the last one stays good while its cookies are
-/// (RFC 7873 section 7.1).
+/// The server's cookie secrets. The secret rotates daily, and the previous one is accepted until
+/// its cookies expire (RFC 7873 section 7.1).
 struct CookieSecrets {
     private var current: ServerCookie
     private var previous: ServerCookie?
@@ -66,7 +67,7 @@ struct CookieSecrets {
         changesAt = now + CookieSecrets.period
     }
 
-    /// The option for the response to `option`, and whether that was valid.
+    /// Returns the response's option, and whether `option` was valid.
     mutating func answer(
         _ option: [UInt8], of client: IPAddress, at now: BootInstant,
         random: inout SeededGenerator

@@ -1,19 +1,19 @@
 import MeshBase
 import NetAddress
 
-/// Bounds what one source may ask per second, so that one broken program does not take the server
-/// from the others and a forged source is not flooded with answers.
+/// Rate-limits queries per source, so that a faulty client cannot starve others and a spoofed
+/// source is not flooded with responses.
 struct SourceLimiter {
-    /// Queries per second, and at once after a second of quiet; 0 for no limit.
+    /// Queries per second, which is also the burst size. 0 disables the limit.
     let rate: Int
     private var slots: [Slot] = []
     private var index: [Source: Int] = [:]
     private var hand = 0
 
-    /// An IPv4 address or a /64, which one machine can fill on its own.
+    /// An IPv4 address, or an IPv6 /64 because one host can use a whole /64.
     private struct Source: Hashable {
         let network: IPAddress
-        /// With a valid cookie: forgers of the address do not spend its share.
+        /// Verified queries have their own bucket, so spoofers cannot drain it.
         let isVerified: Bool
     }
 
@@ -32,9 +32,9 @@ struct SourceLimiter {
 
     var count: Int { slots.count }
 
-    /// Whether a query of `address` may be answered; counts it.
+    /// Counts a query from `address` and returns whether it is within the limit.
     mutating func admit(_ address: IPAddress, isVerified: Bool, at now: BootInstant) -> Bool {
-        // What the machine asks itself cannot be forged from outside.
+        // Loopback sources cannot be spoofed from outside.
         guard rate > 0, !address.isLoopback else { return true }
         var network = address.unmapped
         if case .v6(let high, _) = network { network = .v6(high, 0) }
@@ -52,8 +52,8 @@ struct SourceLimiter {
         return true
     }
 
-    /// In a full table the entries are replaced in turn: to forget a flooding source early costs
-    /// at most one second's worth of answers.
+    /// Adds a source, evicting round-robin if the table is full. Evicting a flooding source allows
+    /// it at most one extra burst.
     private mutating func add(_ slot: Slot) {
         if slots.count < SourceLimiter.maximumSources {
             index[slot.source] = slots.count

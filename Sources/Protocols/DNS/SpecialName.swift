@@ -1,12 +1,12 @@
 import NetAddress
 
-/// Names that mean the same everywhere, so that no server outside of this machine is asked for them.
+/// Special-use domain names, which are answered locally and never forwarded.
 enum SpecialName: CaseIterable {
-    /// `localhost` and the names below: loopback addresses (RFC 6761 section 6.3).
+    /// `localhost` and its subdomains resolve to loopback (RFC 6761 section 6.3).
     case localhost
-    /// No such name exists (RFC 6761 section 6.4).
+    /// Always NXDOMAIN (RFC 6761 section 6.4).
     case invalid
-    /// Tor's: no such name exists in the DNS (RFC 7686).
+    /// Tor names. Always NXDOMAIN (RFC 7686).
     case onion
 
     /// `nil` for all other names.
@@ -21,7 +21,7 @@ enum SpecialName: CaseIterable {
         DNSName("\(name)").map { (apex: $0, name: name) }
     }
 
-    /// Answers `question`, whose name is this one.
+    /// Answers `question`, which must be for a name in this domain.
     func answer(_ question: DNSQuestion) -> NameAnswer {
         var answer = NameAnswer()
         answer.isForeign = true
@@ -37,10 +37,10 @@ enum SpecialName: CaseIterable {
         return answer
     }
 
-    /// Seconds; these answers never change.
+    /// The TTL in seconds. These answers never change.
     private static let lifetime: UInt32 = 10_800
 
-    /// Clients keep a negative answer only with an SOA record (RFC 2308 section 5).
+    /// Clients cache a negative answer only if it has an SOA record (RFC 2308 section 5).
     private var authority: [ResourceRecord] {
         SpecialName.zones.filter { $0.name == self }.map { apex, _ in
             let start = StartOfAuthority(

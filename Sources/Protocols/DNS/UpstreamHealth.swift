@@ -1,34 +1,35 @@
 import MeshBase
 import NetAddress
 
-/// How an upstream behaved lately.
+/// Recent latency and failure statistics for an upstream.
 struct UpstreamHealth {
-    /// Tries without a reply since the last reply.
+    /// Consecutive attempts without a reply.
     private(set) var failures = 0
     private(set) var avoidedUntil: BootInstant?
-    /// It answered FORMERR or NOTIMP to EDNS; until then it is asked without (RFC 6891 section 7).
+    /// EDNS is disabled until this time, because the upstream returned FORMERR or NOTIMP (RFC 6891
+    /// section 7).
     var plainUntil: BootInstant?
-    /// Microseconds until a reply, the latest ones in no order.
+    /// Recent latencies in microseconds, unordered.
     private var samples: [UInt32] = []
     private var nextSample = 0
     private(set) var median: Duration?
-    /// When a second upstream should be asked beside this one.
+    /// The delay before a hedged request goes to a second upstream.
     private(set) var hedgeDelay = UpstreamHealth.minimumHedgeDelay
 
-    /// After this many silent tries in a row another upstream goes first.
+    /// After this many consecutive failures, other upstreams are preferred.
     static let failureLimit = 3
     static let avoidance: Duration = .seconds(30)
     static let plainPeriod: Duration = .seconds(900)
-    /// Below this a second question would cost more than the wait.
+    /// Hedging any sooner would cost more than it saves.
     static let minimumHedgeDelay: Duration = .milliseconds(200)
-    /// Enough for a 95th percentile that forgets within a minute of use.
+    /// Enough for a 95th percentile that adapts within a minute of use.
     private static let maximumSamples = 32
 
     func isAvoided(at now: BootInstant) -> Bool {
         avoidedUntil.map { now < $0 } ?? false
     }
 
-    /// It was avoided, and nobody knows whether it is back.
+    /// Whether the upstream reached the failure limit and has not replied since.
     var isUnderSuspicion: Bool { failures >= UpstreamHealth.failureLimit }
 
     mutating func noteSilence(at now: BootInstant) {
@@ -36,7 +37,7 @@ struct UpstreamHealth {
         if isUnderSuspicion { avoidedUntil = now + UpstreamHealth.avoidance }
     }
 
-    /// A probe is on its way: no other before this one's outcome is old.
+    /// Records that a probe was sent, which defers the next one by the backoff period.
     mutating func noteProbe(at now: BootInstant) {
         avoidedUntil = now + UpstreamHealth.avoidance
     }
@@ -57,8 +58,8 @@ struct UpstreamHealth {
         hedgeDelay = max(UpstreamHealth.minimumHedgeDelay, high)
     }
 
-    /// Whether `other` is so much faster that it should be asked before this one. The configured
-    /// order decides between upstreams that are about as fast.
+    /// Whether `other` is enough faster to be preferred. Upstreams with similar latency keep their
+    /// configured order.
     func isMuchSlower(than other: UpstreamHealth) -> Bool {
         guard let median, let faster = other.median else { return false }
         return faster * 2 + .milliseconds(20) < median

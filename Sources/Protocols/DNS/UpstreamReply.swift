@@ -1,50 +1,51 @@
 import MeshBase
 import NetAddress
 
-/// A response of an upstream, kept as bytes so that it costs one copy to serve again: without its
-/// OPT record, with the places of its lifetimes noted.
+/// An upstream's response, stored in wire format so that serving it costs one copy. The OPT record
+/// is removed, and the TTL offsets are recorded.
 struct UpstreamReply {
     private let bytes: [UInt8]
     private let questionEnd: Int
     private let code: ResponseCode
     /// Where the TTL fields are.
     private let ttlOffsets: [UInt16]
-    /// Seconds for which the reply may be kept; 0 when it may not.
+    /// How long the reply can be cached, in seconds. 0 if it is not cacheable.
     let lifetime: UInt32
-    /// No lifetime shown to a client exceeds this; negative answers are cut to their own limit.
+    /// The maximum TTL sent to clients. Negative answers have a lower limit.
     private let ttlLimit: UInt32
     /// The upstream validated it (RFC 4035 section 3.2.3).
     private let isAuthentic: Bool
-    /// Records with addresses that are not for this name were taken out.
+    /// Whether the rebinding filter removed any records.
     private(set) var wasFiltered = false
 
-    /// A day: longer promises are cut, as resolvers commonly do (RFC 8767 section 4).
+    /// TTLs are capped at one day, as is common for resolvers (RFC 8767 section 4).
     static let maximumLifetime: UInt32 = 86_400
-    /// RFC 2308 section 5 suggests one to three hours as upper bound; names of machines that
-    /// appear should appear sooner.
+    /// RFC 2308 section 5 suggests a cap of one to three hours, but new machines should resolve
+    /// sooner.
     static let maximumNegativeLifetime: UInt32 = 300
-    /// SERVFAIL may be kept for at most five minutes (RFC 2308 section 7.1).
+    /// SERVFAIL may be cached for at most five minutes (RFC 2308 section 7.1).
     static let failureLifetime: UInt32 = 5
-    /// The lifetime shown on stale data (RFC 8767 section 4).
+    /// The TTL of stale records (RFC 8767 section 4).
     static let staleLifetime: UInt32 = 30
 
     var size: Int { bytes.count }
 
-    /// It has the records that were asked for.
+    /// Whether the reply contains the requested records.
     var isPositive: Bool { code == .noError && ttlLimit == UpstreamReply.maximumLifetime }
 
-    /// Whether another upstream might know better.
+    /// Whether the reply is an error that another upstream might not return.
     var isFailure: Bool { code != .noError && code != .nameError }
 
-    /// Checks every record of `bytes`, a response to `question`, and throws when one is broken.
-    /// Records that lead to an address that `isForbidden` are left out.
+    /// Validates every record in `bytes`, a response to `question`, and throws if one is malformed.
+    /// Removes records with an address that `isForbidden` matches.
     init(
         _ bytes: [UInt8], question: DNSQuestion, isForbidden: (IPAddress) -> Bool = { _ in false }
     ) throws(DecodingFailure) {
         var walk = ReplyWalk(question: question)
         try walk.walk(bytes, isForbidden)
         if walk.foundForbidden || walk.optionsEnd ?? bytes.count != bytes.count {
-            // Or an OPT record in front of others: rare enough to write the message anew.
+            // A filtered record, or an OPT record that is not last. Both are rare enough to
+            // re-encode the message.
             var message = try DNSMessage(decoding: bytes)
             guard walk.extendedCode == 0 else { throw .field("extended response code") }
             message.edns = nil
@@ -70,7 +71,8 @@ struct UpstreamReply {
         (lifetime, ttlLimit) = walk.lifetime(code)
     }
 
-    /// A failure of which no upstream told, to be kept like one that was told (RFC 9520).
+    /// Creates a SERVFAIL for a query that no upstream answered, so that the failure can be cached
+    /// (RFC 9520).
     init(failureFor question: DNSQuestion) {
         var writer = DNSWriter(id: 0, flags: DNSFlags.response.with(.serverFailure))
         writer.write(question)
@@ -104,7 +106,7 @@ struct UpstreamReply {
         var flags = query.responseFlags(code)
         if isAuthentic, wantsAuthentic, !stale { flags.insert(.authenticData) }
         storeUInt16(flags.rawValue, into: &response, at: 2)
-        // The client's spelling of the name: it may use the case as a nonce.
+        // Echo the client's case, which it may use as a nonce.
         for index in DNSReader.headerSize..<questionEnd {
             response[index] = query.bytes[index]
         }
@@ -116,8 +118,9 @@ struct UpstreamReply {
         return response
     }
 
-    /// The response when our own aliases come first. The first owner's name is ours, so the answer
-    /// is authoritative (RFC 1035 section 4.1.1); the code is the target's (RFC 6604 section 3).
+    /// Builds a response that starts with the zone's CNAMEs. It is authoritative because the first
+    /// owner name is ours (RFC 1035 section 4.1.1), and has the target's response code (RFC 6604
+    /// section 3).
     private func renderAliased(
         _ query: ClientQuery, age: UInt32, stale: Bool, limit: Int
     ) -> [UInt8] {
@@ -145,7 +148,7 @@ struct UpstreamReply {
             let ttl = stale ? UpstreamReply.staleLifetime : remaining(at: Int(offset), age: age)
             storeUInt32(ttl, into: &aged, at: Int(offset))
         }
-        // The bytes were read when they arrived.
+        // The bytes were validated on receipt.
         return try? DNSMessage(decoding: aged)
     }
 
@@ -169,7 +172,7 @@ extension DNSMessage {
     }
 }
 
-/// One pass over a reply: finds the lifetimes, the OPT record and what kind of answer it is.
+/// Scans a reply in one pass to find its TTLs and OPT record and to classify the answer.
 private struct ReplyWalk {
     let question: DNSQuestion
     var questionEnd = 0
@@ -198,8 +201,8 @@ private struct ReplyWalk {
         for _ in 0..<loadUInt16(bytes, at: 8) {
             try walkRecord(&reader, isAnswer: false, isForbidden)
         }
-        // It belongs to the additional records (RFC 6891 section 6.1.1), whose count is lowered
-        // when it is taken out.
+        // OPT must be in the additional section (RFC 6891 section 6.1.1), because removing it
+        // decrements ARCOUNT.
         guard optionsStart == nil else { throw .field("OPT record") }
         for _ in 0..<loadUInt16(bytes, at: 10) {
             try walkRecord(&reader, isAnswer: false, isForbidden)
@@ -234,14 +237,14 @@ private struct ReplyWalk {
         }
     }
 
-    /// How long the reply may be kept, and the most that any TTL in it may say.
+    /// Returns how long the reply can be cached, and the cap on its TTLs.
     func lifetime(_ code: ResponseCode) -> (kept: UInt32, limit: UInt32) {
         if code == .noError, answersQuestion {
             let kept = min(minimumTTL, UpstreamReply.maximumLifetime)
             return (kept, UpstreamReply.maximumLifetime)
         }
         if code == .noError || code == .nameError {
-            // Without an SOA record a negative answer must not be kept (RFC 2308 section 5).
+            // A negative answer without an SOA record must not be cached (RFC 2308 section 5).
             guard let negativeTTL else { return (0, UpstreamReply.maximumLifetime) }
             let kept = min(min(negativeTTL, minimumTTL), UpstreamReply.maximumNegativeLifetime)
             return (kept, kept)

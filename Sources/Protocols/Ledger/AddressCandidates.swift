@@ -2,8 +2,8 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Settles claims that several nodes make on one thing (an IPv4 address, a name) without asking
-/// anybody: the lowest hash of node key and value wins, the same everywhere and at all times.
+/// Resolves conflicting claims on an IPv4 address or a name without coordination. The lowest hash
+/// of node key and value wins, so every node always picks the same winner.
 package enum ContestedClaim {
     /// Lower wins.
     package static func rank(of node: NodeID, value: [UInt8]) -> Bytes32 {
@@ -19,7 +19,7 @@ package enum ContestedClaim {
     }
 }
 
-/// Which IPv4 address a node asks for.
+/// Generates the IPv4 addresses that a node tries to claim.
 package enum AddressCandidates {
     /// Whether nodes can claim addresses in `plan`: IPv4, and room for two hosts.
     package static func isUsable(plan: IPPrefix) -> Bool {

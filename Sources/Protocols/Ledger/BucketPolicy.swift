@@ -1,24 +1,25 @@
 import MeshBase
 
-/// What a bucket is for: who writes into it, how large, and how long an entry counts.
+/// A bucket's rules: its writer, its size limit and the lifetime of its entries.
 ///
-/// Every receiver checks the writer and the size, since both follow from the entry alone. The
-/// lifetime follows from what a reader believes about the owner, so it only decides what is shown.
+/// Every receiver enforces the writer and the size, because both depend only on the entry. The
+/// lifetime depends on the reader's view of the owner's liveness, so it only affects which entries
+/// are shown.
 package struct BucketPolicy: Hashable, Sendable {
     package enum Writer: Hashable, Sendable {
-        /// The node itself; its API refuses users.
+        /// Only the node itself. The API rejects user writes.
         case node
-        /// Whoever controls the node.
+        /// Any user who controls the node.
         case user
-        /// The mesh's root key, through any node.
+        /// The admin key, through any node.
         case root
     }
 
     package let writer: Writer
-    /// Bytes.
+    /// The maximum value size in bytes.
     package let valueLimit: Int
-    /// How long entries still count after their owner was last there; `nil` until withdrawn. The
-    /// owner itself renews nothing: liveness tells.
+    /// How long entries stay visible after their owner was last alive, or `nil` until they are
+    /// deleted. Owners do not renew entries.
     package let lifetime: Duration?
 
     private init(_ writer: Writer, valueLimit: Int, lifetime: Duration? = nil) {
@@ -27,22 +28,22 @@ package struct BucketPolicy: Hashable, Sendable {
         self.lifetime = lifetime
     }
 
-    /// The buckets with a meaning of their own, by name; all others are the users'.
+    /// The built-in buckets by name. All other buckets are user buckets.
     package static let known: [String: BucketPolicy] = [
-        // Certificates: 259 bytes in this version. Other keys are later releases'.
+        // Certificates, 259 bytes in this version. Other keys are reserved for later releases.
         "members": BucketPolicy(.node, valueLimit: 1_024),
         // A name, an address and eight endpoints.
         "machines": BucketPolicy(.node, valueLimit: 1_024),
-        // Facts of the datastore.
+        // Datastore state.
         "cluster": BucketPolicy(.node, valueLimit: LedgerEntry.valueLimit),
-        // Devices that are no members, and who serves them: 17 bytes for each.
+        // Guests and the members that serve them, 17 bytes each.
         "guest": BucketPolicy(.node, valueLimit: LedgerEntry.valueLimit),
-        // Withdrawals.
+        // Revocations.
         "policy": BucketPolicy(.root, valueLimit: LedgerEntry.valueLimit),
         "dns": BucketPolicy(.user, valueLimit: LedgerEntry.valueLimit),
         "routes": BucketPolicy(.user, valueLimit: 1_024),
         "users": BucketPolicy(.user, valueLimit: 1_024),
-        // What only a machine that is there can offer ends some time after it.
+        // These entries are useless without a live owner, so they expire after it goes offline.
         "services": BucketPolicy(.user, valueLimit: 1_024, lifetime: .seconds(900)),
         "files": BucketPolicy(.user, valueLimit: 1_024, lifetime: .seconds(900)),
         "egress": BucketPolicy(.user, valueLimit: 256, lifetime: .seconds(300)),
@@ -55,10 +56,10 @@ package struct BucketPolicy: Hashable, Sendable {
 }
 
 extension LedgerKey {
-    /// Whether an entry with this name and size may exist, whatever it says.
+    /// Whether the bucket's policy allows an entry with this key and size.
     func isAllowed(valueCount: Int, root: NodeID?) -> Bool {
         let policy = BucketPolicy.of(bucket)
-        // Nobody but the root writes policy, and the root writes nothing else.
+        // Only the admin key writes policy, and it writes nothing else.
         return valueCount <= policy.valueLimit && (policy.writer == .root) == (owner == root)
     }
 }

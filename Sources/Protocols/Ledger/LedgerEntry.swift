@@ -1,14 +1,14 @@
 import Cryptography
 import MeshBase
 
-/// The owner's persisted counter at the time of a write. It grows with every write of that owner,
-/// whatever the key, and orders the writes of one owner only; owners are never compared.
+/// The owner's persisted write counter. It increases with each of the owner's writes to any key.
+/// Versions of different owners are never compared.
 package typealias OwnerVersion = UInt64
 
-/// Names one entry. Nobody but `owner` can write it, so writers never meet.
+/// Identifies an entry. Only `owner` can write it, so writes never conflict.
 ///
-/// Compared and hashed by bytes: canonically equivalent spellings stay different keys, on every
-/// machine and with every Unicode version.
+/// Keys are compared and hashed as bytes, so canonically equivalent strings are distinct on every
+/// machine and Unicode version.
 package struct LedgerKey: Sendable, CustomStringConvertible {
     package let bucket: String
     package let key: String
@@ -20,7 +20,7 @@ package struct LedgerKey: Sendable, CustomStringConvertible {
         self.owner = owner
     }
 
-    /// Where the owner's membership certificate lies.
+    /// The key of the owner's membership certificate.
     package static func certificate(of owner: NodeID) -> LedgerKey {
         LedgerKey(bucket: "members", key: "certificate", owner: owner)
     }
@@ -58,22 +58,22 @@ extension LedgerKey: Hashable, Comparable {
 ///
 ///     size    field
 ///     1       layout version, 1
-///     1       flags: 1 for a tombstone; the others are later releases'
+///     1       flags: 1 for a tombstone; other bits are reserved for later releases
 ///     1 + n   bucket, 1 to 32 bytes of UTF-8 without control characters
 ///     1 + n   key, 1 to 128 bytes of the same
 ///     32      owner
 ///     8       version, at least 1
 ///     2 + n   value, at most 4,096 bytes; empty in a tombstone
-///     n       fields of later releases, kept and passed on as they came
-///     64      signature of the owner over the label, the mesh id and everything above
+///     n       fields of later releases, stored and forwarded unchanged
+///     64      the owner's signature over the label, the mesh ID and everything above
 package struct LedgerEntry: Hashable, Sendable {
     package let id: LedgerKey
     package let version: OwnerVersion
-    /// The owner took the entry back; the tombstone keeps older copies from returning.
+    /// The owner deleted the entry. The tombstone keeps older copies from reappearing.
     package let isTombstone: Bool
     package let value: [UInt8]
     package let signature: Signature
-    /// What a later release signed with it.
+    /// Signed flags and fields from a later release.
     private let unknown: Unknown
 
     private struct Unknown: Hashable, Sendable {
@@ -85,13 +85,13 @@ package struct LedgerEntry: Hashable, Sendable {
     package var key: String { id.key }
     package var owner: NodeID { id.owner }
 
-    /// Whether it counts against what users may take.
+    /// Whether the entry counts against the quota for user buckets.
     var isUsers: Bool { BucketPolicy.of(bucket).writer == .user }
 
     package static let bucketLimit = 32
     package static let keyLimit = 128
     package static let valueLimit = 4_096
-    /// The longest encoding.
+    /// The maximum encoded size in bytes.
     package static let encodedLimit = 110 + bucketLimit + keyLimit + valueLimit
     static let layoutVersion: UInt8 = 1
 
@@ -112,8 +112,8 @@ package struct LedgerEntry: Hashable, Sendable {
         signature = signer.sign(Self.signedBytes(fields: fields, meshID: meshID))
     }
 
-    /// Signs what the mesh's root says, for any node to take in. It accumulates, so that one
-    /// version is enough; the key names the content.
+    /// Signs a policy entry with the admin key, for submission through any node. Policy is
+    /// append-only and the key identifies the content, so the version is always 1.
     package static func policy(key: String, value: [UInt8], meshID: [UInt8], rootKey: SigningKey)
         -> LedgerEntry
     {
@@ -129,7 +129,7 @@ package struct LedgerEntry: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Reads the encoding and checks every bound; the signature is not verified yet.
+    /// Decodes an entry and checks all limits. Does not verify the signature.
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         guard bytes.count <= Self.encodedLimit else { throw .field("entry length") }
         var reader = ByteReader(bytes)

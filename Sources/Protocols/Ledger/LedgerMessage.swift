@@ -4,7 +4,7 @@ import MeshBase
 /// interval of handles is an interval of the sorted owners.
 package struct DigestItem: Hashable, Sendable {
     package enum Content: Hashable, Sendable {
-        /// Nothing is said about this interval.
+        /// The interval is not covered.
         case skip
         /// A hash over all owners in it and their digests.
         case fingerprint(UInt64)
@@ -12,7 +12,7 @@ package struct DigestItem: Hashable, Sendable {
         case listing([OwnerDigest])
     }
 
-    /// The last handle of the interval; it begins behind the previous item's.
+    /// The last handle of the interval, which starts after the previous item's upper bound.
     package var upperBound: UInt64
     package var content: Content
 
@@ -40,9 +40,10 @@ package struct OwnerDigest: Hashable, Sendable {
     }
 }
 
-/// What two ledgers say to each other; the channel authenticates the sender. Every message fits
-/// 1,200 bytes and means the same whatever came before, so loss and repetition do no harm. What a
-/// later release puts behind the fields of `same` and `pull` is skipped.
+/// A ledger sync message. The channel authenticates the sender.
+///
+/// Every message fits in 1,200 bytes and is self-contained, so loss and duplication are harmless.
+/// Fields that a later release appends to `same` and `pull` are ignored.
 ///
 ///     tag  message        body
 ///     1    digest         root hash 8, then items: upper bound 8, 0 | 1 hash 8 | 2 n (8 + 8) * n
@@ -50,8 +51,8 @@ package struct OwnerDigest: Hashable, Sendable {
 ///     3    want owners    handles 8 * n
 ///     4    summary        owner 32, entry hashes 8 * n
 ///     5    want entries   owner 32, entry hashes 8 * n
-///     6    rumor          entries behind two-byte lengths
-///     7    answer         the same, not to be passed on one by one
+///     6    rumor          entries with two-byte length prefixes
+///     7    answer         the same, but not gossiped individually
 ///     8    offer          1 for a rumor else 0, then owner 32, hash 32, size 2, each * n
 ///     9    pull           owner 32, hash 32, one bit per wanted chunk
 ///     10   chunk          hash 32, index 1, bytes
@@ -67,10 +68,10 @@ package enum LedgerMessage: Hashable, Sendable {
     case pull(owner: NodeID, hash: Bytes32, chunks: UInt8)
     case chunk(hash: Bytes32, index: UInt8, bytes: [UInt8])
 
-    /// Bytes of a digest before its items.
+    /// The size of a digest's header in bytes.
     static let digestHead = 9
     static let offersPerMessage = (LedgerLimits.messageBytes - 2) / LargeEntry.encodedCount
-    /// Owners in one request for owners.
+    /// The maximum number of owners in one `wantOwners` message.
     static let wantedOwners = 148
 
     var asksForAnswer: Bool {
@@ -153,11 +154,12 @@ package enum LedgerMessage: Hashable, Sendable {
     }
 }
 
-/// An entry by its hash: too long for one message, or news; its bytes are pulled in chunks.
+/// A reference to an entry by hash, for entries that are too large for one message or are gossiped
+/// lazily. The receiver pulls the entry in chunks.
 package struct LargeEntry: Hashable, Sendable {
     package let owner: NodeID
     package let hash: Bytes32
-    /// Encoded bytes.
+    /// The encoded size in bytes.
     package let size: Int
 
     static let encodedCount = 66
@@ -208,7 +210,8 @@ extension DigestItem {
 }
 
 extension ByteReader {
-    /// Items in rising order; listed handles rise too and stay inside their interval.
+    /// Reads digest items. Items and listed handles must be ascending, and handles must lie within
+    /// their interval.
     fileprivate mutating func readDigestItems() throws(DecodingFailure) -> [DigestItem] {
         var items: [DigestItem] = []
         while remaining > 0 {
@@ -251,7 +254,7 @@ extension ByteReader {
         var entries: [LedgerEntry] = []
         while remaining > 0 {
             let bytes = try readLongBytes()
-            // One entry of a later layout does not keep the others out.
+            // Skip an entry with a newer layout instead of rejecting the whole message.
             if let layout = bytes.first, layout > LedgerEntry.layoutVersion { continue }
             entries.append(try LedgerEntry(decoding: bytes))
         }

@@ -1,17 +1,17 @@
 import Cryptography
 import MeshBase
 
-/// What became of an entry that came from outside.
+/// The result of processing a received entry.
 enum Acceptance: Hashable {
     case accepted
-    /// Known already, or older than what is held.
+    /// Already known, or older than the stored entry.
     case stale
     case rejected(LedgerDropReason)
 }
 
 extension LedgerState {
-    /// Checks an entry, the cheap checks first, and takes it in. Nothing changes unless the
-    /// answer is `.accepted`.
+    /// Validates an entry, cheapest checks first, and stores it. State changes only if the result
+    /// is `.accepted`.
     mutating func accept(
         _ entry: LedgerEntry, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
@@ -36,7 +36,7 @@ extension LedgerState {
         return .accepted
     }
 
-    /// Takes an entry from the own disk, without a rate and without telling anybody.
+    /// Loads an entry from disk, without rate limiting or gossip.
     mutating func restore(_ entry: LedgerEntry) -> Acceptance {
         let stored = StoredEntry(entry)
         if let current = held(entry.id), !stored.supersedes(current) { return .stale }
@@ -57,7 +57,7 @@ extension LedgerState {
             return .policy
         }
         if entry.owner == configuration.root {
-            // The root's word only accumulates.
+            // Policy is append-only.
             guard !entry.isTombstone, configuration.policyVerifier(entry.key, entry.value) else {
                 return .policy
             }
@@ -71,8 +71,9 @@ extension LedgerState {
         return entry.isSigned(meshID: configuration.meshID) ? nil : .signature
     }
 
-    /// An entry of an earlier life of this node, newer than what this life knows: the counter
-    /// learns from it. What this life wrote is written again above it; the rest is adopted.
+    /// Handles a newer entry that this node wrote in a previous run, and advances the counter past
+    /// it. If this run wrote the same key, that value is rewritten with a higher version. Otherwise
+    /// the entry is adopted.
     private mutating func acceptOwn(
         _ stored: StoredEntry, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
@@ -89,7 +90,7 @@ extension LedgerState {
             return .rejected(.ownerFull)
         }
         counter = max(counter, entry.version)
-        // A clone of this machine would answer every write with its own: the rate ends that.
+        // Rate-limit this, or a clone of this machine would cause an endless write loop.
         owners[local]?.writes.charge(at: now, interval: LedgerLimits.writeInterval)
         if let wanted {
             do throws(LedgerProblem) {
@@ -103,7 +104,8 @@ extension LedgerState {
         return .accepted
     }
 
-    /// Puts the entry in place. Persisting comes first: nobody may learn what a crash can undo.
+    /// Stores the entry. It is persisted first, so that no peer sees a write that a crash could
+    /// undo.
     mutating func apply(
         _ stored: StoredEntry, evicting surplus: [StoredEntry], at now: BootInstant,
         into actions: inout [LedgerAction]
@@ -135,11 +137,12 @@ extension LedgerState {
         actions.append(.changed(stored.entry))
     }
 
-    /// What the owner has too much once `candidate` is in place.
+    /// Returns the entries to evict so that the owner stays within its quota after `candidate` is
+    /// added.
     ///
-    /// The certificate always stays; then live entries rank before tombstones and later versions
-    /// before earlier ones. The rank does not depend on the order of arrival, so nodes that saw
-    /// the same writes keep the same entries.
+    /// The certificate is always kept. Live entries rank above tombstones, and newer versions above
+    /// older ones. The rank is independent of arrival order, so nodes that saw the same writes keep
+    /// the same entries.
     func surplus(with candidate: StoredEntry) -> [StoredEntry] {
         guard !candidate.entry.id.isCertificate else { return [] }
         let record = owners[candidate.entry.owner] ?? OwnerRecord()
@@ -173,8 +176,8 @@ extension LedgerState {
         return Array(ranked.dropFirst(kept.count))
     }
 
-    /// Takes a new verifier, for example after a revocation, and forgets every owner whose
-    /// certificate it refuses. Each forgotten entry is an `.erase`.
+    /// Replaces the certificate verifier, for example after a revocation, and removes every owner
+    /// that it rejects. Emits `.erase` for each removed entry.
     package mutating func reverify(
         with verifier: @escaping @Sendable ([UInt8]) -> NodeID?,
         into actions: inout [LedgerAction]

@@ -1,14 +1,14 @@
 import Cryptography
 import MeshBase
 
-/// A connected node and how the comparison with it stands.
+/// The sync state of a connected peer.
 struct LedgerPeer: Sendable {
-    /// When it gets the next digest; `nil` when nothing is known to differ.
+    /// When to send the next digest. `nil` if the ledgers are not known to differ.
     var syncAt: BootInstant?
-    /// From one digest to the next while the ledgers differ.
+    /// The interval between digests while the ledgers differ.
     var pause = LedgerTiming.firstRetry
     var unanswered = 0
-    /// When it got a complete listing, and of which state.
+    /// When a complete listing was last sent, and the root hash at that time.
     var listedAt: BootInstant?
     var listedRoot: UInt64 = 0
     var answers = RateLimit()
@@ -26,7 +26,7 @@ struct LedgerPeer: Sendable {
 // MARK: - Input
 
 extension LedgerState {
-    /// A tunnel to `node` is up: both sides send their digest at once.
+    /// Handles a new tunnel to `node`. Both sides send a digest immediately.
     package mutating func peerConnected(
         _ node: NodeID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
@@ -44,7 +44,7 @@ extension LedgerState {
         for hash in pulls.filter({ $0.value.source == node }).keys { pulls[hash] = nil }
         if peers.isEmpty {
             nextAntiEntropy = nil
-            // Whoever comes back compares digests.
+            // Peers that reconnect catch up through digests.
             news = []
         }
     }
@@ -62,7 +62,7 @@ extension LedgerState {
             return actions.append(.dropped(.malformed(error)))
         }
         if message.asksForAnswer, !canAnswer(sender, at: now) {
-            // Finding the answer is work, too; the next digest begins again where this one ended.
+            // Computing a response is also work. The next digest resumes the sync.
             return hurrySync(with: sender, to: now + LedgerTiming.continuation)
         }
         switch message {
@@ -93,8 +93,9 @@ extension LedgerState {
         }
     }
 
-    /// Takes entries in. Rumors go on to others, and so does what a peer that met us says of itself:
-    /// few nodes meet a newcomer. The rest of an exchange is announced by a digest later.
+    /// Accepts entries and gossips the rumors among them. A peer's own entries are gossiped too,
+    /// because few nodes connect to a newcomer directly. Other entries spread through a later
+    /// digest.
     mutating func take(
         _ entries: [LedgerEntry], isRumor: Bool, from sender: NodeID, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [LedgerAction]
@@ -126,7 +127,7 @@ extension LedgerState {
 // MARK: - Time
 
 extension LedgerState {
-    /// When ``timeout(at:random:into:)`` wants to be called next.
+    /// When to call ``timeout(at:random:into:)`` next.
     package var deadline: BootInstant? {
         var next = nextAntiEntropy
         for peer in peers.values { next = earlier(next, peer.syncAt) }
@@ -135,7 +136,7 @@ extension LedgerState {
         return next
     }
 
-    /// Does everything that is due. Calling early or often does no harm.
+    /// Runs all due timers. Calling it early or often is harmless.
     package mutating func timeout(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
     ) {
@@ -156,7 +157,8 @@ extension LedgerState {
         }
     }
 
-    /// Sends the digest and plans the next one, later each time; an equal answer ends it.
+    /// Sends a digest and schedules the next with exponential backoff. A matching root hash cancels
+    /// it.
     mutating func sendDigest(
         to node: NodeID, at now: BootInstant, into actions: inout [LedgerAction]
     ) {
@@ -191,8 +193,8 @@ extension LedgerState {
 // MARK: - Comparing
 
 extension LedgerState {
-    /// Answers a digest: equal ledgers say so; otherwise every interval that differs is split,
-    /// listed, or resolved.
+    /// Responds to a digest with `same` if the ledgers match. Otherwise splits, lists or reconciles
+    /// each interval that differs.
     private mutating func compare(
         root: UInt64, items: [DigestItem], with sender: NodeID, at now: BootInstant,
         into actions: inout [LedgerAction]
@@ -237,13 +239,13 @@ extension LedgerState {
         answer(pack(entriesOf: difference.surplus), to: sender, at: now, into: &actions)
     }
 
-    /// What a listing says beside the own owners; all sorted.
+    /// The difference between a peer's listing and the local owners. All arrays are sorted.
     private struct Difference {
-        /// Both have entries of them, and not the same.
+        /// Owners whose entries differ.
         var differing: [NodeID] = []
-        /// Only the sender has them.
+        /// Owners that only the sender has.
         var lacking: [UInt64] = []
-        /// Only we have them.
+        /// Owners that only this node has.
         var surplus: [NodeID] = []
     }
 
@@ -265,7 +267,8 @@ extension LedgerState {
         difference.lacking += theirs.map(\.handle).filter { !known.contains($0) }
     }
 
-    /// Answers a summary of one owner: what the sender lacks goes out, what we lack is asked for.
+    /// Responds to an owner's summary: sends the entries that the sender lacks and requests those
+    /// missing here.
     private mutating func compare(
         _ hashes: [UInt64], of owner: NodeID, with sender: NodeID, at now: BootInstant,
         into actions: inout [LedgerAction]
@@ -302,7 +305,8 @@ extension LedgerState {
         return items
     }
 
-    /// Sends items in as many messages as they need; each begins by skipping what others cover.
+    /// Sends items in as many messages as needed. Each starts with a skip over the intervals
+    /// already sent.
     private mutating func sendDetails(
         _ details: [DigestItem], root: UInt64, to node: NodeID, at now: BootInstant,
         into actions: inout [LedgerAction]
@@ -329,7 +333,8 @@ extension LedgerState {
         reply(.digest(root: root, items: batch), to: node, at: now, into: &actions)
     }
 
-    /// Whether `node` got our complete listing a moment ago and so pushes by itself.
+    /// Whether `node` just received our complete listing and will push the missing entries
+    /// unprompted.
     private func knowsWhatWeLack(_ node: NodeID, root: UInt64, at now: BootInstant) -> Bool {
         guard let peer = peers[node], let listedAt = peer.listedAt else { return false }
         return peer.listedRoot == root && now - listedAt < LedgerTiming.listingMemory

@@ -1,18 +1,18 @@
 import Cryptography
 import MeshBase
 
-/// A write that is still to be offered to peers, by its hash.
+/// A recent write that is still to be offered to peers by hash (lazy push).
 ///
-/// Rumors go to three peers at once and reach most of the mesh within a few hops. The offers catch
-/// those whom the rumor missed: they cost 66 bytes where the rumor costs the entry, and whoever
-/// offered the write to us needs none.
+/// A rumor goes to three peers and reaches most of the mesh within a few hops. Offers reach the
+/// peers that it missed. An offer costs 66 bytes instead of the whole entry, and is not sent to
+/// peers that offered the write to us.
 struct News: Sendable {
     let id: LedgerKey
     let hash: Bytes32
     var offerAt: BootInstant
     var pause: Duration
     var offersLeft = LedgerTiming.offers
-    /// Peers that showed that they have it.
+    /// Peers known to have the entry.
     var knownBy: Set<NodeID>
 
     func fingerprint(into fingerprint: inout Fingerprint) {
@@ -24,8 +24,8 @@ struct News: Sendable {
 }
 
 extension LedgerState {
-    /// Tells a few connected peers about one new entry, and plans its offers to the others. The
-    /// certificate of its owner goes first, in case they have not met it.
+    /// Pushes a new entry to a few peers and schedules offers to the rest. The owner's certificate
+    /// is sent first, in case the peers lack it.
     mutating func pushRumor(
         _ stored: StoredEntry, except sender: NodeID?, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [LedgerAction]
@@ -43,10 +43,10 @@ extension LedgerState {
         for target in targets {
             for message in messages { actions.append(.send(to: target, message.encode())) }
         }
-        // Whoever connects later compares digests.
+        // Peers that connect later catch up through digests.
         guard !peers.isEmpty else { return }
         if news.count == LedgerLimits.news { news.removeFirst() }
-        // Drawn, so that of two peers one offers and the other one is spared.
+        // Randomized so that two peers rarely offer the same entry to each other.
         let pause = random.duration(
             in: LedgerTiming.offerDelay...(LedgerTiming.offerDelay * 2))
         news.append(
@@ -55,7 +55,7 @@ extension LedgerState {
                 knownBy: excluded))
     }
 
-    /// Offers what is due to peers that did not show that they have it.
+    /// Sends due offers to peers not known to have the entry.
     mutating func offerNews(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
     ) {
@@ -101,15 +101,14 @@ extension LedgerState {
         return Array(candidates.prefix(count))
     }
 
-    /// Takes an entry that somebody gave to this node by hand, such as the root's word, and spreads
-    /// it.
+    /// Accepts a locally submitted entry, such as one signed with the admin key, and gossips it.
     ///
-    /// - Returns: why it was refused; nothing changed then.
+    /// - Returns: The reason if the entry was rejected, in which case nothing changed.
     package mutating func adopt(
         _ entry: LedgerEntry, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
     ) -> LedgerDropReason? {
-        // It would take the place of an earlier withdrawal, and so let a machine back in.
+        // Evicting an earlier revocation would readmit a machine.
         guard surplus(with: StoredEntry(entry)).isEmpty else { return .ownerFull }
         switch accept(entry, at: now, random: &random, into: &actions) {
         case .stale: return nil
@@ -122,8 +121,8 @@ extension LedgerState {
         }
     }
 
-    /// Whether an entry that came in an exchange goes on to others at once: what a peer that met us says of
-    /// itself does. Certificates go along with what they admit.
+    /// Whether to gossip an entry from a sync immediately, which applies to the sender's own
+    /// entries. Certificates are sent along with their owner's entries instead.
     mutating func isFirstHand(
         _ entry: LedgerEntry, from sender: NodeID, at now: BootInstant
     ) -> Bool {
@@ -136,8 +135,8 @@ extension LedgerState {
         return true
     }
 
-    /// An exchange may bring hundreds of entries; instead of pushing each, a few peers get a
-    /// digest soon and ask for what they lack.
+    /// Schedules a digest to a few peers. A sync can bring hundreds of entries, so peers request
+    /// what they lack instead of receiving a rumor for each.
     mutating func announceNews(
         except sender: NodeID, at now: BootInstant, random: inout SeededGenerator
     ) {

@@ -1,10 +1,10 @@
 import Cryptography
 import MeshBase
 
-/// An offered entry on its way here.
+/// An offered entry that is being fetched.
 struct Pull: Sendable {
     let entry: LargeEntry
-    /// Whom it is asked of, and who counts it among its pulls.
+    /// The peer that it is requested from, and whose pull quota it uses.
     var source: NodeID
     let isRumor: Bool
     var chunks: [[UInt8]?]
@@ -26,7 +26,7 @@ struct Pull: Sendable {
 }
 
 extension LedgerState {
-    /// Asks for all chunks of every offered entry that is not here.
+    /// Requests all chunks of each offered entry that is missing locally.
     mutating func beginPulls(
         _ offered: [LargeEntry], isRumor: Bool, from sender: NodeID, at now: BootInstant,
         into actions: inout [LedgerAction]
@@ -53,8 +53,9 @@ extension LedgerState {
         owners[entry.owner]?.entries.contains { $0.hash == entry.hash } ?? false
     }
 
-    /// Another peer has what we wait for. One chunk proves itself by its hash, so it may come from
-    /// anybody; several come from one source, and a new one begins again.
+    /// Requests a pending entry from another peer that offered it. A single chunk is verified by
+    /// its hash, so any peer can send it. Multiple chunks must come from one source, so changing
+    /// the source restarts the pull.
     private mutating func askAlso(
         _ node: NodeID, for hash: Bytes32, at now: BootInstant, into actions: inout [LedgerAction]
     ) {
@@ -126,7 +127,7 @@ extension LedgerState {
             pulls[hash] = pull
             return
         }
-        // Complete: whatever it turns out to be, this attempt is over.
+        // All chunks have arrived, so the pull ends even if the entry is invalid.
         pulls[hash] = nil
         let whole = pull.chunks.flatMap { $0 ?? [] }
         guard sha256(whole) == hash else { return actions.append(.dropped(.unexpected)) }

@@ -9,7 +9,7 @@ extension LedgerState {
         return start..<end
     }
 
-    /// Binary search for the first owner that `matches`; all behind it match too.
+    /// Binary search for the first owner that `matches`. All later owners must match too.
     private func firstPosition(where matches: (NodeID) -> Bool) -> Int {
         var low = 0
         var high = order.count
@@ -20,8 +20,8 @@ extension LedgerState {
         return low
     }
 
-    /// The owners of `interval` by handle. Owners that share one (it takes 2^32 keys to make a
-    /// pair) count as one, so that a listing stays a function of the handle.
+    /// Returns the owners in `interval` by handle. Owners with the same handle (a collision takes
+    /// 2^32 keys) are merged, so that a listing has one digest per handle.
     func groups(in interval: ClosedRange<UInt64>) -> [OwnerDigest] {
         var result: [OwnerDigest] = []
         for owner in order[positions(in: interval)] {
@@ -69,7 +69,7 @@ extension LedgerState {
 // MARK: - Output
 
 extension LedgerState {
-    /// Sends one message of an answer if the peer's budget allows it.
+    /// Sends one response message if the peer's rate limit allows it.
     @discardableResult
     mutating func reply(
         _ message: LedgerMessage, to node: NodeID, at now: BootInstant,
@@ -87,8 +87,8 @@ extension LedgerState {
             ?? false
     }
 
-    /// Sends entries in order, small ones packed, large ones as offers. What exceeds the budget
-    /// of one answer waits for the next digest, which then comes soon.
+    /// Sends response messages in order. If they exceed the budget, the rest wait for the next
+    /// digest, which is scheduled early.
     mutating func answer(
         _ messages: [LedgerMessage], to node: NodeID, at now: BootInstant,
         into actions: inout [LedgerAction]
@@ -102,12 +102,13 @@ extension LedgerState {
         }
     }
 
-    /// Packs all entries of `owners`, looking at no more owners than one answer can hold.
+    /// Packs all entries of `owners`, reading only as many owners as fit in one response.
     func pack(entriesOf owners: [NodeID]) -> [LedgerMessage] {
         pack(owners.lazy.flatMap { self.ranked($0) }, isRumor: false)
     }
 
-    /// Packs entries into messages, in order; stops when there are more than one answer may have.
+    /// Packs entries into messages in order, with large entries as offers. Stops once the limit for
+    /// one response is exceeded.
     func pack(_ entries: some Sequence<StoredEntry>, isRumor: Bool) -> [LedgerMessage] {
         var messages: [LedgerMessage] = []
         var batch: [LedgerEntry] = []

@@ -1,30 +1,30 @@
 import MeshBase
 
-// Whoever holds the token can sign any number of identities and fill the ledger in their names. Those
-// that nobody ever heard make room for machines that are there.
+// Any token holder can create unlimited identities and fill the ledger with their entries. Owners
+// that were never seen alive are evicted to make room for live ones.
 
 extension LedgerState {
-    /// The machine is there: its entries take the room of those of unheard ones.
+    /// Records that `owner` was seen alive, so its entries can evict those of unseen owners.
     package mutating func noteHeard(_ owner: NodeID) {
         if heard.count == LedgerLimits.heardOwners { heard = heard.filter { owners[$0] != nil } }
         guard heard.count < LedgerLimits.heardOwners else { return }
         heard.insert(owner)
     }
 
-    /// Somebody says that a machine is there of which this node knows nothing yet.
+    /// Records that a peer reported an unknown node as alive.
     package mutating func noteNamed(_ owner: NodeID) {
         guard !named.contains(owner) else { return }
         if named.count == LedgerLimits.namedOwners { named.removeFirst() }
         named.append(owner)
     }
 
-    /// Whether somebody heard the machine, as far as this node was told.
+    /// Whether `owner` was seen alive, directly or according to a peer.
     package func isHeard(_ owner: NodeID) -> Bool {
         heard.contains(owner) || named.contains(owner)
     }
 
-    /// Whether the ledger as a whole has room for `entry` in the place of its former write. What
-    /// shrinks always has.
+    /// Whether the ledger has room for `entry` in place of its previous version. A write that does
+    /// not grow always fits.
     private func hasRoom(for entry: LedgerEntry, without freed: Room = Room()) -> Bool {
         let former = held(entry.id)?.entry
         let growth = entry.encodedCount - (former?.encodedCount ?? 0)
@@ -43,10 +43,10 @@ extension LedgerState {
         var userBytes = 0
     }
 
-    /// The owners that have to go for `entry`, those with the most bytes first; `nil` when there is no
-    /// room for it.
+    /// Returns the unseen owners to evict for `entry`, largest first, or `nil` if no room can be
+    /// made.
     ///
-    /// Without having heard anybody a node cannot tell who was made up.
+    /// A node that has not seen any owner cannot identify fake ones.
     func unheardOwners(inTheWayOf entry: LedgerEntry) -> [NodeID]? {
         guard !hasRoom(for: entry) else { return [] }
         guard
@@ -70,7 +70,7 @@ extension LedgerState {
         return nil
     }
 
-    /// Counts an entry in, or out with `sign` -1.
+    /// Adds an entry to the totals, or subtracts it if `sign` is -1.
     mutating func count(_ entry: LedgerEntry, _ sign: Int, in record: inout OwnerRecord) {
         let bytes = sign * entry.encodedCount
         record.byteCount += bytes
@@ -79,7 +79,7 @@ extension LedgerState {
         if entry.isUsers { userByteCount += bytes }
     }
 
-    /// Lets go of everything that `owner` wrote.
+    /// Removes all entries of `owner`.
     mutating func forget(_ owner: NodeID, into actions: inout [LedgerAction]) {
         guard var record = owners.removeValue(forKey: owner) else { return }
         for stored in record.entries {

@@ -1,16 +1,15 @@
 import Cryptography
 import MeshBase
 
-/// The replicated map: every node can always write its own entries, and all nodes that can reach
-/// each other end with the same map.
+/// The replicated map. Every node can always write its own entries, and connected nodes converge.
 ///
-/// 1. A local `put` or `delete` signs the next version, persists it, and pushes it as a rumor.
-/// 2. `receive` takes rumors and answers; what is valid and newer replaces what is held.
-/// 3. Whoever connects, and one random peer every 10 s, gets a digest; differences are found by
-///    comparing hashes of ranges of owners, then of owners, then of entries.
+/// 1. A local `put` or `delete` signs the next version, persists it and pushes it as a rumor.
+/// 2. `receive` handles rumors and responses. A valid, newer entry replaces the stored one.
+/// 3. Each new peer, and one random peer every 10 s, gets a digest. Differences are found by
+///    comparing hashes of owner ranges, then of owners, then of entries.
 ///
-/// An owner's entries are accepted only while its certificate, itself the first of its entries,
-/// is held and valid. No clock takes part in any of this.
+/// An owner's entries are accepted only while the ledger has its valid certificate, which is its
+/// first entry. None of this depends on clocks.
 package struct LedgerState: Sendable {
     package let local: NodeID
     var configuration: LedgerConfiguration
@@ -22,32 +21,33 @@ package struct LedgerState: Sendable {
     /// Encoded bytes of all entries, and of those in users' buckets.
     package internal(set) var byteCount = 0
     package internal(set) var userByteCount = 0
-    /// The highest version that this node ever used, as far as it knows.
+    /// The highest version that this node is known to have used.
     package internal(set) var counter: OwnerVersion = 0
-    /// Own tombstones up to this version made room for others.
+    /// This node's tombstones up to this version have been evicted.
     var prunedVersion: OwnerVersion = 0
-    /// Own entries written since the start: they outrank what an earlier life wrote.
+    /// Keys written in this run. They override writes from previous runs.
     var writtenHere: Set<LedgerKey> = []
 
-    /// Owners that were there since this node started.
+    /// Owners seen alive since this node started.
     var heard: Set<NodeID> = []
-    /// Nodes that others call alive and whose certificate has not come, oldest first.
+    /// Nodes that peers report as alive but whose certificate has not arrived, oldest first.
     var named: [NodeID] = []
 
     var peers: [NodeID: LedgerPeer] = [:]
     var pulls: [Bytes32: Pull] = [:]
-    /// Rumors that are still to be offered to those who did not get them, oldest first.
+    /// Rumors still to be offered to peers that missed them, oldest first.
     var news: [News] = []
-    /// How many entries of peers that meet us may become rumors.
+    /// Limits how many of the peers' own entries are gossiped after a sync.
     var introductions = RateLimit()
     var nextAntiEntropy: BootInstant?
     var lastChange: BootInstant
     var cachedRoot: Bytes32?
 
-    /// Entries on disk that did not verify and were left out.
+    /// The number of entries on disk that failed verification and were skipped.
     package private(set) var discardedAtRestore = 0
 
-    /// - Parameter restored: what the disk holds, in any order; it is checked like a peer's word.
+    /// - Parameter restored: The entries on disk, in any order. They are validated like received
+    ///   entries.
     package init(
         configuration: LedgerConfiguration, restored: [LedgerEntry] = [], at now: BootInstant
     ) {
@@ -62,8 +62,8 @@ package struct LedgerState: Sendable {
 }
 
 extension LedgerState {
-    /// The ledger of another node that holds the same entries. Simulations of large meshes begin
-    /// with one state whose signatures were checked once.
+    /// Creates another node's ledger with the same entries, so that large simulations verify
+    /// signatures only once.
     package init(
         copying other: LedgerState, as configuration: LedgerConfiguration, at now: BootInstant
     ) {
@@ -96,7 +96,7 @@ extension LedgerState {
         return entry
     }
 
-    /// The certificate bytes of `owner`; every owner with entries has them, the root aside.
+    /// Returns the certificate of `owner`. Every owner except the admin key has one.
     package func certificate(of owner: NodeID) -> [UInt8]? {
         held(.certificate(of: owner))?.entry.value
     }
@@ -106,7 +106,7 @@ extension LedgerState {
         order.flatMap { owners[$0]?.entries.map(\.entry) ?? [] }
     }
 
-    /// The encodings of ``allEntries``, made one at a time: together they are megabytes.
+    /// The encodings of ``allEntries``, generated lazily because they total megabytes.
     package var encodedEntries: some Sequence<[UInt8]> {
         order.lazy.flatMap { [owners] in owners[$0]?.entries ?? [] }.map { $0.entry.encode() }
     }
@@ -160,7 +160,7 @@ extension LedgerState {
 // MARK: - Writing
 
 extension LedgerState {
-    /// Writes an own entry; a value that is there already costs nothing.
+    /// Writes an entry owned by this node. Writing an unchanged value is a no-op.
     @discardableResult
     package mutating func put(
         bucket: String, key: String, value: [UInt8], at now: BootInstant,
@@ -185,8 +185,8 @@ extension LedgerState {
         return try write(id, value: value, at: now, random: &random, into: &actions)
     }
 
-    /// Leaves a tombstone where the own entry was. Nothing happens when there is none; a
-    /// certificate cannot be deleted.
+    /// Replaces this node's entry with a tombstone, if the entry exists. The certificate cannot be
+    /// deleted.
     package mutating func delete(
         bucket: String, key: String, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]

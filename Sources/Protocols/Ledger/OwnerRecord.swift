@@ -1,13 +1,14 @@
 import Cryptography
 import MeshBase
 
-/// All that the ledger holds of one owner.
+/// The ledger's state for one owner.
 struct OwnerRecord: Sendable {
-    /// Sorted by id. They are few and large: a dictionary of seven takes 2.6 times the memory.
+    /// Sorted by ID. Entries are few and large, and a dictionary of seven would use 2.6 times the
+    /// memory.
     private(set) var entries: [StoredEntry] = []
     /// Encoded bytes of the entries.
     var byteCount = 0
-    /// Over the sorted hashes of the entries.
+    /// The hash of the sorted entry hashes.
     var digest = Bytes32.zero
     var writes = RateLimit()
 
@@ -15,11 +16,11 @@ struct OwnerRecord: Sendable {
         entries.first { $0.entry.id == id }
     }
 
-    /// Puts `stored` in its place, and returns the write that had its id.
+    /// Inserts `stored` and returns the entry that it replaced.
     mutating func update(with stored: StoredEntry) -> StoredEntry? {
         let previous = remove(stored.entry.id)
         let index = entries.firstIndex { stored.entry.id < $0.entry.id } ?? entries.count
-        // Left to itself the array would double.
+        // Grow by one instead of doubling.
         entries.reserveCapacity(entries.count + 1)
         entries.insert(stored, at: index)
         return previous
@@ -45,8 +46,8 @@ struct StoredEntry: Sendable {
         hash = sha256(entry.encode())
     }
 
-    /// Whether this write replaces `other`. Two writes with one version exist only when a machine
-    /// was cloned; the hash then picks the same one everywhere.
+    /// Whether this write supersedes `other`. Equal versions occur only if a machine was cloned,
+    /// and the hash then breaks the tie.
     func supersedes(_ other: StoredEntry) -> Bool {
         (entry.version, hash) > (other.entry.version, other.hash)
     }

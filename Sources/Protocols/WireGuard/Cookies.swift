@@ -2,12 +2,12 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Both authenticators at the end of a handshake message ("WireGuard", section 5.4.4).
+/// Computes mac1 and mac2, which end every handshake message ("WireGuard", section 5.4.4).
 struct MessageAuthenticator: Sendable {
     static let count = 16
 
-    /// Keys that depend only on the public key of the message's receiver. Anybody who knows that
-    /// public key knows them: mac1 keeps strangers out, it does not authenticate a member.
+    /// These keys are derived from the receiver's public key alone. So mac1 filters out senders
+    /// that lack the public key, but does not authenticate a member.
     private let mac1Key: [UInt8]
     let cookieKey: SecretBytes
 
@@ -22,7 +22,7 @@ struct MessageAuthenticator: Sendable {
         BLAKE2s.hash(body, outputCount: MessageAuthenticator.count, key: mac1Key)
     }
 
-    /// Whether the mac1 of a complete message is right.
+    /// Whether a complete message has a valid mac1.
     func hasValidMAC1(_ datagram: [UInt8]) -> Bool {
         let end = datagram.count - 2 * MessageAuthenticator.count
         guard end > 0 else { return false }
@@ -30,7 +30,7 @@ struct MessageAuthenticator: Sendable {
         return constantTimeEquals(mac1(over: Array(datagram[..<end])), claimed)
     }
 
-    /// A message with mac1 and, with a fresh cookie, mac2; zeros otherwise.
+    /// Appends mac1 and mac2 to `body`. mac2 is zero if there is no cookie.
     func complete(_ body: [UInt8], cookie: [UInt8]?) -> (datagram: [UInt8], mac1: [UInt8]) {
         let first = mac1(over: body)
         let covered = body + first
@@ -45,13 +45,13 @@ private func mac2(over covered: [UInt8], cookie: [UInt8]) -> [UInt8] {
     BLAKE2s.hash(covered, outputCount: MessageAuthenticator.count, key: cookie)
 }
 
-/// The responder's side of cookies: proves that a source address receives what is sent to it
-/// before any Diffie-Hellman is spent on it. Keeps no state per source.
+/// The responder's side of cookies. It verifies a source address before any Diffie-Hellman work is
+/// done, and keeps no per-source state.
 struct CookieChecker: Sendable {
     private var secret: SecretBytes?
     private var secretMadeAt: BootInstant = .zero
 
-    /// Whether the message carries a mac2 made with a cookie of ours for this very source.
+    /// Whether the message has a mac2 made with our cookie for `source`.
     func hasValidMAC2(_ datagram: [UInt8], from source: SocketAddress, at now: BootInstant) -> Bool
     {
         guard let secret, isFresh(at: now) else { return false }
@@ -62,7 +62,7 @@ struct CookieChecker: Sendable {
         return constantTimeEquals(expected, Array(datagram[end...]))
     }
 
-    /// The answer to a message without a valid mac2, sealed to that message's mac1.
+    /// Builds the cookie reply to a message without a valid mac2, bound to that message's mac1.
     mutating func reply(
         to datagram: [UInt8], sender: UInt32, from source: SocketAddress, key: SecretBytes,
         at now: BootInstant, random: inout SeededGenerator
@@ -116,7 +116,7 @@ struct CookieJar: Sendable {
         lastMAC1 = mac1
     }
 
-    /// Takes a cookie reply; `false` when it does not answer the last message.
+    /// Handles a cookie reply. Returns `false` if it does not match the last message sent.
     mutating func accept(_ reply: CookieReplyMessage, key: SecretBytes, at now: BootInstant)
         -> Bool
     {

@@ -1,45 +1,43 @@
 import Cryptography
 import NetAddress
 
-/// One peer as the packet threads see it: whoever knows a fact about a peer that they need puts it
-/// here.
+/// Everything that the packet threads need to know about a peer.
 package struct ForwardingPeer: Sendable {
     package var key: StaticPublicKey
-    /// Where to send. Applied when it differs from the last published one; in between the data
-    /// plane follows the source of authentic packets by itself.
+    /// The peer's endpoint. It is applied only when it changes. In between, the data plane roams to
+    /// the source of authenticated packets.
     package var endpoint: SocketAddress?
-    /// The channel of the relay at `endpoint`; 0 when the peer itself is there.
+    /// The relay channel at `endpoint`, or 0 for a direct path.
     package var channel: UInt32
-    /// What stands for the path in use when a packet's source is compared with it: `endpoint`, or
-    /// the relayed address of the channel.
+    /// The address that a packet's source is compared with to detect roaming: `endpoint`, or the
+    /// channel's relayed address.
     package var address: SocketAddress?
-    /// Raise it to apply an unchanged `endpoint` again, over what the data plane has followed.
+    /// Increment it to reapply an unchanged `endpoint`, overriding any roaming.
     package var endpointSerial: UInt32
-    /// Inner addresses that are sent to this peer and accepted from it. The longest match wins;
-    /// of equal prefixes, the one of the later peer in the list.
+    /// The peer's allowed IPs. The longest match wins, and for equal prefixes the later peer in the
+    /// list wins.
     package var prefixes: [IPPrefix]
-    /// The same of an exit node, for everything that no prefix covers; for this machine alone, and not for
-    /// its guests.
+    /// An exit node's allowed IPs, used when no prefix matches. They apply to this machine only,
+    /// not to its guests.
     package var exitBlocks: [IPPrefix]
-    /// Networks among the `prefixes` of other peers that are accepted from this one, too.
+    /// Subnets that are routed to other peers but also accepted from this one.
     package var standbyPrefixes: [IPPrefix]
-    /// The session to send with; packets wait while there is none.
+    /// The session to send with. Packets are queued while there is none.
     package var sending: TransportSession?
-    /// Every session to receive on, `sending` included or not.
+    /// All sessions to receive on, which may include `sending`.
     package var receiving: [TransportSession]
 
-    /// The largest datagram (UDP payload) that the path to the peer carries; `nil` for what the
-    /// device's MTU makes.
+    /// The largest UDP payload that the path carries, or `nil` to derive it from the interface MTU.
     package var pathLimit: Int?
-    /// Whether the peer puts together packets that were sent in two pieces.
+    /// Whether the peer reassembles packets that were split into two fragments.
     package var joinsPieces: Bool
-    /// Whether its datagrams may leave in one send that the kernel cuts; one by one otherwise.
+    /// Whether to send to the peer with UDP GSO.
     package var usesSegmentation: Bool
-    /// Whether it is no member: what it and members send each other passes this machine.
+    /// Whether the peer is a guest, whose traffic with members is forwarded by this machine.
     package var isGuest: Bool
     /// The destinations that a guest may send to. Ignored for other peers.
     package var guestDestinations: [IPPrefix]
-    /// Whether the peer gives packets the congestion marks of the datagrams that they came in.
+    /// Whether the peer copies ECN marks from outer datagrams to inner packets.
     package var propagatesMarks: Bool
 
     package init(

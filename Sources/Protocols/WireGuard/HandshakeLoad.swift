@@ -1,9 +1,9 @@
 import MeshBase
 import NetAddress
 
-/// Measures the handshake work of the last second and, under load, limits each source.
+/// Measures the handshake rate and, under load, rate-limits each source.
 ///
-/// It is a meter of work done, so even refused messages move it; no fingerprint includes it.
+/// Rejected messages also change it, so it is excluded from fingerprints.
 struct HandshakeLoad: Sendable {
     private let threshold: Int
     private var windowStart: BootInstant = .zero
@@ -36,7 +36,7 @@ struct HandshakeLoad: Sendable {
         now < loadedUntil
     }
 
-    /// Whether `source`, whose address a cookie has proven, may have one more handshake now.
+    /// Whether `source`, already verified by a cookie, is within its handshake rate limit.
     mutating func admits(_ source: IPAddress, at now: BootInstant) -> Bool {
         sweep(at: now)
         let key = source.unmapped.limiterKey
@@ -60,7 +60,7 @@ struct HandshakeLoad: Sendable {
         return isAdmitted
     }
 
-    /// Forgets sources whose bucket has long been full again.
+    /// Removes sources whose bucket has refilled.
     private mutating func sweep(at now: BootInstant) {
         guard now - sweptAt >= .seconds(1) else { return }
         sweptAt = now
@@ -70,7 +70,7 @@ struct HandshakeLoad: Sendable {
 }
 
 extension IPAddress {
-    /// What one subscriber holds: an IPv4 address, or a /64 of IPv6.
+    /// The rate limiter's key for one subscriber: an IPv4 address or an IPv6 /64.
     fileprivate var limiterKey: IPAddress {
         if case .v6(let high, _) = self { .v6(high, 0) } else { self }
     }

@@ -22,7 +22,7 @@ struct InitiationMessage {
     let sealedStatic: [UInt8]
     let sealedTimestamp: [UInt8]
 
-    /// The 116 bytes before the two authenticators.
+    /// Encodes the 116 bytes before mac1 and mac2.
     func encode() -> [UInt8] {
         let type: MessageType = suite == .aes256GCM ? .initiationAES : .initiation
         var writer = ByteWriter(capacity: InitiationMessage.count)
@@ -66,7 +66,7 @@ struct ResponseMessage {
     let ephemeral: StaticPublicKey
     let sealedEmpty: [UInt8]
 
-    /// The 60 bytes before the two authenticators.
+    /// Encodes the 60 bytes before mac1 and mac2.
     func encode() -> [UInt8] {
         let type: MessageType = suite == .aes256GCM ? .responseAES : .response
         var writer = ByteWriter(capacity: ResponseMessage.count)
@@ -101,7 +101,7 @@ struct ResponseMessage {
     }
 }
 
-/// Message 3, 64 bytes: the cookie that a loaded responder demands.
+/// Message 3, 64 bytes: the cookie reply of a responder under load.
 struct CookieReplyMessage {
     static let count = 64
     let receiver: UInt32

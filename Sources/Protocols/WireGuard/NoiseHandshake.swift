@@ -10,7 +10,7 @@ import MeshBase
 //   4. the initiator reads   them                       InitiatorHandshake.finish
 // Static-static secrets are arguments: a device computes one per peer, once.
 
-/// The initiator between its message and the answer.
+/// The initiator's state between the initiation and the response.
 package struct InitiatorHandshake: Sendable {
     let ephemeral: StaticPrivateKey
     private let transcript: NoiseTranscript
@@ -48,8 +48,8 @@ package struct InitiatorHandshake: Sendable {
         return (InitiatorHandshake(ephemeral: ephemeral, transcript: transcript), message)
     }
 
-    /// Reads the answer; `nil` when it does not authenticate. The handshake stays as it was, so a
-    /// forged answer cannot spoil it.
+    /// Reads the response. Returns `nil` if authentication fails, and leaves the state unchanged so
+    /// that a forged response cannot break the handshake.
     package func finish(
         local: StaticPrivateKey, presharedKey: SecretBytes?, peerEphemeral: StaticPublicKey,
         sealedPayload: [UInt8]
@@ -67,14 +67,14 @@ package struct InitiatorHandshake: Sendable {
     }
 }
 
-/// The responder between the first message and its answer.
+/// The responder's state between the initiation and the response.
 package struct ResponderHandshake: Sendable {
-    /// Who the first message says it is from; proven only by ``readPayload(_:staticShared:)``.
+    /// The claimed sender, which is authenticated only by ``readPayload(_:staticShared:)``.
     package let peer: StaticPublicKey
     private let peerEphemeral: StaticPublicKey
     private var transcript: NoiseTranscript
 
-    /// Reads the sender's static key; `nil` when the message was not made for this device.
+    /// Decrypts the sender's static key. Returns `nil` if the message is not addressed to `local`.
     package init?(
         _ parameters: NoiseParameters, local: StaticPrivateKey, ephemeral: StaticPublicKey,
         sealedStatic: [UInt8]
@@ -97,9 +97,10 @@ package struct ResponderHandshake: Sendable {
         return transcript.open(sealed, key: key)
     }
 
-    /// Writes the answer. Call it after ``readPayload(_:staticShared:)`` succeeded.
+    /// Writes the response. Call it after ``readPayload(_:staticShared:)`` has succeeded.
     ///
-    /// - Returns: the sealed payload and the keys; `nil` for a low-order ephemeral or static key.
+    /// - Returns: The sealed payload and the keys, or `nil` for a low-order ephemeral or static
+    ///   key.
     package consuming func respond(
         ephemeral: StaticPrivateKey, presharedKey: SecretBytes?, payload: [UInt8]
     ) -> (sealedPayload: [UInt8], keys: TransportKeys)? {

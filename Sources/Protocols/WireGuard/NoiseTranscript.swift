@@ -1,8 +1,8 @@
 import Cryptography
 import MeshBase
 
-/// What both ends of a Noise handshake have mixed so far: the chaining key and the transcript
-/// hash (Noise Protocol Framework, revision 34, section 5.2), over BLAKE2s and ChaCha20-Poly1305.
+/// The Noise symmetric state: the chaining key and the transcript hash (Noise Protocol Framework,
+/// revision 34, section 5.2), with BLAKE2s and ChaCha20-Poly1305.
 ///
 /// Every message key is used once, so the cipher's counter is always 0.
 struct NoiseTranscript: Sendable {
@@ -29,7 +29,7 @@ struct NoiseTranscript: Sendable {
         chainingKey = expand(bytes, count: 1)[0]
     }
 
-    /// Mixes a Diffie-Hellman result; the returned message key is the caller's to zero.
+    /// Mixes a Diffie-Hellman result. The caller must zero the returned message key.
     mutating func mixKey(_ secret: SecretBytes) -> [UInt8] {
         var input = secret.exposedCopy()
         defer { zeroize(&input) }
@@ -99,7 +99,7 @@ package struct TransportKeys: Sendable {
     package let responderToInitiator: SecretBytes
 }
 
-/// What both ends agree on before the first byte.
+/// The initial Noise state, derived from the protocol name and the prologue.
 package struct NoiseParameters: Sendable {
     let start: NoiseTranscript
 

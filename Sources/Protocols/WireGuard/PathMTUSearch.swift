@@ -1,38 +1,39 @@
 import MeshBase
 
-/// What a ``PathMTUSearch`` asks for.
+/// An action requested by a ``PathMTUSearch``.
 package enum PathMTUAction: Hashable, Sendable {
-    /// Send a datagram of `size` bytes (the UDP payload) that no router may cut, and report the
-    /// peer's answer to `number`.
+    /// Send an unfragmentable probe with a UDP payload of `size` bytes, and report the peer's
+    /// acknowledgment of `number`.
     case probe(size: Int, number: UInt32)
-    /// ``PathMTUSearch/limit`` has this value from now on.
+    /// ``PathMTUSearch/limit`` changed to this value.
     case limitChanged(Int)
 }
 
-/// Finds the largest datagram that the path to one peer carries (RFC 8899, by probes alone: ICMP
-/// messages are neither needed nor believed), and notices when the path carries less.
+/// Discovers the path MTU to one peer and detects when it shrinks (RFC 8899). It uses probes only
+/// and ignores ICMP.
 ///
-///     begin -> probe the full size -> answered: rest
-///                                  -> lost: use the base size, halve the interval between the two
-///                                     until 16 bytes are left, rest
-///     rest  -> traffic for 15 s: probe the size in use -> lost: a black hole, begin at the base
+///     begin -> probe the full size -> acknowledged: idle
+///                                  -> lost: use the base size, binary search to within 16
+///                                     bytes, idle
+///     idle  -> traffic for 15 s: probe the current size -> lost: black hole, restart at the base
 ///           -> after 10 minutes below the full size: probe the full size again
 package struct PathMTUSearch: Sendable {
     /// The UDP payload of the IPv6 minimum link MTU: every path carries it (RFC 8200 section 5).
     package static let base = 1280 - 40 - 8
-    /// A search that is this near costs more to go on with than it could gain.
+    /// The search stops within this many bytes, where further probes would gain too little.
     static let precision = 16
-    /// Losses in a row that mean the path, not chance (MAX_PROBES, RFC 8899 section 5.1.2).
+    /// Consecutive losses after which a size is considered too large (MAX_PROBES, RFC 8899 section
+    /// 5.1.2).
     static let tries = 3
     static let answerTime = Duration.milliseconds(500)
     /// PMTU_RAISE_TIMER, RFC 8899 section 5.1.1.
     static let raiseInterval = Duration.seconds(600)
     static let checkInterval = Duration.seconds(15)
-    /// Datagrams of the full size that make a path worth a check; an idle one is left alone.
+    /// The traffic, in full-size datagrams, that triggers a check. Idle paths are not probed.
     static let worthChecking: UInt64 = 4
 
-    /// The largest datagram to send whole, UDP payload bytes. Before anything is known it is the
-    /// full size: the network may still cut what it cannot carry.
+    /// The largest UDP payload to send unfragmented, in bytes. It starts at the full size, because
+    /// the network may still fragment datagrams.
     package private(set) var limit: Int
     private let full: Int
     private var phase = Phase.waiting
@@ -43,30 +44,31 @@ package struct PathMTUSearch: Sendable {
     private enum Phase: Sendable {
         /// No path is known.
         case waiting
-        /// `size` is above `low`, which is carried, and at most `high`; asked from `first` on.
+        /// Probing `size`, which is above the confirmed `low` and at most `high`. `first` is the
+        /// number of its first probe.
         case probing(size: Int, low: Int, high: Int, first: UInt32, sent: Int, until: BootInstant)
         case resting(checkAt: BootInstant)
     }
 
-    /// - Parameter full: the datagram of a packet of the device's MTU.
+    /// - Parameter full: The UDP payload size for a packet of the interface MTU.
     package init(full: Int) {
         self.full = full
         limit = full
     }
 
-    /// There is a path, or another one than before.
+    /// Starts a search on a new or changed path.
     package mutating func begin(at now: BootInstant, into actions: inout [PathMTUAction]) {
         guard full > PathMTUSearch.base else { return }
         raiseAt = nil
         probe(full, low: PathMTUSearch.base, high: full, at: now, into: &actions)
     }
 
-    /// There is no path any more.
+    /// Stops the search because the path is gone.
     package mutating func end() {
         phase = .waiting
     }
 
-    /// The peer has answered a probe. An answer to anything else changes nothing.
+    /// Handles a probe acknowledgment. Unknown probe numbers are ignored.
     package mutating func receive(
         answerTo number: UInt32, at now: BootInstant, into actions: inout [PathMTUAction]
     ) {
@@ -77,7 +79,7 @@ package struct PathMTUSearch: Sendable {
         narrow(low: size, high: high, at: now, into: &actions)
     }
 
-    /// - Parameter bytesSent: to the peer, ever.
+    /// - Parameter bytesSent: The total bytes sent to the peer.
     package mutating func timeout(
         at now: BootInstant, bytesSent: UInt64, into actions: inout [PathMTUAction]
     ) {
@@ -91,7 +93,7 @@ package struct PathMTUSearch: Sendable {
                         size: size, low: low, high: high, first: first, sent: sent + 1,
                         until: now + PathMTUSearch.answerTime), size, into: &actions)
             } else if size <= limit {
-                // What was in use is carried no more, or never was.
+                // The current size no longer works, or never did.
                 use(min(PathMTUSearch.base, size), into: &actions)
                 narrow(low: PathMTUSearch.base, high: size - 1, at: now, into: &actions)
             } else {
@@ -134,7 +136,7 @@ package struct PathMTUSearch: Sendable {
         }
     }
 
-    /// `low` is carried, nothing above `high` is: probes between them, or rests.
+    /// Probes midway between the confirmed `low` and the upper bound `high`, or ends the search.
     private mutating func narrow(
         low: Int, high: Int, at now: BootInstant, into actions: inout [PathMTUAction]
     ) {

@@ -1,9 +1,9 @@
 import Cryptography
 import MeshBase
 
-/// What the sessions of one peer have seen, taken together.
+/// The combined activity of all sessions with one peer.
 ///
-/// After simultaneous initiations two ends send on different sessions, so no single session
+/// After simultaneous initiations, the two ends send on different sessions, so no single session
 /// shows both directions.
 struct PeerActivity: Sendable {
     var lastDataSent: BootInstant?
@@ -22,21 +22,22 @@ struct PeerActivity: Sendable {
     }
 }
 
-/// The timers of "WireGuard" section 6 that depend on packets, judged by polling.
+/// The packet-driven timers of "WireGuard" section 6, evaluated by polling.
 ///
-/// Each remembers the packet that armed it, and a later packet in the other direction disarms
-/// it, exactly as if the packet had been reported; only the firing may be one poll late.
+/// Each timer records the packet that armed it, and a later packet in the other direction disarms
+/// it. The result is the same as with per-packet events, except that a timer may fire one poll
+/// late.
 struct PeerTimers: Sendable {
-    /// Data arrived then and nothing was sent since (section 6.5, passive keepalive).
+    /// When data was received with nothing sent since (section 6.5, passive keepalive).
     private(set) var keepaliveOwedSince: BootInstant?
-    /// Data was sent then and nothing arrived since (section 6.2).
+    /// When data was sent with nothing received since (section 6.2).
     private(set) var replyAwaitedSince: BootInstant?
-    /// Data sent up to here has already led to an attempt.
+    /// Data sent up to this time has already triggered a handshake.
     private var replyHandledUpTo: BootInstant?
-    /// When silence must be looked for; `nil` without a persistent keepalive.
+    /// When to check whether a persistent keepalive is needed. `nil` if disabled.
     var persistentDue: BootInstant?
 
-    /// Arms and disarms after the packets that `activity` shows.
+    /// Arms and disarms the timers according to `activity`.
     mutating func observe(_ activity: PeerActivity) {
         let sent = activity.lastSent ?? .zero
         if let owed = keepaliveOwedSince, sent >= owed { keepaliveOwedSince = nil }
@@ -81,9 +82,9 @@ struct PeerTimers: Sendable {
 }
 
 extension EstablishedSession {
-    /// Whether a packet has shown that this session should be replaced: by count on either side,
-    /// by age on the initiator's (section 6.2), early on receipt so that a one-way flow does not
-    /// meet REJECT_AFTER_TIME.
+    /// Whether the session needs a rekey: by message count on either side, or by age on the
+    /// initiator (section 6.2). Receiving triggers it shortly before REJECT_AFTER_TIME, so that a
+    /// one-way flow is not interrupted.
     var wantsRekey: Bool {
         let activity = session.activity
         let messages =

@@ -1,55 +1,55 @@
 import MeshBase
 
-/// What a ``SegmentationCheck`` asks for.
+/// An action requested by a ``SegmentationCheck``.
 package enum SegmentationAction: Hashable, Sendable {
-    /// Send ``SegmentationCheck/runLength`` probes of one size at once, numbered from `first` on, in
-    /// one send that the kernel cuts (UDP_SEGMENT) or one by one, and report the peer's answers.
+    /// Send ``SegmentationCheck/runLength`` equal-size probes numbered from `first`, either as one
+    /// GSO batch (UDP_SEGMENT) or individually, and report the peer's acknowledgments.
     case probe(first: UInt32, isJoined: Bool)
-    /// ``SegmentationCheck/isUsable`` has the other value from now on.
+    /// ``SegmentationCheck/isUsable`` changed.
     case changed
 }
 
-/// Finds out whether datagrams that leave in one send and are cut by the kernel (UDP_SEGMENT) reach
-/// one peer as single ones do. Some kernels garble them on some network cards, which only the
-/// receiver can tell.
+/// Checks whether UDP GSO (UDP_SEGMENT) datagrams reach a peer as reliably as individual ones. Some
+/// kernels corrupt them on some NICs, which only the receiver can detect.
 ///
-///     rest -> bulk traffic -> rounds: as many probes in one send as one by one, in changing order
-///     rounds -> one more for what is believed than against it  -> rest for 10 minutes
-///            -> five more against what is believed than for it -> believe the opposite, rest
+///     idle   -> bulk traffic -> rounds: equal numbers of GSO and single probes, alternating order
+///     rounds -> the current setting leads by one round   -> idle for 10 minutes
+///            -> the current setting trails by five rounds -> flip the setting, idle
 ///
-/// Both kinds of a round meet the same queues at the same time, so loss that is the path's own hits
-/// both, and who comes last into a full queue alternates.
+/// Both kinds of probe pass through the same queues at the same time, so path loss affects both.
+/// Alternating the order cancels out tail drop.
 package struct SegmentationCheck: Sendable {
-    /// What TCP sends at once into a path that it does not know (RFC 6928): no path is overwhelmed.
+    /// TCP's initial window (RFC 6928), so that no path is overloaded.
     package static let runLength = 10
-    /// As many more lost of the joined ones are not chance, nor a queue that takes runs badly.
+    /// This many extra GSO losses cannot be explained by chance or by a queue that handles bursts
+    /// badly.
     static let margin = 4
-    /// A burst of loss may hit one kind only, and a few may do so one after another.
+    /// A loss burst may happen to hit just one kind of probe, even in several consecutive rounds.
     static let majority = 5
-    /// Rounds in which so little arrives that they say nothing end, too.
+    /// Ends the check if too few probes arrive for rounds to be conclusive.
     static let roundLimit = 12
-    /// An answer that takes longer counts as lost, for both kinds.
+    /// Probes that are not acknowledged within this time count as lost.
     static let roundTime = Duration.seconds(1)
-    /// What leaves together arrives together, but for reordering.
+    /// Probes sent together arrive together, apart from reordering.
     static let reorderingTime = Duration.milliseconds(200)
-    /// Kernels are updated, and virtual machines move to other ones.
+    /// Recheck periodically, because kernels are updated and virtual machines migrate.
     static let interval = Duration.seconds(600)
     static let undecidedInterval = Duration.seconds(60)
-    /// Apart from the numbers of a ``PathMTUSearch``, whose answers look the same.
+    /// Disjoint from the probe numbers of ``PathMTUSearch``, which uses the same acknowledgments.
     private static let numbers: UInt32 = 1 << 31
 
-    /// Whether datagrams to the peer may leave in one send.
+    /// Whether GSO can be used for the peer.
     package private(set) var isUsable = true
     private var round: Round?
     private var roundCount = 0
-    /// Rounds of this check against what is believed, less those for it.
+    /// Rounds that contradicted the current setting, minus those that confirmed it.
     private var doubts = 0
     private var restsUntil = BootInstant.zero
     private var nextNumber = numbers
 
     private struct Round: Sendable {
         var first: UInt32
-        /// A bit for each answer, the joined probes' first.
+        /// One bit per acknowledgment, GSO probes first.
         var answers: UInt32 = 0
         var until: BootInstant
 
@@ -59,7 +59,7 @@ package struct SegmentationCheck: Sendable {
 
     package init() {}
 
-    /// Packets for the peer leave in long runs; nothing is sent without that.
+    /// Reports bulk traffic to the peer. Probes are sent only in response to this call.
     package mutating func bulkSent(
         at now: BootInstant, into actions: inout [SegmentationAction]
     ) {
@@ -69,14 +69,14 @@ package struct SegmentationCheck: Sendable {
         beginRound(at: now, into: &actions)
     }
 
-    /// Packets take another path, or none: what is believed stays until the next bulk traffic, which
-    /// is checked at once.
+    /// Reports that the path changed or was lost. The setting is kept, and the next bulk traffic
+    /// triggers a check.
     package mutating func pathChanged() {
         round = nil
         restsUntil = .zero
     }
 
-    /// The peer has answered a probe. An answer to anything else changes nothing.
+    /// Handles a probe acknowledgment. Unknown probe numbers are ignored.
     package mutating func receive(
         answerTo number: UInt32, at now: BootInstant, into actions: inout [SegmentationAction]
     ) {
@@ -88,7 +88,7 @@ package struct SegmentationCheck: Sendable {
             round.until = min(round.until, now + SegmentationCheck.reorderingTime)
         }
         self.round = round
-        // Whatever else arrives changes nothing.
+        // Further acknowledgments cannot change the result.
         if round.joined > SegmentationCheck.runLength - SegmentationCheck.margin {
             endRound(round, at: now, into: &actions)
         }
@@ -113,12 +113,12 @@ package struct SegmentationCheck: Sendable {
         hash.mix(doubts)
     }
 
-    /// What one round says: whether joined datagrams arrive as single ones do; `nil` when too little
-    /// arrived to tell.
+    /// Returns whether GSO probes arrived as reliably as single ones in a round, or `nil` if too
+    /// few arrived to decide.
     ///
     /// - Parameters:
-    ///   - joined: Answers to probes of one send, of ``runLength``.
-    ///   - single: Answers to probes that were sent one by one, of as many.
+    ///   - joined: Acknowledged GSO probes, out of ``runLength``.
+    ///   - single: Acknowledged single probes, out of the same number.
     package static func judge(joined: Int, single: Int) -> Bool? {
         if single - joined >= margin { return false }
         return 2 * joined >= runLength ? true : nil

@@ -1,8 +1,8 @@
 import Cryptography
 import MeshBase
 
-/// Numbers of the WireGuard protocol: "WireGuard: Next Generation Kernel Network Tunnel"
-/// (Donenfeld), section 6.5 and section 5.4. Both ends must agree on them.
+/// WireGuard protocol constants, from "WireGuard: Next Generation Kernel Network Tunnel"
+/// (Donenfeld), sections 6.5 and 5.4. Both ends must agree on them.
 package enum WireGuardSpecification {
     package static let construction = "Noise_IKpsk2_25519_ChaChaPoly_BLAKE2s"
     package static let identifier = "WireGuard v1 zx2c4 Jason@zx2c4.com"
@@ -18,36 +18,37 @@ package enum WireGuardSpecification {
     package static let cookieRefreshTime = Duration.seconds(120)
 }
 
-/// Numbers that are ours (or common to implementations) and that a peer need not share.
+/// Implementation constants that peers need not agree on.
 package enum HandshakePolicy {
     /// Jitter on retransmission, so that two ends that began together do not stay in step.
     static let rekeyTimeoutJitter = Duration.zero...Duration.milliseconds(334)
 
-    /// From an initiation to the next over a way that was seen to work a moment ago, until
-    /// REKEY_TIMEOUT takes over: two more messages of 148 bytes for one tunnel, and responders take
-    /// one each 20 ms.
+    /// Fast retransmission intervals for a path that was just verified, used before REKEY_TIMEOUT
+    /// applies. They cost two extra 148-byte messages per tunnel, and responders accept one every
+    /// 20 ms.
     static let hurriedPauses: [Duration] = [.seconds(1), .seconds(2)]
 
-    /// Initiations of one peer closer together than this are refused, as in wireguard-go.
+    /// Initiations from one peer at shorter intervals are rejected, as in wireguard-go.
     static let minimumInitiationInterval = Duration.milliseconds(20)
 
-    /// From an initiation to the next when the peer turns out to be elsewhere: most answers come
-    /// sooner, and it exceeds ``minimumInitiationInterval`` by more than packets overtake.
+    /// The retransmission delay after the peer's endpoint changes. Most responses arrive sooner,
+    /// and it exceeds ``minimumInitiationInterval`` by more than the usual jitter.
     static let retryDelayAfterMove = Duration.milliseconds(100)
 
     /// AES-GCM counts blocks under one key towards its confidentiality bound: 2^28 packets of at
     /// most 94 blocks stay near 2^34.6, where the distinguishing advantage is below 2^-58.
     static let rekeyAfterMessagesAES: UInt64 = 1 << 28
 
-    /// How long a live tunnel may wait for a look at its session's counters: the packet threads
-    /// do not report each packet, so timers are judged by polling.
+    /// The polling interval for an active tunnel's session counters. Packet threads do not report
+    /// each packet, so timers rely on polling.
     static let pollInterval = Duration.seconds(1)
 
-    /// A reservation of this many seconds of stamps: one disk write serves many initiations.
+    /// Timestamps are reserved this many seconds ahead, so that one disk write covers many
+    /// initiations.
     static let timestampReservation: UInt64 = 60
 
-    /// Handshake messages with a valid mac1 within one second above which cookies are demanded.
-    /// At about 0.25 ms each this many are a quarter of one core.
+    /// The rate of handshake messages with a valid mac1 above which cookies are required. At about
+    /// 0.25 ms each, that is a quarter of one core.
     package static let handshakesPerSecondBeforeLoad = 1000
 
     /// Under load, each source address gets 20 handshakes a second, 5 at once (wireguard-go).
@@ -58,13 +59,13 @@ package enum HandshakePolicy {
     /// of 40 bytes stay under half a megabyte.
     static let maximumSources = 8192
 
-    /// Peers of one device: the mesh plans for a few thousand machines.
+    /// The limit on peers. A mesh is designed for a few thousand machines.
     package static let maximumPeers = 16_384
 }
 
 extension PacketSuite {
-    /// What a handshake for this suite agrees on first. Stock WireGuard has one suite and says
-    /// nothing of it; the other one is named, so that the two can never be confused.
+    /// The Noise parameters for this suite. Standard WireGuard's prologue names no suite. The AES
+    /// prologue does, so the two cannot be confused.
     var noiseParameters: NoiseParameters {
         switch self {
         case .chaCha20Poly1305: plainParameters

@@ -2,7 +2,8 @@ import MeshBase
 
 /// A TAI64N label: 64-bit TAI seconds and nanoseconds, twelve big-endian bytes on the wire.
 ///
-/// A responder accepts an initiation only with a stamp greater than all before from that peer.
+/// A responder accepts an initiation only if its timestamp is greater than all previous ones from
+/// that peer.
 package struct TAI64N: Hashable, Comparable, Sendable {
     package let seconds: UInt64
     package let nanoseconds: UInt32
@@ -13,8 +14,8 @@ package struct TAI64N: Hashable, Comparable, Sendable {
         self.nanoseconds = nanoseconds
     }
 
-    /// The stamp of a civil time. The low 24 bits of the nanoseconds are cleared, so that a stamp
-    /// does not tell an observer the exact time of the sender.
+    /// Converts a wall-clock time. The low 24 bits of the nanoseconds are cleared, so that the
+    /// timestamp does not reveal the sender's exact time.
     package init(_ wall: WallTime) {
         let base: UInt64 = 0x4000_0000_0000_000A
         seconds = base &+ UInt64(bitPattern: wall.seconds)
@@ -37,7 +38,7 @@ package struct TAI64N: Hashable, Comparable, Sendable {
         (lhs.seconds, lhs.nanoseconds) < (rhs.seconds, rhs.nanoseconds)
     }
 
-    /// The least whitened stamp above this one.
+    /// The next timestamp at the whitened granularity.
     var successor: TAI64N {
         let next = (nanoseconds & ~TAI64N.granularityMask) + TAI64N.granularityMask + 1
         if next < 1_000_000_000 { return TAI64N(seconds: seconds, nanoseconds: next) }
@@ -47,10 +48,11 @@ package struct TAI64N: Hashable, Comparable, Sendable {
     private static let granularityMask: UInt32 = 0x00FF_FFFF
 }
 
-/// Issues strictly increasing stamps, whatever the wall clock does, and reserves them ahead.
+/// Issues strictly increasing timestamps regardless of the wall clock, and reserves them in
+/// advance.
 ///
-/// The interpreter makes each reservation durable before it sends. After a restart every stamp is
-/// greater than the reservation, hence greater than all that were ever sent.
+/// The interpreter persists each reservation before it sends. After a restart, every timestamp is
+/// greater than the reservation, and so greater than any sent before.
 struct TimestampSource: Sendable {
     private var last: TAI64N?
     private(set) var reserved: TAI64N?
@@ -60,7 +62,8 @@ struct TimestampSource: Sendable {
         self.reserved = reserved
     }
 
-    /// The stamp for an initiation at `wall`, and the reservation to persist first, if any.
+    /// Returns the timestamp for an initiation at `wall`, and the reservation to persist first, if
+    /// any.
     mutating func next(at wall: WallTime) -> (stamp: TAI64N, reservation: TAI64N?) {
         var stamp = TAI64N(wall)
         if let last, stamp <= last { stamp = last.successor }

@@ -2,7 +2,7 @@ import Cryptography
 import MeshBase
 import Synchronization
 
-/// The part of a session that packets touch, at a fixed address.
+/// The per-packet state of a session, stored at a fixed address.
 @usableFromInline
 struct SessionState: ~Copyable {
     @usableFromInline let localIndex: UInt32
@@ -22,7 +22,7 @@ struct SessionState: ~Copyable {
     @usableFromInline let bytesReceived = Atomic<UInt64>(0)
     @usableFromInline let messagesReceived = Atomic<UInt64>(0)
 
-    /// Guards `window`. A spinning lock: it is held for one bitmap access.
+    /// A spinlock that guards `window`. It is held for one bitmap access.
     @usableFromInline let windowIsBusy = Atomic<Bool>(false)
     @usableFromInline var window = ReplayWindow()
 
@@ -54,9 +54,9 @@ struct SessionState: ~Copyable {
     }
 }
 
-/// A session as the packet loops see it: a pointer without a reference count.
+/// An unretained pointer to a session, for the packet loops.
 ///
-/// Valid while somebody keeps the ``TransportSession`` alive. Any thread may call anything here.
+/// It is valid while the ``TransportSession`` is alive. All methods are thread-safe.
 @frozen public struct SessionHandle: @unchecked Sendable {
     @usableFromInline let state: UnsafeMutablePointer<SessionState>
 
@@ -68,7 +68,7 @@ struct SessionState: ~Copyable {
     /// Header (16 bytes) and tag (16 bytes) of a transport datagram.
     @inlinable public static var overhead: Int { 32 }
 
-    /// What is in front of the encrypted packet.
+    /// The size of the header before the ciphertext.
     @inlinable public static var headerCount: Int { 16 }
 
     @inlinable public var localIndex: UInt32 { state.pointee.localIndex }
@@ -77,7 +77,8 @@ struct SessionState: ~Copyable {
     @inlinable @inline(__always)
     public func isUsable(at now: UInt64) -> Bool { now < state.pointee.expiresAt }
 
-    /// Takes `count` consecutive counters for this thread; `nil` when the session has run out.
+    /// Reserves `count` consecutive counters for this thread. Returns `nil` if the counters are
+    /// exhausted.
     @inlinable @inline(__always)
     public func reserve(_ count: UInt64) -> UInt64? {
         let first = state.pointee.nextCounter.wrappingAdd(count, ordering: .relaxed).oldValue
@@ -104,10 +105,10 @@ struct SessionState: ~Copyable {
         state.pointee.sendKey.seal(counter: counter, input, count: count, to: output + 16)
     }
 
-    /// Decrypts a datagram that ``isTransport(_:count:)`` accepted into `count - 32` bytes,
-    /// which may be where the ciphertext lies.
+    /// Decrypts a datagram that passed ``isTransport(_:count:)`` into `count - 32` bytes,
+    /// optionally in place.
     ///
-    /// Says nothing about repetition: ``accept(_:)`` does, and only then may the plaintext be used.
+    /// It does not check for replays. Use the plaintext only after ``accept(_:)`` succeeds.
     @inlinable @inline(__always)
     public func open(
         _ datagram: UnsafePointer<UInt8>, count: Int, to output: UnsafeMutablePointer<UInt8>
@@ -118,7 +119,8 @@ struct SessionState: ~Copyable {
             counter: counter, datagram + 16, count: count &- 16, to: output)
     }
 
-    /// Marks the counter of an authentic packet as seen; `false` if it was, or is too old.
+    /// Marks the counter of an authenticated packet as seen. Returns `false` if it is a replay or
+    /// too old.
     @inlinable @inline(__always)
     public func accept(_ counter: UInt64) -> Bool {
         while state.pointee.windowIsBusy.exchange(true, ordering: .acquiring) {}

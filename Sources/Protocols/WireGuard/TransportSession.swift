@@ -2,11 +2,11 @@ import Cryptography
 import MeshBase
 import Synchronization
 
-/// The packet keys of one completed handshake, and what has passed under them.
+/// The transport keys and traffic counters of one completed handshake.
 ///
 /// Control code and packet threads share it: the counter is atomic, and the replay window has a
-/// lock that is held for a few nanoseconds. Packet threads work through ``SessionHandle``, which
-/// touches no reference count.
+/// lock that is held for a few nanoseconds. Packet threads use ``SessionHandle``, which avoids
+/// reference counting.
 public final class TransportSession: @unchecked Sendable {
     package let localIndex: UInt32
     package let remoteIndex: UInt32
@@ -18,8 +18,8 @@ public final class TransportSession: @unchecked Sendable {
     private let state: UnsafeMutablePointer<SessionState>
 
     /// - Parameters:
-    ///   - localIndex: What the peer writes into its packets, to name this session here.
-    ///   - remoteIndex: What this side writes.
+    ///   - localIndex: The receiver index in packets from the peer.
+    ///   - remoteIndex: The receiver index in packets to the peer.
     package init(
         localIndex: UInt32, remoteIndex: UInt32, suite: PacketSuite, sendKey: SecretBytes,
         receiveKey: SecretBytes, isInitiator: Bool, createdAt: BootInstant
@@ -45,7 +45,7 @@ public final class TransportSession: @unchecked Sendable {
         state.deallocate()
     }
 
-    /// For a packet loop, whose table keeps this object alive.
+    /// A handle for the packet loop, whose table keeps this object alive.
     package var handle: SessionHandle { SessionHandle(state: state) }
 
     /// A whole transport datagram: header, `plaintext` padded to 16 bytes, tag.
@@ -78,9 +78,10 @@ public final class TransportSession: @unchecked Sendable {
         return datagram
     }
 
-    /// The padded plaintext of a transport datagram for this session, once.
+    /// Decrypts a transport datagram and returns the padded plaintext.
     ///
-    /// `nil`, and nothing changed, when it is malformed, forged, repeated or too late.
+    /// Returns `nil` without changing state if the datagram is malformed, forged, replayed or
+    /// expired.
     package func open(_ datagram: [UInt8], at now: BootInstant) -> [UInt8]? {
         let handle = self.handle
         let count = datagram.count
@@ -107,18 +108,18 @@ public final class TransportSession: @unchecked Sendable {
         return plaintext
     }
 
-    /// What has passed so far, on whatever thread.
+    /// The session's activity so far, across all threads.
     package var activity: SessionActivity { state.pointee.activity }
 }
 
-/// What has passed under one session; the input of the tunnel's timers.
+/// A session's traffic statistics, which drive the tunnel's timers.
 package struct SessionActivity: Hashable, Sendable {
     /// A keepalive counts as sent and received but not as data.
     package var lastDataSent: BootInstant?
     package var lastSent: BootInstant?
     package var lastDataReceived: BootInstant?
     package var lastReceived: BootInstant?
-    /// Counters used, so an upper bound of the packets that left.
+    /// The number of counters reserved, an upper bound on the packets sent.
     package var messagesSent: UInt64 = 0
     package var messagesReceived: UInt64 = 0
     /// Bytes of whole datagrams, without IP and UDP headers.
@@ -127,11 +128,11 @@ package struct SessionActivity: Hashable, Sendable {
 }
 
 extension PacketSuite {
-    /// Counters from here on are neither used nor accepted.
+    /// Counters at or above this limit are neither sent nor accepted.
     ///
     /// ChaCha20-Poly1305: REJECT_AFTER_MESSAGES ("WireGuard" section 6.1, 2^64 - 2^13 - 1).
-    /// AES-256-GCM: 2^32, sixteen times the count that asks for new keys; with 96 blocks a packet
-    /// a distinguisher's advantage stays below 2^-50.
+    /// AES-256-GCM: 2^32, sixteen times the rekey threshold. At 96 blocks per packet, a
+    /// distinguisher's advantage stays below 2^-50.
     var messageLimit: UInt64 {
         switch self {
         case .chaCha20Poly1305: UInt64.max - (1 << 13)

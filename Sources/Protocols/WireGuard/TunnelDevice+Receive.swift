@@ -2,15 +2,16 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-// A handshake message passes, in order of rising cost:
-//   1. type and length
-//   2. mac1: the sender knows our public key
-//   3. under load only: mac2 (the sender's address is proven), then the source's share
-//   4. one Diffie-Hellman: who it says it is; strangers end here, without an answer
-//   5. authentication and the replay check; after this line it is genuine and changes state
+// A handshake message is checked in order of increasing cost:
+//
+// 1. Type and length.
+// 2. mac1, which shows that the sender knows our public key.
+// 3. Under load only: mac2, which proves the source address, then the per-source rate limit.
+// 4. One Diffie-Hellman to get the claimed identity. Unknown peers are dropped silently.
+// 5. Authentication and the replay check. Only after this does the message change state.
 extension TunnelDevice {
-    /// One handshake datagram. A refused one changes nothing but the load meter and, with a
-    /// cookie sent, the cookie secret.
+    /// Handles a handshake datagram. A rejected one changes only the load meter and, if a cookie
+    /// reply is sent, the cookie secret.
     package mutating func receive(
         _ datagram: [UInt8], from source: SocketAddress, at now: Now,
         random: inout SeededGenerator, into actions: inout [TunnelAction]
@@ -142,7 +143,7 @@ extension TunnelDevice {
         actions.append(.useSession(key, established.session))
         for old in replaced { retire(old, of: &peer, into: &actions) }
         handshakeCompleted(&peer, at: now)
-        // The responder may not send before it has seen a packet of the new session.
+        // Confirm the session: the responder cannot send until it has received a packet on it.
         sendKeepalive(to: peer, at: now, into: &actions)
         store(peer, at: now)
         return nil
@@ -158,13 +159,13 @@ extension TunnelDevice {
         guard peer.cookies.accept(message, key: peer.authenticator.cookieKey, at: now.boot) else {
             return .notAuthentic
         }
-        // Not sent again at once: the retransmission timer does that, so that a cookie cannot be
-        // used to make a peer send more.
+        // Leave resending to the retransmission timer, so that cookie replies cannot be used to
+        // make a peer send more.
         store(peer)
         return nil
     }
 
-    /// Counts the message and, under load, demands a cookie and keeps each source to its share.
+    /// Counts the message and, under load, requires a cookie and applies the per-source rate limit.
     private mutating func refuseUnderLoad(
         _ datagram: [UInt8], sender: UInt32, from source: SocketAddress, at now: Now,
         random: inout SeededGenerator, into actions: inout [TunnelAction]

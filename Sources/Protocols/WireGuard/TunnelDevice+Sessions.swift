@@ -3,7 +3,7 @@ import MeshBase
 import NetAddress
 
 extension TunnelDevice {
-    /// A local index that names nothing else.
+    /// Allocates an unused local index.
     mutating func makeIndex(for peer: TunnelPeer, random: inout SeededGenerator) -> UInt32 {
         while true {
             let index = UInt32(truncatingIfNeeded: random.next())
@@ -29,7 +29,8 @@ extension TunnelDevice {
             rekeyAt: now.boot + WireGuardSpecification.rekeyAfterTime + jitter)
     }
 
-    /// Keeps a replaced session for packets still under way; the oldest leaves.
+    /// Keeps a replaced session for packets still in flight, and drops the oldest if there are too
+    /// many.
     mutating func retire(
         _ established: EstablishedSession, of peer: inout TunnelPeer,
         into actions: inout [TunnelAction]
@@ -54,7 +55,7 @@ extension TunnelDevice {
         peer.pending = nil
     }
 
-    /// Either side's handshake has succeeded: whatever attempt was under way is over.
+    /// Ends any running attempt after a handshake succeeds in either role.
     mutating func handshakeCompleted(_ peer: inout TunnelPeer, at now: Now) {
         forgetPending(&peer)
         peer.attempt = nil
@@ -63,7 +64,7 @@ extension TunnelDevice {
         peer.pollAt = peer.pollAt ?? now.boot.nextMultiple(of: HandshakePolicy.pollInterval)
     }
 
-    /// Sends a handshake message with its two authenticators.
+    /// Sends a handshake message with mac1 and mac2 appended.
     func send(
         _ body: [UInt8], to endpoint: SocketAddress, by peer: inout TunnelPeer, at now: Now,
         into actions: inout [TunnelAction]
@@ -83,7 +84,7 @@ extension TunnelDevice {
         actions.append(.send(datagram: datagram, to: endpoint))
     }
 
-    /// Writes a changed peer back and brings the device's deadline forward if needed.
+    /// Stores a modified peer and advances the deadline if needed.
     mutating func store(_ changed: TunnelPeer, at now: Now? = nil) {
         var peer = changed
         if let now, peer.pollAt == nil, !peer.sessions.isEmpty {

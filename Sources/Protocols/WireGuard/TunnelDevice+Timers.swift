@@ -3,7 +3,7 @@ import MeshBase
 import NetAddress
 
 extension TunnelDevice {
-    /// Runs what is due: expiry, keepalives, new handshakes and their retransmission.
+    /// Runs due timers: session expiry, keepalives, new handshakes and retransmissions.
     package mutating func timeout(
         at now: Now, random: inout SeededGenerator, into actions: inout [TunnelAction]
     ) {
@@ -45,8 +45,8 @@ extension TunnelDevice {
         continueAttempt(&peer, at: now, random: &random, into: &actions)
     }
 
-    /// Removes every session older than REJECT_AFTER_TIME. The last reference zeroes its keys, so
-    /// nothing is left for WireGuard's later zeroing at three times that age.
+    /// Removes sessions older than REJECT_AFTER_TIME. Releasing the last reference zeroes their
+    /// keys, so WireGuard's zeroing timer at three times that age is not needed.
     private mutating func expireSessions(
         of peer: inout TunnelPeer, at now: Now, into actions: inout [TunnelAction]
     ) {
@@ -60,8 +60,8 @@ extension TunnelDevice {
         peer.retired = peer.retired.filter(isLive)
     }
 
-    /// Persistent keepalive: a packet after each interval without any authenticated packet, and a
-    /// handshake where there is no session.
+    /// Persistent keepalive: sends a packet after each interval without authenticated traffic, and
+    /// starts a handshake if there is no session.
     private mutating func keepPersistently(
         _ peer: inout TunnelPeer, activity: PeerActivity, at now: Now,
         into actions: inout [TunnelAction]
@@ -69,7 +69,7 @@ extension TunnelDevice {
         guard let configured = peer.configuration.persistentKeepalive,
             let due = peer.timers.persistentDue, due <= now.boot, peer.endpoint != nil
         else { return }
-        // WireGuard's unit is the second; less would make a flood of a typing error.
+        // WireGuard's intervals are whole seconds. A minimum keeps a typo from causing a flood.
         let interval = max(configured, .seconds(1))
         guard peer.current != nil else {
             beginAttempt(&peer, at: now)
@@ -85,8 +85,8 @@ extension TunnelDevice {
         }
     }
 
-    /// Begins an attempt unless one is under way. Its first message keeps REKEY_TIMEOUT from the
-    /// last one of the attempt before.
+    /// Starts an attempt unless one is running. Its first initiation is sent at least REKEY_TIMEOUT
+    /// after the previous one.
     func beginAttempt(_ peer: inout TunnelPeer, at now: Now) {
         guard peer.attempt == nil else { return }
         let earliest = peer.lastInitiationSent.map { $0 + WireGuardSpecification.rekeyTimeout }
@@ -94,7 +94,7 @@ extension TunnelDevice {
             startedAt: now.boot, nextSend: max(earliest ?? .zero, now.boot))
     }
 
-    /// Gives up after REKEY_ATTEMPT_TIME, sends the (next) initiation when it is due.
+    /// Sends the next initiation when it is due, and gives up after REKEY_ATTEMPT_TIME.
     mutating func continueAttempt(
         _ peer: inout TunnelPeer, at now: Now, random: inout SeededGenerator,
         into actions: inout [TunnelAction]
@@ -143,7 +143,7 @@ extension TunnelPeer.Attempt {
 }
 
 extension TunnelPeer {
-    /// The earliest instant at which serving this peer can have an effect.
+    /// The earliest time at which one of this peer's timers can fire.
     var nextDue: BootInstant? {
         var due = pollAt
         if let attempt {

@@ -2,32 +2,32 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// The WireGuard protocol of one local static key with all its peers, without I/O.
+/// The WireGuard state machine for one local static key and all its peers, without I/O.
 ///
-/// Handshake datagrams, times and randomness come in; datagrams, sessions and reports go out as
-/// ``TunnelAction``s. Packets do not pass through here: packet threads use the
-/// ``TransportSession``s that this device hands out, and the device reads their activity.
+/// Its inputs are handshake datagrams, time and randomness, and its outputs are ``TunnelAction``s.
+/// Data packets bypass it: packet threads use the ``TransportSession``s that it creates, and it
+/// polls their activity.
 package struct TunnelDevice: Sendable {
     let privateKey: StaticPrivateKey
-    /// For messages whose receiver is this device.
+    /// Verifies the MACs of incoming messages.
     let authenticator: MessageAuthenticator
     var peers: [StaticPublicKey: TunnelPeer] = [:]
-    /// The keys of `peers`, ascending: dictionaries have no order that a replay could repeat.
+    /// The keys of `peers`, sorted for deterministic iteration.
     var order: [StaticPublicKey] = []
-    /// Whose handshake or session a local index names.
+    /// The peer that owns each local handshake or session index.
     var indices: [UInt32: StaticPublicKey] = [:]
     var timestamps: TimestampSource
     var cookieChecker = CookieChecker()
     var load: HandshakeLoad
 
-    /// When ``timeout(at:random:into:)`` wants to be called next. While any session lives this is
-    /// at most one second ahead of the last call.
+    /// When to call ``timeout(at:random:into:)`` next. While any session exists, this is at most
+    /// one second after the last call.
     package internal(set) var deadline: BootInstant?
 
     /// - Parameters:
-    ///   - lastTimestamp: the last reservation made durable for this key, `nil` for a new key.
-    ///   - handshakesPerSecondBeforeLoad: more than this many handshake messages a second, and
-    ///     senders must prove their address with a cookie.
+    ///   - lastTimestamp: The last persisted reservation for this key, or `nil` for a new key.
+    ///   - handshakesPerSecondBeforeLoad: The handshake message rate above which senders must prove
+    ///     their address with a cookie.
     package init(
         privateKey: StaticPrivateKey, lastTimestamp: TAI64N?,
         handshakesPerSecondBeforeLoad: Int = HandshakePolicy.handshakesPerSecondBeforeLoad
@@ -40,10 +40,10 @@ package struct TunnelDevice: Sendable {
 
     package var publicKey: StaticPublicKey { privateKey.publicKey }
 
-    /// Adds a peer or changes one; sessions of a changed peer live on.
+    /// Adds or updates a peer. An updated peer keeps its sessions.
     ///
-    /// - Returns: `false`, and nothing changed, for this device's own key, a low-order point, or
-    ///   a peer above ``HandshakePolicy/maximumPeers``.
+    /// - Returns: `false`, with nothing changed, if the key is the local key or a low-order point,
+    ///   or if ``HandshakePolicy/maximumPeers`` is reached.
     @discardableResult
     package mutating func setPeer(_ configuration: TunnelPeerConfiguration) -> Bool {
         let key = configuration.publicKey
@@ -70,7 +70,7 @@ package struct TunnelDevice: Sendable {
         return true
     }
 
-    /// Forgets a peer, its sessions and its handshakes.
+    /// Removes a peer with its sessions and handshakes.
     package mutating func removePeer(_ key: StaticPublicKey, into actions: inout [TunnelAction]) {
         guard var peer = peers[key] else { return }
         for established in peer.sessions {
@@ -86,11 +86,11 @@ package struct TunnelDevice: Sendable {
         peers[key] != nil
     }
 
-    /// Where to reach a peer from now on, learned by other means than its packets.
+    /// Sets a peer's endpoint from out-of-band information.
     package mutating func setEndpoint(_ key: StaticPublicKey, _ endpoint: SocketAddress) {
         guard var peer = peers[key] else { return }
-        // What was sent to another address need not be waited for as long; but a new initiation makes
-        // its answer void, and responders refuse one that comes at once.
+        // Retransmit to the new address early, but not immediately: a new initiation invalidates a
+        // response in flight, and responders reject back-to-back initiations.
         if peer.endpoint != endpoint, let attempt = peer.attempt {
             let earliest = peer.lastInitiationSent.map { $0 + HandshakePolicy.retryDelayAfterMove }
             peer.attempt?.nextSend = min(attempt.nextSend, earliest ?? .zero)
@@ -99,17 +99,17 @@ package struct TunnelDevice: Sendable {
         store(peer)
     }
 
-    /// An authenticated packet of the peer came from a new source.
+    /// Reports that an authenticated packet from the peer came from a new source.
     package mutating func endpointMoved(_ key: StaticPublicKey, to endpoint: SocketAddress) {
         setEndpoint(key, endpoint)
     }
 
-    /// Traffic waits for a session. Begins a handshake unless one is under way or a session is
-    /// ready; repeated calls neither send again nor prolong the attempt.
+    /// Starts a handshake for queued traffic, unless one is running or a session is ready. Repeated
+    /// calls do not resend or extend the attempt.
     ///
-    /// - Parameter isWayConfirmed: something else was answered over the endpoint a moment ago. An
-    ///   initiation is then repeated early (``HandshakePolicy/hurriedPauses``). Without it the timers
-    ///   are WireGuard's.
+    /// - Parameter isWayConfirmed: Whether other traffic just verified the path to the endpoint. If
+    ///   so, initiations are retransmitted early (``HandshakePolicy/hurriedPauses``). Otherwise the
+    ///   standard WireGuard timers apply.
     package mutating func connect(
         _ key: StaticPublicKey, isWayConfirmed: Bool = false, at now: Now,
         random: inout SeededGenerator, into actions: inout [TunnelAction]
@@ -126,7 +126,7 @@ package struct TunnelDevice: Sendable {
         store(peer)
     }
 
-    /// The way of an attempt under way turned out to work.
+    /// Switches a running attempt to fast retransmission, because its path was verified.
     private mutating func hurry(_ peer: inout TunnelPeer) {
         guard var attempt = peer.attempt, !attempt.isHurried else { return }
         attempt.isHurried = true
@@ -137,8 +137,8 @@ package struct TunnelDevice: Sendable {
         store(peer)
     }
 
-    /// The data plane opened the first packet of a session that was not yet sent with: the
-    /// responder now knows that the initiator has the keys.
+    /// Reports that the data plane decrypted the first packet of an unconfirmed session, which
+    /// proves to the responder that the initiator has the keys.
     package mutating func sessionConfirmed(
         localIndex: UInt32, at now: Now, random: inout SeededGenerator,
         into actions: inout [TunnelAction]
@@ -160,7 +160,7 @@ package struct TunnelDevice: Sendable {
         store(peer)
     }
 
-    /// Whose handshake or session this device calls `localIndex`.
+    /// Returns the peer that owns `localIndex`.
     package func peer(ofIndex localIndex: UInt32) -> StaticPublicKey? { indices[localIndex] }
 
     package func status(of key: StaticPublicKey) -> TunnelStatus? {
@@ -170,7 +170,7 @@ package struct TunnelDevice: Sendable {
             hasSession: peer.current != nil, isConnecting: peer.attempt != nil)
     }
 
-    /// Folds in everything but the load meter, which even refused input moves.
+    /// Hashes all state except the load meter, which rejected input also changes.
     package func fingerprint(into hash: inout Fingerprint) {
         hash.mix(publicKey.bytes.bytes)
         timestamps.fingerprint(into: &hash)

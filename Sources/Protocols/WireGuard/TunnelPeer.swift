@@ -2,19 +2,19 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// A session with what the device must remember about it.
+/// A session and its handshake metadata.
 struct EstablishedSession: Sendable {
     let session: TransportSession
     let localIndex: UInt32
     let createdAt: BootInstant
     let isInitiator: Bool
-    /// When its initiator replaces it if it is in use: REKEY_AFTER_TIME and a little jitter.
+    /// When the initiator rekeys the session if it is in use: REKEY_AFTER_TIME plus jitter.
     let rekeyAt: BootInstant
 
     var expiresAt: BootInstant { createdAt + WireGuardSpecification.rejectAfterTime }
 }
 
-/// Everything about one peer of a ``TunnelDevice``.
+/// The per-peer state of a ``TunnelDevice``.
 struct TunnelPeer: Sendable {
     var configuration: TunnelPeerConfiguration
     /// X25519 of both static keys, computed once: it saves each handshake one multiplication.
@@ -23,11 +23,11 @@ struct TunnelPeer: Sendable {
     var endpoint: SocketAddress?
     var cookies = CookieJar()
 
-    /// The greatest stamp accepted from the peer, and when.
+    /// The greatest timestamp accepted from the peer, and when it was received.
     var greatestTimestamp: TAI64N?
     var lastInitiationReceived: BootInstant?
 
-    /// Our initiation that waits for an answer.
+    /// Our initiation that awaits a response.
     var pending: PendingInitiation?
     var attempt: Attempt?
     var lastInitiationSent: BootInstant?
@@ -35,19 +35,21 @@ struct TunnelPeer: Sendable {
 
     /// The session that we send with.
     var current: EstablishedSession?
-    /// Made as responder; becomes current when the peer has used it.
+    /// A session created as responder. It becomes current once the peer uses it.
     var next: EstablishedSession?
-    /// Where the initiation of ``next`` came from; adopted together with it.
+    /// The source of the initiation for ``next``. It becomes the endpoint when that session is
+    /// confirmed.
     var nextEndpoint: SocketAddress?
-    /// Still received on, newest first. Two, not WireGuard's one: after simultaneous initiations
-    /// the ends send on different sessions, and each still needs the other's and the one before.
+    /// Previous sessions that can still receive, newest first. WireGuard keeps one. We keep two,
+    /// because after simultaneous initiations the ends send on different sessions, and each needs
+    /// both the peer's session and the previous one.
     var retired: [EstablishedSession] = []
     static let maximumRetired = 2
 
     var timers = PeerTimers()
-    /// When the counters of the sessions are looked at again; `nil` without sessions.
+    /// When to poll the session counters next. `nil` if there are no sessions.
     var pollAt: BootInstant?
-    /// When the device has to serve this peer.
+    /// When this peer's next timer is due.
     var dueAt: BootInstant?
 
     struct PendingInitiation: Sendable {
@@ -60,12 +62,12 @@ struct TunnelPeer: Sendable {
     struct Attempt: Sendable {
         let startedAt: BootInstant
         var nextSend: BootInstant
-        /// Initiations so far.
+        /// The number of initiations sent.
         var sent = 0
-        /// The way is known to carry datagrams, so a lost message is likelier than a dead peer.
+        /// The path is known to work, so a lost message is more likely than a dead peer.
         var isHurried = false
 
-        /// From the newest initiation to the next.
+        /// The delay from the latest initiation to the next.
         var pause: Duration {
             guard isHurried, (1...HandshakePolicy.hurriedPauses.count).contains(sent) else {
                 return WireGuardSpecification.rekeyTimeout

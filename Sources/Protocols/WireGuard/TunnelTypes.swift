@@ -2,16 +2,17 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// One peer of a tunnel device, as its owner wants it.
+/// The configuration of a WireGuard peer.
 package struct TunnelPeerConfiguration: Sendable {
     package var publicKey: StaticPublicKey
     /// Mixed into the handshake; both ends must hold the same, or both none.
     package var presharedKey: SecretBytes?
-    /// Where to reach the peer before it was heard; `nil` keeps what is known.
+    /// The peer's initial endpoint. `nil` keeps the current one.
     package var endpoint: SocketAddress?
-    /// A keepalive after this much silence, and a tunnel that is always kept up.
+    /// If set, the tunnel is always kept up, and a keepalive is sent after this much idle time.
     package var persistentKeepalive: Duration?
-    /// The packet suite of every session with this peer; handshakes of the other are refused.
+    /// The packet suite for all sessions with this peer. Handshakes for the other suite are
+    /// rejected.
     package var suite: PacketSuite
 
     package init(
@@ -27,49 +28,50 @@ package struct TunnelPeerConfiguration: Sendable {
     }
 }
 
-/// What a tunnel device wants done, in this order.
+/// An action requested by a ``TunnelDevice``, to be performed in order.
 package enum TunnelAction: Sendable {
-    /// Make this stamp durable before any later action of the list. After a restart it is the
-    /// `lastTimestamp` of the new device.
+    /// Persist this timestamp before performing any later action. Pass it as `lastTimestamp` after
+    /// a restart.
     case reserveTimestamp(TAI64N)
     case send(datagram: [UInt8], to: SocketAddress)
     /// Packets may arrive on this session from now on.
     case installSession(StaticPublicKey, TransportSession)
-    /// Send with this session from now on, beginning with what waits.
+    /// Send with this session from now on, starting with the queued packets.
     case useSession(StaticPublicKey, TransportSession)
     case removeSession(StaticPublicKey, localIndex: UInt32)
-    /// A handshake proved that the peer is reached here.
+    /// A handshake confirmed this endpoint for the peer.
     case endpointChanged(StaticPublicKey, SocketAddress)
-    /// No answer for REKEY_ATTEMPT_TIME; drop what waits. Later traffic may try again.
+    /// No response within REKEY_ATTEMPT_TIME. Drop the queued packets. Later traffic can start a
+    /// new attempt.
     case unreachable(StaticPublicKey)
     case dropped(HandshakeDropReason)
 }
 
-/// Why a datagram had no effect. Nothing is ever sent in return but a cookie.
+/// Why a handshake datagram was dropped. The only reply ever sent to one is a cookie reply.
 package enum HandshakeDropReason: Hashable, Sendable, CaseIterable {
-    /// Not the type, length or reserved bytes of a handshake message.
+    /// The type, length or reserved bytes are invalid.
     case malformed
-    /// The sender does not know this device's public key.
+    /// The sender does not know our public key.
     case wrongMAC1
     /// Under load and without a valid cookie; a cookie was sent.
     case cookieRequired
-    /// Under load and above this source's share.
+    /// Under load, and the source exceeded its rate limit.
     case rateLimited
-    /// Not for this device, or tampered with, or another preshared key.
+    /// Addressed to another key, tampered with, or made with a different preshared key.
     case notAuthentic
-    /// Well made, by a static key that is not a peer.
+    /// Well-formed, but the static key is not a configured peer.
     case unknownPeer
-    /// A stamp not greater than the greatest seen from this peer.
+    /// The timestamp is not newer than the last one accepted from this peer.
     case replayed
-    /// Sooner after the peer's last initiation than any implementation sends.
+    /// Too soon after the peer's previous initiation.
     case tooFrequent
-    /// The receiver index names no handshake of ours.
+    /// The receiver index matches no pending handshake.
     case unknownIndex
     /// The peer is configured for the other packet suite.
     case wrongSuite
 }
 
-/// What is known of one peer, for display and for path selection.
+/// A peer's tunnel status, for display and path selection.
 package struct TunnelStatus: Hashable, Sendable {
     /// When the latest handshake completed.
     package var lastHandshake: BootInstant?
@@ -77,6 +79,6 @@ package struct TunnelStatus: Hashable, Sendable {
     package var suite: PacketSuite
     /// Whether packets can be sent right now.
     package var hasSession: Bool
-    /// Whether a handshake of ours waits for an answer.
+    /// Whether a handshake attempt is in progress.
     package var isConnecting: Bool
 }
