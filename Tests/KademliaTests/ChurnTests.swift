@@ -5,10 +5,10 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Machines go without a word and others come, hour after hour. A longer run:
+/// Nodes leave without notice and new ones join, for hours. For a longer run:
 ///
 ///     CHURN_NODES=1000 CHURN_HOURS=24 swift test -c release --filter ChurnTests
-@Suite("Members come and go")
+@Suite("DHT churn")
 struct ChurnTests {
     private static func setting(_ name: String, _ usual: Int) -> Int {
         getenv(name).flatMap { Int(String(cString: $0)) } ?? usual
@@ -24,8 +24,9 @@ struct ChurnTests {
         return NodeID(Bytes32(writer.bytes) ?? .zero)
     }
 
-    /// In each minute one of a hundred machines goes, and a new one comes that knows one address.
-    @Test func oneInAHundredPerMinuteLeavesEverybodyFindable() throws {
+    /// Each minute, 1% of the nodes are replaced by new ones with a single bootstrap address.
+    @Test("The DHT stays connected and serves values at 1% churn per minute")
+    func oneInAHundredPerMinuteLeavesEverybodyFindable() throws {
         let count = ChurnTests.setting("CHURN_NODES", 100)
         let minutes = ChurnTests.setting("CHURN_HOURS", 1) * 60
         var dht = VirtualDHT(seed: 1)
@@ -63,8 +64,8 @@ struct ChurnTests {
                 let leaving = live.remove(at: Int(dht.random.next(upperBound: UInt64(live.count))))
                 dht.remove(leaving)
             }
-            // Only then, as who is told nothing but the address of one that leaves before it asked
-            // can meet nobody.
+            // Add after removing, or a new node's only bootstrap contact could leave before it is
+            // queried.
             for _ in 0..<share { add(&dht) }
         }
         dht.run(for: .seconds(60))
@@ -77,7 +78,7 @@ struct ChurnTests {
         #expect(connected(live, in: dht) == [count, count])
         #expect(live.allSatisfy { dht.found[$0]?.isEmpty == false }, "each found a member")
 
-        // What one writes another one reads, whoever they are.
+        // Any node can read what any other node writes.
         var lost = 0
         for number in 0..<50 {
             let pair = (0..<2).map { _ in live[Int(dht.random.next(upperBound: UInt64(count)))] }
@@ -95,7 +96,8 @@ struct ChurnTests {
         #expect(lost == 0)
     }
 
-    /// How many stand in tables through which one of them comes to them, and how many come to it.
+    /// Returns how many nodes the first one can reach through routing tables, and how many can
+    /// reach it.
     private func connected(_ live: [SocketAddress], in dht: VirtualDHT) -> [Int] {
         let present = Set(live)
         var known: [SocketAddress: [SocketAddress]] = [:]

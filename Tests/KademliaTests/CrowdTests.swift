@@ -4,11 +4,11 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite("Among strangers")
+@Suite("The public DHT with malicious and limited nodes")
 struct CrowdTests {
     private let signer = SigningKey(seed: SecretBytes(copying: [UInt8](repeating: 4, count: 32)))
 
-    /// Public machines in networks of their own; what the world's DHT looks like from inside.
+    /// Simulates the public DHT: nodes with public addresses in separate subnets.
     private func world(_ count: Int, seed: UInt64) -> VirtualDHT {
         var dht = VirtualDHT(seed: seed)
         for index in 0..<count {
@@ -22,8 +22,8 @@ struct CrowdTests {
         return dht
     }
 
-    /// Names next to `target` that addresses of the liars' own earned (BEP 42): whoever has many
-    /// networks has many names to choose from.
+    /// Returns Sybil IDs near `target` that are valid under BEP 42. An attacker with many subnets
+    /// has many IDs to choose from.
     private func crowd(_ count: Int, around target: KademliaID) -> [SocketAddress: KademliaID] {
         var random = SeededGenerator(seed: 1)
         var names: [(address: SocketAddress, id: KademliaID)] = []
@@ -42,7 +42,8 @@ struct CrowdTests {
         return result
     }
 
-    @Test func publicMachinesServeAndEarnTheirNames() {
+    @Test("Nodes with public addresses serve queries and adopt BEP 42 IDs")
+    func publicMachinesServeAndEarnTheirNames() {
         let dht = world(50, seed: 1)
         for (address, agent) in dht.agents {
             #expect(agent.node.status.isServing)
@@ -51,9 +52,11 @@ struct CrowdTests {
         }
     }
 
-    /// Whoever settles around a value's name, takes writes and gives nothing back, hides nothing:
-    /// the walk sees that the neighbourhood is too dense, and goes and writes farther.
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    /// The Sybil nodes accept writes and return nothing. The lookup detects their density and
+    /// widens its reads and writes.
+    @Test(
+        "A Sybil cluster around a target cannot hide its value",
+        arguments: 1...3 as ClosedRange<UInt64>)
     func aCrowdAroundATargetHidesNothing(_ seed: UInt64) throws {
         var dht = world(100, seed: seed)
         let target = MutableItem.target(key: signer.publicKey, salt: [])
@@ -80,8 +83,9 @@ struct CrowdTests {
         #expect(finders >= 19)
     }
 
-    /// A private address may bear any name.
-    @Test func inventedNodesPushNoHonestOneOutOfAWalk() throws {
+    /// Any ID is valid for a private address.
+    @Test("Fake contacts with private addresses do not displace honest nodes in a lookup")
+    func inventedNodesPushNoHonestOneOutOfAWalk() throws {
         var dht = world(50, seed: 2)
         let target = try #require(KademliaID([UInt8](repeating: 0x55, count: 20)))
         dht.liars = crowd(4, around: target)
@@ -100,7 +104,8 @@ struct CrowdTests {
         #expect(found.walk.storers >= 8)
     }
 
-    @Test func aWalkEndsAlthoughEachNodeNamesANearerOne() throws {
+    @Test("A lookup terminates even if every node returns a closer one")
+    func aWalkEndsAlthoughEachNodeNamesANearerOne() throws {
         var dht = VirtualDHT(seed: 5)
         let chain = try (UInt16(1)...2_000).map { port in
             var writer = ByteWriter()
@@ -124,8 +129,8 @@ struct CrowdTests {
         #expect(found != nil && farthest == 200, "\(farthest) were asked")
     }
 
-    /// Nodes that do not know `get` keep their places, and walks stop waiting for them.
-    @Test func whoDoesNotAnswerGetIsNotGone() throws {
+    @Test("Nodes that ignore get stay in the routing table, and lookups stop waiting for them")
+    func whoDoesNotAnswerGetIsNotGone() throws {
         var dht = VirtualDHT(seed: 3)
         for index in 0..<8 {
             dht.add(place(index), rules: .plain, bootstrap: index == 0 ? [] : [place(0)])
@@ -148,8 +153,9 @@ struct CrowdTests {
         #expect(known.count == 7)
     }
 
-    /// Announcing needs no storage of values, only what every node has.
-    @Test func membersMeetByAnnouncingWhereNobodyKeepsValues() {
+    /// Announcing needs only BEP 5.
+    @Test("Members find each other with announce_peer when no node supports BEP 44")
+    func membersMeetByAnnouncingWhereNobodyKeepsValues() {
         var dht = VirtualDHT(seed: 4)
         for index in 0..<20 {
             dht.add(place(index), rules: .plain, bootstrap: index == 0 ? [] : [place(0)])
@@ -158,7 +164,7 @@ struct CrowdTests {
         dht.run(for: .seconds(20))
         let secret = SecretBytes(copying: [UInt8](repeating: 8, count: 32))
         for index in 20..<23 {
-            // Without public addresses they serve nobody.
+            // Without public addresses, these nodes serve no queries.
             dht.add(
                 place(index), rules: .plain, bootstrap: [place(0)], secret: secret,
                 announces: index != 22)

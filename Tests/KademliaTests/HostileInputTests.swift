@@ -4,7 +4,7 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite("Strangers can say what they like")
+@Suite("DHT node with hostile input")
 struct HostileInputTests {
     private let start = BootInstant(nanoseconds: 1_000_000_000)
 
@@ -42,8 +42,9 @@ struct HostileInputTests {
         return answers(actions).first?.body
     }
 
-    /// What is refused leaves no trace, and no answer that a forged source could use.
-    @Test func rejectedInputChangesNothing() throws {
+    /// Rejected input must not trigger a response that a spoofed source could exploit, either.
+    @Test("Rejected input does not change the node's state")
+    func rejectedInputChangesNothing() throws {
         var random = SeededGenerator(seed: 1)
         var node = node(.plain, random: &random)
         let answer = KRPCMessage(
@@ -69,7 +70,7 @@ struct HostileInputTests {
             node.receive(input, from: place(3), at: start, random: &random, into: &actions)
             var after = Fingerprint()
             node.fingerprint(into: &after)
-            // What a change made into a good question of a serving node may be verified.
+            // A mutation may produce a valid query, which can trigger a verification ping.
             if case .dropped? = actions.first {
                 rejected += 1
                 #expect(after.value == before.value, "\(input.hex)")
@@ -79,7 +80,8 @@ struct HostileInputTests {
         #expect(rejected > 1_000)
     }
 
-    @Test func writesNeedTheTokenOfTheirAddress() throws {
+    @Test("A put requires the write token of its source address")
+    func writesNeedTheTokenOfTheirAddress() throws {
         var random = SeededGenerator(seed: 2)
         var node = node(.plain, random: &random)
         let value = StoredValue.immutable(Bencode.text("x").encoded)
@@ -100,8 +102,8 @@ struct HostileInputTests {
         #expect(node.status.storedItems == 1)
     }
 
-    /// The refusals of BEP 44, one after the other.
-    @Test func signedValuesAreRefusedByTheBook() throws {
+    @Test("Invalid mutable puts get the error codes of BEP 44")
+    func signedValuesAreRefusedByTheBook() throws {
         var random = SeededGenerator(seed: 3)
         var node = node(.plain, random: &random)
         let signer = SigningKey(seed: SecretBytes(copying: [UInt8](repeating: 3, count: 32)))
@@ -141,7 +143,7 @@ struct HostileInputTests {
         big.value = Bencode.bytes([UInt8](repeating: 1, count: 998)).encoded
         #expect(put(big) == .tooBig)
 
-        // Whoever has it already is told the number only.
+        // A client that has the current value gets only the sequence number.
         guard
             case .response(let known) = ask(
                 &node, .get(target: target, sequence: 6), from: place(1), random: &random)
@@ -152,11 +154,11 @@ struct HostileInputTests {
         #expect(known.sequence == 6 && known.value == nil && known.signature == nil)
     }
 
-    /// A flood from one network and from many: answers are few, tables stay small.
-    @Test func floodsAreBounded() {
+    @Test("A query flood is rate-limited and adds nothing to the routing table")
+    func floodsAreBounded() {
         var random = SeededGenerator(seed: 4)
         var node = node(.world, random: &random)
-        // In the open a node answers after its first quarter of an hour.
+        // On the public DHT, a node starts to serve after 15 minutes.
         var now = start + .seconds(16 * 60)
         var actions: [DHTAction] = []
         node.timeout(at: now, random: &random, into: &actions)
@@ -175,12 +177,13 @@ struct HostileInputTests {
                 random: &random, into: &actions)
             for case .send(let bytes, _, _) in actions { sent += bytes.count }
         }
-        // Ten seconds: the burst, then 8 kB/s, and two verifying pings a second.
+        // Over ten seconds: the burst, then 8 kB/s, plus two verification pings per second.
         #expect(sent < 24_000 + 10 * 8_000 + 30 * 100, "\(sent) bytes were answered")
         #expect(node.nodeCount == 0)
     }
 
-    @Test func storageIsBounded() throws {
+    @Test("Storage is limited to 500 items")
+    func storageIsBounded() throws {
         var random = SeededGenerator(seed: 5)
         var node = node(.members, random: &random)
         var now = start
@@ -205,8 +208,8 @@ struct HostileInputTests {
         #expect(node.status.storedItems == 500)
     }
 
-    /// BEP 43: who only asks is not entered, and answers nobody.
-    @Test func readOnlyNodesAreNotEntered() {
+    @Test("Read-only nodes stay out of routing tables and send no responses (BEP 43)")
+    func readOnlyNodesAreNotEntered() {
         var random = SeededGenerator(seed: 6)
         var node = node(.plain, random: &random)
         for isReadOnly in [true, false] {
@@ -214,7 +217,7 @@ struct HostileInputTests {
             node.receive(
                 query(.ping, id: KademliaID(random: &random), isReadOnly: isReadOnly),
                 from: place(1), at: start, random: &random, into: &actions)
-            // An answer, and for a serving node the ping that may enter it.
+            // One response, plus a verification ping unless the sender is read-only.
             #expect(answers(actions).count == (isReadOnly ? 1 : 2))
         }
         var quiet = self.node(.world, random: &random)
@@ -225,8 +228,8 @@ struct HostileInputTests {
         #expect(answers(actions).isEmpty)
     }
 
-    /// Inside the envelope an answer is never longer than what was sent.
-    @Test func membersAnswerWithNoMoreThanTheyGot() {
+    @Test("A response in the private DHT is never larger than its query")
+    func membersAnswerWithNoMoreThanTheyGot() {
         var random = SeededGenerator(seed: 7)
         var node = node(.members, random: &random)
         for room in stride(from: 60, through: 1_100, by: 20) {

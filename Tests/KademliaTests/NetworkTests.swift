@@ -4,14 +4,14 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Machine `index` of a network in which each has a /24 of its own.
+/// Returns the address of machine `index`. Each machine has its own /24.
 func place(_ index: Int) -> SocketAddress {
     SocketAddress(ip: .v4(0x2D00_0009 + UInt32(index) << 8), port: 6_881)
 }
 
-@Suite("Fifty nodes on one network")
+@Suite("A simulated DHT of up to 50 nodes")
 struct NetworkTests {
-    /// Everybody knows the first one only.
+    /// Creates a network in which all nodes bootstrap from the first.
     private func network(
         _ count: Int, rules: DHTRules = .plain, loss: Double, seed: UInt64
     ) -> VirtualDHT {
@@ -44,7 +44,9 @@ struct NetworkTests {
         SigningKey(seed: SecretBytes(copying: [UInt8](repeating: 9, count: 32)))
     }
 
-    @Test(arguments: [0, 0.2], [1, 2] as [UInt64])
+    @Test(
+        "Nodes converge and store values and peers, with and without packet loss",
+        arguments: [0, 0.2], [1, 2] as [UInt64])
     func theyConvergeAndKeepValues(_ loss: Double, _ seed: UInt64) throws {
         var dht = network(50, loss: loss, seed: seed)
         let hasConverged = dht.run(until: dht.now + .seconds(60)) { dht in
@@ -53,7 +55,7 @@ struct NetworkTests {
         let fewest = dht.agents.values.map(\.node.nodeCount).min() ?? 0
         #expect(hasConverged, "the least known node knows \(fewest) after a minute")
 
-        // A signed value written by one is found by all others.
+        // All nodes find a signed value that one node wrote.
         let first = try get(&dht, 7)
         #expect(first.walk.item == nil)
         let item = MutableItem(signing: .text("one"), with: signer, salt: [], sequence: 1)
@@ -87,7 +89,8 @@ struct NetworkTests {
         #expect(after?.walk.value == value.value)
     }
 
-    @Test func whoComparesNeverOverwritesUnseen() throws {
+    @Test("Compare-and-swap rejects a write that is based on a stale read")
+    func whoComparesNeverOverwritesUnseen() throws {
         var dht = network(20, loss: 0, seed: 5)
         dht.run(for: .seconds(20))
         // Both read before either writes.
@@ -103,7 +106,8 @@ struct NetworkTests {
         #expect(read.walk.item == first)
     }
 
-    @Test func aNodeFindsTheOthersAgainAfterARestart() throws {
+    @Test("A restarted node rejoins the DHT from its snapshot")
+    func aNodeFindsTheOthersAgainAfterARestart() throws {
         var dht = network(20, loss: 0, seed: 6)
         dht.run(for: .seconds(30))
         let snapshot = try #require(dht.agents[place(5)]?.node.snapshot)
@@ -115,7 +119,8 @@ struct NetworkTests {
         #expect(isBack)
     }
 
-    @Test func aNodeIsForgottenWhenItIsGone() {
+    @Test("A departed node is removed from all routing tables within an hour")
+    func aNodeIsForgottenWhenItIsGone() {
         var dht = network(10, loss: 0, seed: 7)
         dht.run(for: .seconds(30))
         dht.remove(place(4))
@@ -127,13 +132,14 @@ struct NetworkTests {
         #expect(isForgotten)
     }
 
-    /// Idle cost: what 50 nodes send in an hour, beyond their first minutes.
-    @Test func idleNodesAreQuiet() {
+    /// Measures 50 nodes for 30 minutes, after they have settled.
+    @Test("An idle node sends less than 100 bytes per second")
+    func idleNodesAreQuiet() {
         var dht = network(50, rules: .members, loss: 0, seed: 8)
         dht.run(for: .seconds(300))
         let before = dht.sentBytes
         dht.run(for: .seconds(1_800))
-        // 28 bytes of IP and UDP each are not counted here; padding of questions is.
+        // Counts only KRPC bytes, without the 28 bytes of IP and UDP headers.
         let rate = Double(dht.sentBytes - before) / 1_800 / 50
         print("measured: an idle DHT node among 50 sends \(rate) bytes of KRPC per second")
         #expect(rate < 100)

@@ -4,7 +4,7 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite("Members that share only the token meet on a DHT of strangers")
+@Suite("Rendezvous of members that share only the token")
 struct RendezvousTests {
     private let secret = SecretBytes(copying: [UInt8](repeating: 1, count: 32))
     private let otherSecret = SecretBytes(copying: [UInt8](repeating: 2, count: 32))
@@ -13,7 +13,7 @@ struct RendezvousTests {
         SigningKey(seed: SecretBytes(copying: [UInt8](repeating: number, count: 32))).publicKey
     }
 
-    /// `count` strangers that serve.
+    /// Creates a DHT of `count` serving nodes that are not members.
     private func strangers(_ count: Int, loss: Double = 0, seed: UInt64) -> VirtualDHT {
         var dht = VirtualDHT(seed: seed)
         dht.loss = loss
@@ -28,7 +28,9 @@ struct RendezvousTests {
         dht.found[place(finder)]?.contains(member(number).bytes.prefix64) ?? false
     }
 
-    @Test(arguments: [(1, 0), (20, 0), (20, 0.2)], [1, 2, 3] as [UInt64])
+    @Test(
+        "Two members find each other within two minutes", arguments: [(1, 0), (20, 0), (20, 0.2)],
+        [1, 2, 3] as [UInt64])
     func twoMeet(_ world: (count: Int, loss: Double), _ seed: UInt64) {
         var dht = strangers(world.count, loss: world.loss, seed: seed)
         for number in [101, 102] {
@@ -44,10 +46,12 @@ struct RendezvousTests {
         #expect(haveMet)
     }
 
-    @Test(arguments: [-3_000, 3_000, 540, -540] as [Int64])
+    @Test(
+        "Members find each other despite up to 50 minutes of clock skew",
+        arguments: [-3_000, 3_000, 540, -540] as [Int64])
     func clocksMayDisagree(_ error: Int64) {
         var dht = strangers(10, seed: 4)
-        // A member whose clock is wrong is alone; the others know each other.
+        // One member has a wrong clock.
         dht.clockError[place(101)] = error
         dht.add(
             place(101), rules: .plain, bootstrap: [place(0)], member: member(101), secret: secret)
@@ -59,7 +63,8 @@ struct RendezvousTests {
         #expect(haveMet)
     }
 
-    @Test func twentyThatComeAtOnceAllGetKnown() {
+    @Test("Twenty members that start together each find another member")
+    func twentyThatComeAtOnceAllGetKnown() {
         var dht = strangers(10, seed: 5)
         for number in 101..<121 {
             dht.add(
@@ -72,8 +77,9 @@ struct RendezvousTests {
         #expect(haveMet, "everybody found somebody")
     }
 
-    /// Two halves that each work stay apart for ever if nobody looks any more.
-    @Test func halvesOfAMeshMeetAfterAPartition() {
+    /// Connected members must keep reading, or two working halves would never merge.
+    @Test("The halves of a partitioned mesh find each other after the partition heals")
+    func halvesOfAMeshMeetAfterAPartition() {
         var dht = strangers(10, seed: 6)
         let far = Set([105, 106].map(place) + [place(0), place(2), place(4)])
         dht.farSide = far
@@ -99,8 +105,8 @@ struct RendezvousTests {
         #expect(haveMet)
     }
 
-    /// Hours pass, slots change, and a newcomer is still welcome.
-    @Test func aNewcomerMeetsAMeshThatRunsForHours() {
+    @Test("A new member finds a mesh after hours of slot rotation")
+    func aNewcomerMeetsAMeshThatRunsForHours() {
         var dht = strangers(10, seed: 7)
         for number in [101, 102] {
             dht.add(
@@ -125,8 +131,8 @@ struct RendezvousTests {
         }
     }
 
-    /// Whoever is alone asks often at first and ever more rarely; losing company begins anew.
-    @Test func whoStaysAloneAsksEverMoreRarely() {
+    @Test("An isolated member backs off its reads, and restarts when it is isolated again")
+    func whoStaysAloneAsksEverMoreRarely() {
         var random = SeededGenerator(seed: 11)
         var meeting = Rendezvous(node: member(1), secret: secret, at: .zero)
         var passed = Duration.zero
@@ -135,7 +141,7 @@ struct RendezvousTests {
             var count = 0
             while let due = meeting.deadline, due < .zero + end {
                 passed = max(passed, due - .zero)
-                // Far from the edges of an hour, where two hours count.
+                // Avoid the hour boundaries, where two epochs are active.
                 let wall = WallTime(
                     seconds: 472_222 * 3_600 + 620 + Int64(passed.inSeconds), nanoseconds: 0)
                 let now = Now(boot: .zero + passed, wall: wall)
@@ -162,7 +168,8 @@ struct RendezvousTests {
         #expect(again >= 40, "\(again)")
     }
 
-    @Test func anotherTokenMeetsNobody() {
+    @Test("Members with different tokens do not find each other")
+    func anotherTokenMeetsNobody() {
         var dht = strangers(10, seed: 8)
         dht.add(
             place(101), rules: .plain, bootstrap: [place(0)], member: member(101), secret: secret)
@@ -173,9 +180,9 @@ struct RendezvousTests {
         #expect(dht.found.isEmpty)
     }
 
-    /// Whoever stores a slot sees its name, its key and its bytes, and can neither read it nor
-    /// write what members take.
-    @Test func outsidersNeitherListNorInsert() throws {
+    /// A storing node sees a slot's target, public key and ciphertext.
+    @Test("A node without the token can neither read nor forge a slot")
+    func outsidersNeitherListNorInsert() throws {
         var random = SeededGenerator(seed: 9)
         let slot = RendezvousSlot(epoch: 472_222, index: 3)
         let now = Now(boot: .zero, wall: WallTime(seconds: 472_222 * 3_600 + 1_800))
@@ -187,11 +194,11 @@ struct RendezvousTests {
         inside.setEndpoints([place(1)], at: .zero)
         let made = written(by: &inside, slot, at: now, random: &random)
         let item = try #require(made)
-        // No address and no node id stands in it.
+        // The value contains no address or node ID in the clear.
         #expect(!item.value.contains(place(1).compact))
         #expect(!item.value.contains(Array(node.bytes.bytes.prefix(8))))
 
-        // With the key that everybody sees, but not the content's key, nothing can be made.
+        // The public key alone is not enough to forge a value.
         var reader = Rendezvous(node: member(200), secret: secret, at: .zero)
         var actions: [RendezvousAction] = []
         reader.timeout(at: now, random: &random, into: &actions)
@@ -202,7 +209,7 @@ struct RendezvousTests {
         reader.read(
             slot, item: forged, storers: 0, at: now, random: &random, into: &actions)
         #expect(actions.count == 1 && actions[0].isDropped)
-        // Another hour's content does not pass for this hour's.
+        // A value from another epoch is rejected.
         var later = Rendezvous(node: member(200), secret: secret, at: .zero)
         let nextHour = Now(boot: .zero, wall: WallTime(seconds: now.wall.seconds + 3_600))
         actions = []
@@ -214,8 +221,8 @@ struct RendezvousTests {
         #expect(!actions.contains { !$0.isDropped })
     }
 
-    /// The size tells nothing: it is the same for one record and for six.
-    @Test func everySlotHasTheSameSize() throws {
+    @Test("A slot has the same size regardless of its number of records")
+    func everySlotHasTheSameSize() throws {
         var random = SeededGenerator(seed: 10)
         let now = Now(boot: .zero, wall: WallTime(seconds: 472_222 * 3_600 + 1_800))
         var stored: MutableItem?

@@ -5,11 +5,11 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Our own nodes alone are the DHT, all have just started, and each of them looks for a mesh of its
-/// own. In that storm two members behind routers must meet. More worlds:
+/// The DHT consists only of edgevpn-swift nodes that have just started, each searching for a
+/// different mesh. Two members behind NATs must find each other under this load. For more seeds:
 ///
 ///     STORM_SEEDS=1000 swift test -c release --filter StormTests
-@Suite("In the storm of the first searches")
+@Suite("Rendezvous during a startup storm")
 struct StormTests {
     private func secret(_ number: Int) -> SecretBytes {
         SecretBytes(copying: [UInt8](repeating: UInt8(number), count: 32))
@@ -19,7 +19,8 @@ struct StormTests {
         SigningKey(seed: secret(number)).publicKey
     }
 
-    /// How long two members need that start `pause` after the others.
+    /// Returns the time until two members find each other if they start `pause` after the other
+    /// nodes.
     private func meeting(
         _ count: Int, loss: Double, pause: Duration, second: Int64, seed: UInt64
     ) -> (Duration?, VirtualDHT) {
@@ -49,8 +50,10 @@ struct StormTests {
         return (haveMet ? dht.now - start : nil, dht)
     }
 
-    /// Two of three hours begin or end while they meet: then all look into twice as many slots.
-    @Test(arguments: [12, 50], [0, 0.2])
+    /// Some seeds run near an hour boundary, where every node reads twice as many slots.
+    @Test(
+        "Two members find each other within a minute while all nodes are searching",
+        arguments: [12, 50], [0, 0.2])
     func twoMeet(_ count: Int, _ loss: Double) {
         let seeds = getenv("STORM_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 4
         var times: [Double] = []

@@ -3,15 +3,15 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// Machine `index` of an IPv6 network in which each has a /64 of its own.
+/// Returns the IPv6 address of machine `index`. Each machine has its own /64.
 private func place6(_ index: Int) -> SocketAddress {
     SocketAddress(ip: .v6(0x2001_0DB8_0000_0000 + UInt64(index), 1), port: 6_881)
 }
 
-@Suite("Two families, two networks (BEP 32)")
+@Suite("IPv4 and IPv6 (BEP 32)")
 struct TwoFamiliesTests {
-    /// A find_node answer with both lists, and values of both sizes, byte by byte.
-    @Test func bothCompactFormsAreRead() throws {
+    @Test("A response with IPv4 and IPv6 nodes and peers survives a round trip")
+    func bothCompactFormsAreRead() throws {
         let id = [UInt8](repeating: 0x61, count: 20)
         let name = [UInt8](repeating: 0x62, count: 20)
         let four: [UInt8] = [45, 18, 1, 2, 0x1A, 0xE1]
@@ -32,13 +32,13 @@ struct TwoFamiliesTests {
         #expect(message.encoded == bytes)
     }
 
-    /// Each list is told in the family that the question came by, unless it wants others.
-    @Test func questionsSayWhichNodesTheyWant() throws {
+    @Test("A response lists the families in want, or else the family of the query")
+    func questionsSayWhichNodesTheyWant() throws {
         var random = SeededGenerator(seed: 1)
         let start = BootInstant(nanoseconds: 1_000_000_000)
         var node = DHTNode(
             configuration: DHTConfiguration(rules: .plain), at: start, random: &random)
-        // One of each family answers a ping, and so gets into its table.
+        // One node of each family responds to a ping and enters the routing table.
         for known in [place(1), place6(1)] {
             var actions: [DHTAction] = []
             let query = KRPCMessage(
@@ -75,8 +75,8 @@ struct TwoFamiliesTests {
         #expect(try nodes(from: place6(9), want: [.v4, .v6]) == [place(1), place6(1)])
     }
 
-    /// The whole of it by IPv6 alone: names that /64s earned, peers of 18 bytes.
-    @Test func aNetworkOfIPv6Alone() throws {
+    @Test("An IPv6-only DHT converges, uses BEP 42 IDs and stores peers")
+    func aNetworkOfIPv6Alone() throws {
         var dht = VirtualDHT(seed: 2)
         for index in 0..<20 {
             dht.add(

@@ -3,15 +3,15 @@ import Kademlia
 import MeshBase
 import NetAddress
 
-/// Nodes on a virtual network with delay and loss; the same seed gives the same run.
+/// DHT nodes on a simulated network with delay and loss. Runs are deterministic for a seed.
 struct VirtualDHT {
     var agents: [SocketAddress: DHTAgent] = [:]
     var random: SeededGenerator
     var now = BootInstant(nanoseconds: 1_000_000_000)
-    /// What each machine's clock says beyond the truth, in seconds.
+    /// Each machine's clock offset in seconds.
     var clockError: [SocketAddress: Int64] = [:]
     var loss = 0.0
-    /// Machines on the far side of a cut through the network.
+    /// The machines on the far side of a network partition.
     var farSide: Set<SocketAddress> = []
     var walks: [SocketAddress: [DHTOperation: DHTWalk]] = [:]
     var writes: [SocketAddress: [DHTOperation: DHTStoring]] = [:]
@@ -19,16 +19,16 @@ struct VirtualDHT {
     var peers: [SocketAddress: Set<SocketAddress>] = [:]
     var drops: [DHTDropReason: Int] = [:]
     var sentBytes = 0
-    /// Who finds a member stays connected to it.
+    /// Whether a member that finds another one counts as connected from then on.
     var isSociable = false
-    /// Nodes that are silent when asked to `get`, as those that know BEP 5 only.
+    /// Nodes that ignore `get`, like clients that support only BEP 5.
     var withoutGet: Set<SocketAddress> = []
-    /// Nodes that point to each other, claim to store everything, and know nothing.
+    /// Sybil nodes, which refer to each other and accept writes but return no values.
     var liars: [SocketAddress: KademliaID] = [:]
-    /// Whom a liar names instead of the other liars.
+    /// The contacts that a Sybil node returns instead of the other Sybil nodes.
     var invention: ((_ liar: SocketAddress) -> [NodeContact])?
     private var deadlines: [SocketAddress: BootInstant] = [:]
-    /// Moments at which somebody may be due, the earliest at the root; some are stale.
+    /// A min-heap of timers, some of which are stale.
     private var alarms: [Alarm] = []
     private var flying: [Datagram] = []
     private var order = 0
@@ -70,8 +70,8 @@ struct VirtualDHT {
                 seconds: seconds + (clockError[address] ?? 0), nanoseconds: nanoseconds))
     }
 
-    /// Adds a node; with `member` and `secret` it looks for its mesh, and with `announces` also as
-    /// BitTorrent's peers do. `isPublic`: an interface has its address.
+    /// Adds a node. With `member` and `secret` it runs a rendezvous, and with `announces` also a
+    /// peer announcer. With `isPublic`, its address is on a local interface.
     mutating func add(
         _ address: SocketAddress, rules: DHTRules, bootstrap: [SocketAddress],
         member: NodeID? = nil, secret: SecretBytes? = nil, announces: Bool = false,
@@ -94,13 +94,13 @@ struct VirtualDHT {
         setAlarm(address, agent.deadline)
     }
 
-    /// Switches a machine off.
+    /// Powers off a machine.
     mutating func remove(_ address: SocketAddress) {
         agents[address] = nil
         deadlines[address] = nil
     }
 
-    /// Lets a machine do something now.
+    /// Runs `body` on a machine and performs the resulting actions.
     @discardableResult
     mutating func with<Result>(
         _ address: SocketAddress,
@@ -115,7 +115,7 @@ struct VirtualDHT {
         return result
     }
 
-    /// Walks, and waits for the end; `nil` when there was none within a minute.
+    /// Runs a lookup to completion. Returns `nil` if it takes more than a minute.
     mutating func walk(
         _ address: SocketAddress,
         _ begin: (inout DHTNode, BootInstant, inout SeededGenerator, inout [DHTAction])
@@ -131,7 +131,7 @@ struct VirtualDHT {
         return walks[address]?[operation].map { (operation, $0) }
     }
 
-    /// Writes after a walk, and waits for the end.
+    /// Runs a write after a lookup to completion.
     mutating func put(
         _ value: StoredValue, after operation: DHTOperation, from address: SocketAddress
     ) -> DHTStoring? {
@@ -151,7 +151,7 @@ struct VirtualDHT {
         run(until: now + duration) { _ in false }
     }
 
-    /// Runs until `isDone` or `end`; whether it was done.
+    /// Runs until `isDone` or `end`, and returns the final value of `isDone`.
     @discardableResult
     mutating func run(until end: BootInstant, _ isDone: (VirtualDHT) -> Bool) -> Bool {
         while !isDone(self) {
@@ -182,7 +182,7 @@ struct VirtualDHT {
         }
     }
 
-    /// The earliest alarm that still holds.
+    /// The earliest timer that is not stale.
     private var nextAlarm: Alarm? {
         mutating get {
             while let first = alarms.first, deadlines[first.address] != first.time { popAlarm() }
@@ -240,8 +240,8 @@ struct VirtualDHT {
         }
     }
 
-    /// Every liar asks each `step`-th honest node something, and so gets into its table. In a large
-    /// DHT most tables have no room for them.
+    /// Has each Sybil node ping every `step`-th honest node to enter its routing table. In a large
+    /// DHT, most tables would have no room for them.
     mutating func letLiarsIntroduceThemselves(toEach step: Int) {
         for (liar, id) in liars.sorted(by: { $0.value < $1.value }) {
             let honest = agents.keys.sorted { $0.description < $1.description }

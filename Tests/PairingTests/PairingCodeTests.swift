@@ -3,7 +3,8 @@ import MeshBase
 import Pairing
 import Testing
 
-@Suite struct PairingCodeTests {
+@Suite("Pairing codes")
+struct PairingCodeTests {
     private let key = NodeID(Bytes32(word0: 1 << 63, word1: 2, word2: 3, word3: 0xFF))
 
     private func code(_ seed: UInt64) -> PairingCode {
@@ -11,7 +12,8 @@ import Testing
         return PairingCode(key: key, random: &random)
     }
 
-    @Test func bothFormsAreReadAsTheyAreTyped() throws {
+    @Test("Both code forms parse regardless of case, whitespace and look-alike letters")
+    func bothFormsAreReadAsTheyAreTyped() throws {
         for seed in 0..<200 as Range<UInt64> {
             let code = code(seed)
             #expect(code.short.utf8.count == 9 && code.long.utf8.count == 60)
@@ -25,7 +27,8 @@ import Testing
         }
     }
 
-    @Test func everySingleWrongCharacterIsNoticed() throws {
+    @Test("The check digit detects every single wrong character")
+    func everySingleWrongCharacterIsNoticed() throws {
         let right = Array(code(5).digits)
         for place in right.indices {
             for other in "0123456789ABCDEFGHJKMNPQRSTVWXYZ" where other != right[place] {
@@ -38,12 +41,15 @@ import Testing
         }
     }
 
-    @Test(arguments: ["", "K7QM", "K7QM-3F9X-1", "K7QM3F9Xü", "K7QM_3F9", "UUUU-UUUU"])
+    @Test(
+        "A string with an invalid length or character is rejected",
+        arguments: ["", "K7QM", "K7QM-3F9X-1", "K7QM3F9Xü", "K7QM_3F9", "UUUU-UUUU"])
     func whatIsNoCodeIsRefused(_ text: String) {
         #expect(throws: PairingCodeProblem.self) { try PairingCode(parsing: text) }
     }
 
-    @Test func noTwoWordsBeginAlike() {
+    @Test("The 256 pairing words have distinct three-letter prefixes")
+    func noTwoWordsBeginAlike() {
         #expect(PairingWords.list.count == 256)
         #expect(Set(PairingWords.list.map { $0.prefix(3) }).count == 256)
     }

@@ -4,12 +4,12 @@ import NetAddress
 import Pairing
 import Testing
 
-/// A local network with new machines and members on it, whose wire does what a test says.
+/// A simulated LAN with new machines and members. Tests control packet delivery.
 struct PairingLink {
     struct Parcel: Equatable {
         var bytes: [UInt8]
         var from: SocketAddress
-        /// `nil` for everybody.
+        /// `nil` for a broadcast.
         var to: SocketAddress?
     }
 
@@ -17,11 +17,11 @@ struct PairingLink {
     var random = SeededGenerator(seed: 7)
     var machines: [SocketAddress: Enrollee] = [:]
     var members: [SocketAddress: Configurator] = [:]
-    /// What becomes of each parcel, by its number.
+    /// Maps each packet and its sequence number to the packets that are delivered.
     var wire: (Int, Parcel) -> [Parcel] = { [$1] }
-    /// The answer of the person at a member, who sees both screens; `nil` for none so far.
+    /// The decision of the user, who sees both screens; `nil` for none yet.
     var person: (_ member: String, _ machine: String?) -> Bool? = { $0 == $1 }
-    /// Why the machines cannot store anything.
+    /// If set, storing the package fails with this error.
     var storingProblem: String?
 
     private(set) var stored: [SocketAddress: [PairingPackage]] = [:]
@@ -44,7 +44,7 @@ struct PairingLink {
             .init(name: "cluster", values: ["k3s"]), .init(name: "peer", values: ["a:1", "b:2"]),
         ])
 
-    /// Puts a new machine on the network; what it shows.
+    /// Adds a new machine and returns its code.
     mutating func addMachine(_ last: UInt32, digits: PairingCode? = nil) -> PairingCode {
         let key = SigningKey(seed: SecretBytes(random.bytes32()))
         var code = PairingCode(key: key.publicKey, random: &random)
@@ -69,7 +69,7 @@ struct PairingLink {
         perform(actions, of: address)
     }
 
-    /// Lets everything happen that happens by itself within `limit`.
+    /// Delivers packets and runs timers for `limit`.
     mutating func run(_ limit: Duration = .seconds(60)) {
         let end = now + limit
         while true {

@@ -4,12 +4,13 @@ import NetAddress
 import Pairing
 import Testing
 
-@Suite struct PairingTests {
+@Suite("Pairing protocol")
+struct PairingTests {
     private static let machine = PairingLink.address(1)
     private static let member = PairingLink.address(2)
     private static let other = PairingLink.address(3)
 
-    /// The code as somebody types it: without the key.
+    /// Returns the short form of the code, without the key.
     private static func typed(_ code: PairingCode) throws -> PairingCode {
         try PairingCode(parsing: code.short)
     }
@@ -20,7 +21,7 @@ import Testing
         #expect(link.memberEnds[Self.member] == .delivered(host: "machine1"))
     }
 
-    @Test("After a typed code both sides show the same words, and a yes brings everything")
+    @Test("A typed code pairs only after the user confirms the words")
     func typedCode() throws {
         var link = PairingLink()
         let code = link.addMachine(1)
@@ -38,7 +39,7 @@ import Testing
         expectPaired(link)
     }
 
-    @Test("After a scanned code nobody is asked")
+    @Test("A scanned code pairs without a prompt")
     func scannedCode() throws {
         var link = PairingLink()
         try link.accept(link.addMachine(1), at: 2)
@@ -47,7 +48,7 @@ import Testing
         expectPaired(link)
     }
 
-    @Test("Whichever message is lost, both sides get there")
+    @Test("Pairing succeeds when any single message is lost")
     func eachLossOnce() throws {
         var link = PairingLink()
         try link.accept(Self.typed(link.addMachine(1)), at: 2)
@@ -63,7 +64,7 @@ import Testing
         }
     }
 
-    @Test("Messages that are repeated, late and out of order store one package")
+    @Test("Duplicated, delayed and reordered messages store the package exactly once")
     func repeatedAndSwapped() throws {
         for seed in 0..<40 as Range<UInt64> {
             var link = PairingLink()
@@ -83,13 +84,13 @@ import Testing
         }
     }
 
-    @Test("When the last answer never comes, the machine has everything and the member says so")
+    @Test("If the last response is lost, the machine is paired and the member times out")
     func lastAnswerLost() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))
         try link.accept(code, at: 2)
         link.run()
-        // The last two are the answer `stored` and the member's goodbye.
+        // The last two packets are the `stored` response and the member's `bye`.
         let last = link.parcelCount - 2
         link = PairingLink()
         link.wire = { $0 >= last && $1.from == Self.machine ? [] : [$1] }
@@ -100,7 +101,7 @@ import Testing
         #expect(link.memberEnds[Self.member] == .silent(wasSent: true))
     }
 
-    @Test("When the last piece never comes, the machine has nothing, and the same code works again")
+    @Test("If the last fragment is lost, nothing is stored and the code works again")
     func lastPieceLost() throws {
         var link = PairingLink()
         try link.accept(link.addMachine(1), at: 2)
@@ -120,11 +121,11 @@ import Testing
         expectPaired(link)
     }
 
-    @Test("Wrong codes get nothing, are counted, and end the code")
+    @Test("Wrong codes are rejected, and five of them invalidate the code")
     func guesses() throws {
         var link = PairingLink()
         let code = link.addMachine(1)
-        // The first two digits are right: the others are never answered at all.
+        // Keep the locator correct, since other codes get no response at all.
         var random = SeededGenerator(seed: 1)
         var guesses: [PairingCode] = []
         while guesses.count < 6 {
@@ -145,7 +146,7 @@ import Testing
         #expect(link.memberEnds[Self.member] == .notFound && link.stored.isEmpty)
     }
 
-    @Test("A second member with the same code is refused, and all three see it")
+    @Test("A second member with the same code is rejected, and all three report it")
     func secondMember() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))
@@ -161,7 +162,7 @@ import Testing
         #expect(link.warnings == 1 && link.stored.isEmpty)
     }
 
-    @Test("After a no nothing is sent, and the code still counts")
+    @Test("If the user declines, nothing is sent and the code stays valid")
     func refusal() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))
@@ -176,7 +177,7 @@ import Testing
         expectPaired(link)
     }
 
-    @Test("A full disk is told to the member, and both end")
+    @Test("A storage error is reported to the member and ends pairing on both sides")
     func fullDisk() throws {
         var link = PairingLink()
         link.storingProblem = "no room"
@@ -186,7 +187,7 @@ import Testing
         #expect(link.machineEnds[Self.machine] == .storingFailed("no room"))
     }
 
-    @Test("A code that nobody uses expires")
+    @Test("An unused code expires")
     func expiry() throws {
         var link = PairingLink()
         let code = link.addMachine(1)
@@ -197,7 +198,7 @@ import Testing
         #expect(link.memberEnds[Self.member] == .notFound)
     }
 
-    @Test("Of two machines whose codes begin alike the right one is found")
+    @Test("The member finds the right machine among several with the same locator")
     func sameBeginning() throws {
         var link = PairingLink()
         let code = link.addMachine(1)
@@ -206,7 +207,7 @@ import Testing
             let guess = PairingCode(key: NodeID(.zero), random: &random)
             let text = code.digits.prefix(2) + guess.digits.dropFirst(2)
             guard let near = try? PairingCode(parsing: String(text)) else { continue }
-            // One that answers before the right machine, and one behind it.
+            // One responds before the right machine, and one after it.
             _ = link.addMachine(link.machines.count == 1 ? 0 : 4, digits: near)
         }
         try link.accept(Self.typed(code), at: 2)
@@ -214,10 +215,10 @@ import Testing
         expectPaired(link)
     }
 
-    @Test("Who knows the code and stands between is seen by the words, and by the machine's key")
+    @Test("A man in the middle who knows the code is detected by the words or the key")
     func manInTheMiddle() throws {
         for isTyped in [true, false] {
-            // The real machine is on another wire, where the one in the middle plays the member.
+            // The real machine is on another link, where the attacker acts as the member.
             var far = PairingLink()
             far.random = SeededGenerator(seed: 99)
             let code = far.addMachine(1)
@@ -237,7 +238,7 @@ import Testing
         }
     }
 
-    @Test("A machine that shows another share than it has promised is not spoken to")
+    @Test("The member ignores a share that does not match the commitment")
     func brokenPromise() throws {
         var link = PairingLink()
         var share: ArraySlice<UInt8> = []
@@ -245,7 +246,7 @@ import Testing
             var changed = parcel
             switch parcel.bytes[3] {
             case 3: share = parcel.bytes.suffix(32)
-            // The member's own share is an element of the group as well.
+            // The member's own share is also a valid group element.
             case 4: changed.bytes.replaceSubrange(20..., with: share)
             default: break
             }
@@ -256,7 +257,7 @@ import Testing
         #expect(link.memberEnds[Self.member] == .silent(wasSent: false) && link.news.isEmpty)
     }
 
-    @Test("What strangers send changes nothing, and is not answered")
+    @Test("Corrupted and random packets change no state and get no response")
     func strangers() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))
@@ -285,7 +286,7 @@ import Testing
                 changed.append(parcel)
                 changed[changed.count - 1].bytes = bytes
             }
-            // A question with another session's name or padding is a question.
+            // A `find` with another session ID or padding is still valid.
             for stranger in changed where !isQuestion(stranger.bytes) { link.deliver(stranger) }
         }
         #expect(link.fingerprint == before && link.parcelCount == count)
@@ -295,7 +296,7 @@ import Testing
         bytes.count >= 68 && bytes.starts(with: [0xEF, 0x57, 1, 1])
     }
 
-    @Test("A flood of questions does not push out the member that the machine waits for")
+    @Test("A flood of find messages does not evict the accepted member's session")
     func flood() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))

@@ -2,7 +2,7 @@ import NetAddress
 import PathDiscovery
 import Testing
 
-// Devices of the cases: the cable to the LAN, the mesh's own, a bridge, and what else there is.
+// Interface indexes: the LAN uplink, the mesh interface, a bridge, and one more.
 private let eth0: UInt32 = 2
 private let mesh: UInt32 = 9
 private let bridge: UInt32 = 20
@@ -107,7 +107,7 @@ private let cases: [Case] = [
         outside: ["10.8.0.2", "10.9.0.2"]),
 ]
 
-@Test("Networks of containers are told from those of other machines", arguments: cases)
+@Test("Local container networks are distinguished from remote networks", arguments: cases)
 private func containers(_ example: Case) throws {
     var links = example.links
     links.append(NetworkLink(index: eth0, addresses: [.v4(0xC0A8_0002)], name: "eth0"))

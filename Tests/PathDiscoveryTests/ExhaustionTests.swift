@@ -4,7 +4,7 @@ import NetAddress
 import PathDiscovery
 import Testing
 
-@Suite("A stranger with recordings, or a single member, uses up nothing that others need")
+@Suite("Replays and malicious members cannot exhaust shared resources")
 struct ExhaustionTests {
     private var random = SeededGenerator(seed: 3)
     private var now = BootInstant(nanoseconds: 1_000_000_000)
@@ -15,7 +15,7 @@ struct ExhaustionTests {
         SocketAddress(ip: .v4(0x5800_0000 + number), port: port)
     }
 
-    /// A member that knows the node, and that the node has admitted.
+    /// Creates a member that knows the node and, by default, is admitted by it.
     private mutating func member(
         _ number: UInt8, boot: UInt64 = 0, capabilities: UInt32 = 0, isAdmitted: Bool = true
     ) -> PathFinder {
@@ -34,7 +34,7 @@ struct ExhaustionTests {
             node: configuration.node, staticKey: configuration.staticKey.publicKey)
     }
 
-    /// First contact with the node from `place`.
+    /// Runs first contact with the node from `place`.
     private mutating func meet(_ finder: inout PathFinder, at place: SocketAddress) {
         finder.addCandidate(nodeAddress, source: .lan, at: now)
         exchange(&finder, at: place, [])
@@ -67,7 +67,7 @@ struct ExhaustionTests {
         return []
     }
 
-    /// - Returns: what the node does with a datagram.
+    /// Delivers a datagram to the node and returns its actions.
     private mutating func deliver(_ datagram: [UInt8], from source: SocketAddress) -> [PathAction] {
         var actions: [PathAction] = []
         node.receive(datagram, from: source, at: now, random: &random, into: &actions)
@@ -84,15 +84,15 @@ struct ExhaustionTests {
         }
     }
 
-    // MARK: - Recordings
+    // MARK: - Replays
 
-    @Test("A recording of a member's earlier boot changes nothing for the present one")
+    @Test("Replays from a member's previous boot do not affect the current one")
     mutating func earlierBoot() {
         let home = Self.address(2)
         var former = member(2, boot: 11)
         meet(&former, at: home)
         let recordings = (1...20).map { seal([UInt8($0)], &former) }
-        // The node starts anew as well, so that it remembers nothing of that boot.
+        // The node also restarts, so it has no record of that boot.
         node = PathFinder(configuration: testConfiguration(1))
         var present = member(2, boot: 12)
         meet(&present, at: home)
@@ -104,13 +104,13 @@ struct ExhaustionTests {
         #expect(node.address(of: present.localNode) == home)
     }
 
-    @Test("Messages of a restarted member are accepted as soon as it has answered a ping")
+    @Test("A restarted member's messages are accepted once it responds to a challenge")
     mutating func newBoot() {
         let home = Self.address(2)
         var former = member(2, boot: 11)
         meet(&former, at: home)
         #expect(messages(deliver(seal([1], &former), from: home)) == [[1]])
-        // It comes back without a hello, and its first message may be a recording.
+        // The member returns without a hello, so its first message may be a replay.
         var present = member(2, boot: 12)
         present.admit(Self.credential(1))
         var actions: [PathAction] = []
@@ -125,12 +125,12 @@ struct ExhaustionTests {
             exchange(&present, at: home, answers)
         }
         #expect(messages(deliver(seal([3], &present), from: home)) == [[3]])
-        // Nothing of the former boot counts from now on.
+        // Messages from the previous boot are now rejected.
         #expect(messages(deliver(seal([4], &former), from: home)).isEmpty)
         #expect(messages(deliver(seal([5], &present), from: home)) == [[5]])
     }
 
-    @Test("Replayed hellos get answers of less than a tenth of their bytes")
+    @Test("Responses to replayed hellos total less than a tenth of their size")
     mutating func replayedHellos() {
         var friend = member(2)
         meet(&friend, at: Self.address(2))
@@ -163,7 +163,7 @@ struct ExhaustionTests {
 
     // MARK: - Tables
 
-    @Test("An address that the user names gets a hello however many others are named")
+    @Test("A configured address gets a hello even when the target table is flooded")
     mutating func hearsay() {
         for number in 1...2_000 as ClosedRange<UInt32> {
             node.addCandidate(Self.address(number), source: .member, at: now)
@@ -185,7 +185,7 @@ struct ExhaustionTests {
         #expect(sent(actions, to: Self.address(5_003)).count == 1)
     }
 
-    @Test("A new address that a member names gets a hello when 600 others did not answer")
+    @Test("A new address from a member gets a hello after 600 others did not respond")
     mutating func laterHearsay() {
         for number in 1...600 as ClosedRange<UInt32> {
             node.addCandidate(Self.address(number), source: .member, at: now)
@@ -197,7 +197,7 @@ struct ExhaustionTests {
         #expect(sent(actions, to: Self.address(5_000)).count == 1)
     }
 
-    @Test("Of 131 identities that the node does not admit, it keeps the last 64 and every member")
+    @Test("The node keeps its members and the last 64 of 131 unadmitted identities")
     mutating func identities() {
         var friend = member(2)
         meet(&friend, at: Self.address(2))
@@ -224,7 +224,7 @@ struct ExhaustionTests {
         }
     }
 
-    @Test("Channels that a relay invents leave room for those of others, and end")
+    @Test("Fake relay channels leave room for real ones and expire")
     mutating func inventedChannels() {
         for number in 30...129 as ClosedRange<UInt8> { node.admit(Self.credential(number)) }
         var honest = member(2, capabilities: PathCapability.relays)
@@ -237,7 +237,7 @@ struct ExhaustionTests {
         announceChannels(70_000...70_000, by: &honest, at: Self.address(2))
         #expect(node.relayedChannels.contains { $0.channel == 70_000 })
         #expect(node.relayedChannels.count <= 1_024)
-        // Nobody renews them, and nobody was heard on them.
+        // The channels are never renewed and receive no packets.
         for _ in 0..<20 {
             now = now + .seconds(5)
             var actions: [PathAction] = []
@@ -248,7 +248,7 @@ struct ExhaustionTests {
 
     // MARK: - Punch requests
 
-    @Test("A member that names ever new addresses does not make others flood them")
+    @Test("Probes are rate-limited when a member keeps advertising new addresses")
     mutating func punchRequests() {
         var attacker = member(2)
         meet(&attacker, at: Self.address(2))
@@ -279,7 +279,7 @@ struct ExhaustionTests {
 
     // MARK: - Extra sockets
 
-    /// Searches for a member that does not answer, until an extra socket is open for it.
+    /// Searches for an unresponsive member until an extra socket is open for it.
     private mutating func openSockets(for number: UInt8) -> Set<UInt32> {
         node.setCanOpenSockets(true)
         node.admit(Self.credential(number))
@@ -306,11 +306,11 @@ struct ExhaustionTests {
         return open
     }
 
-    @Test("An extra socket is closed when nobody needs its member any more")
+    @Test("An extra socket is closed when its member is no longer needed")
     mutating func unneededSocket() {
         var open = openSockets(for: 2)
         #expect(open.count == 1)
-        // The socket works, and leads to the member.
+        // The socket works and reaches the member.
         let (id, flow) = (open.first ?? 0, SocketAddress(ip: .extraSocketHost, port: 40_000))
         var actions: [PathAction] = []
         for event in [
@@ -334,7 +334,7 @@ struct ExhaustionTests {
         #expect(sockets(after: .seconds(200), isOpen: open).isEmpty)
     }
 
-    @Test("An extra socket is closed when its member is forgotten")
+    @Test("An extra socket is closed when its member is removed")
     mutating func socketOfForgottenMember() {
         var open = openSockets(for: 2)
         #expect(open.count == 1)
@@ -346,7 +346,7 @@ struct ExhaustionTests {
 
     // MARK: - Streams
 
-    @Test("Strangers in streams leave room for members in streams")
+    @Test("Unauthenticated streams are rate-limited without starving other addresses")
     mutating func strangersInStreams() {
         var strangers = StrangerRateLimiter()
         var passed = 0

@@ -2,7 +2,7 @@ import MeshBase
 import PathDiscovery
 import Testing
 
-@Test("Members on one link that need nothing of each other fall silent")
+@Test("Idle members on the same link stop probing")
 func silence() {
     var network = TestNetwork()
     network.keepAlive(1, for: .seconds(20))
@@ -12,20 +12,20 @@ func silence() {
     #expect(network.sent == [0, 0, 0])
 }
 
-@Test("The end of a link that is only probed probes back once a minute")
+@Test("On the same link, a node that only receives probes sends one per minute")
 func oneSidedKeepalive() {
     var network = TestNetwork()
     network.keepAlive(1, for: .seconds(2_000))
     network.run(.seconds(100))
     network.resetCounters()
     network.run(.seconds(540))
-    // Twenty probes, and some six or seven answers to probes of the other end.
+    // Twenty probes, and six or seven responses to the peer's probes.
     #expect((22...28).contains(network.sent[0]), "\(network.sent)")
     #expect((22...28).contains(network.sent[1]), "\(network.sent)")
 }
 
-/// There may be a NAT between the two, and only members whose flows it remembers can help to punch a hole.
-@Test("Both ends keep a path alive that leaves their link")
+/// There may be a NAT between them, and only members with live mappings can help to punch a hole.
+@Test("Both nodes send keepalives on a path that is not on-link")
 func acrossLinks() {
     var network = TestNetwork(onOneLink: false)
     network.keepAlive(1)
@@ -36,7 +36,7 @@ func acrossLinks() {
 }
 
 @Test(
-    "A second path on a link is probed when data goes out or the selected one fails, not before",
+    "A backup on-link path is probed only when data is sent or the selected path fails",
     arguments: [false, true])
 func spareOnLink(hasData: Bool) throws {
     var network = TestNetwork(2, hasSecondNetwork: true)
@@ -62,7 +62,7 @@ func spareOnLink(hasData: Bool) throws {
     #expect(network.finders[0].address(of: network.node(1)) == spare)
 }
 
-@Test("A stale path is probed at once when its member is needed", arguments: [0, 1, 2])
+@Test("A stale path is probed immediately when its member is needed", arguments: [0, 1, 2])
 func stalePath(lost: Int) {
     var network = TestNetwork()
     network.run(.seconds(3_600))

@@ -2,7 +2,7 @@ import NetAddress
 import PathDiscovery
 import Testing
 
-// Devices of the cases: the cable, the mesh's own, and what is on them.
+// Interface indexes: the uplink, the mesh interface, and those on top of them.
 private let eth0: UInt32 = 2
 private let mesh: UInt32 = 9
 private let other: UInt32 = 20
@@ -17,7 +17,7 @@ private func route(_ text: String, _ interface: UInt32, via gateway: String? = n
         destination: block(text), hops: [.init(interface: interface, gateway: gateway.map(ip))])
 }
 
-/// What every machine of the cases has: a LAN with a gateway, and the mesh.
+/// The base setup of every case: a LAN with a gateway, and the mesh.
 private let links = [
     NetworkLink(index: eth0, addresses: [ip("192.168.0.2")]),
     NetworkLink(index: mesh, kind: .tun, addresses: [ip("10.1.0.5"), ip("fd00:1::5")]),
@@ -28,7 +28,7 @@ private let routes = [
     route("fe80::/64", mesh),
 ]
 
-/// The longest route, as the kernel chooses without policy rules.
+/// Longest-prefix match, as in a kernel without policy rules.
 private func egress(_ routes: [NetworkRoute]) -> (IPAddress) -> UInt32? {
     { address in
         routes.filter { $0.destination.contains(address) }
@@ -40,11 +40,11 @@ private struct Case: CustomTestStringConvertible {
     var testDescription: String
     var links: [NetworkLink]
     var routes: [NetworkRoute] = []
-    /// Of the device ``other``.
+    /// The expected role of the interface ``other``.
     var role: LinkRole
-    /// Leads through the mesh.
+    /// Addresses that are routed through the mesh.
     var inside: [String] = []
-    /// Does not.
+    /// Addresses that are not routed through the mesh.
     var outside: [String] = []
 }
 
@@ -139,7 +139,7 @@ private let cases = [
         role: .local),
 ]
 
-@Test("The role of a device follows from where its packets go", arguments: cases)
+@Test("An interface's role follows from where its packets go", arguments: cases)
 private func roles(_ example: Case) {
     let routes = routes + example.routes
     let topology = LinkTopology(
@@ -175,7 +175,7 @@ func podBridges(_ name: String, _ address: String, _ isPodLink: Bool) {
     #expect(topology.podLinks([block("10.42.1.0/24")]) == (isPodLink ? [other, more] : []))
 }
 
-@Test("Without a device of the mesh no device depends on it")
+@Test("Without a mesh interface, no interface counts as an overlay")
 func noMeshDevice() {
     let cable = NetworkLink(index: other, kind: .veth, lower: more, addresses: [ip("10.0.1.9")])
     let routes = [route("10.0.2.0/24", other)]
@@ -188,15 +188,15 @@ func noMeshDevice() {
             == OverlayDestinations())
 }
 
-/// A policy rule may send a block elsewhere than the route that the tables show first.
-@Test("Where the kernel sends packets elsewhere than the table says, the kernel counts")
+/// A policy rule may override the route that the tables show.
+@Test("The kernel's route lookup takes precedence over the routing tables")
 func policyRouting() {
     let topology = LinkTopology(links: links, routes: routes, own: mesh, egress: egress(routes))
     let overlay = OverlayDestinations(routes: routes, topology: topology) { _ in eth0 }
     #expect(!overlay.contains(SocketAddress(ip: ip("10.1.0.9"), port: 1)))
 }
 
-@Test("A link-local address leads through the mesh if its device does")
+@Test("A link-local address is routed through the mesh if its interface is")
 func linkLocal() {
     let topology = LinkTopology(links: links, routes: routes, own: mesh, egress: egress(routes))
     let overlay = OverlayDestinations(
@@ -205,7 +205,7 @@ func linkLocal() {
     #expect(!overlay.contains(SocketAddress(ip: ip("fe80::7"), port: 1, scope: eth0)))
 }
 
-@Test("Addresses of a container bridge are announced where there are no others")
+@Test("A container bridge's addresses are advertised if there are no others")
 func onlyBridge() {
     let bridge = NetworkLink(index: other, kind: .bridge, addresses: [ip("10.9.0.2")])
     let port = NetworkLink(index: eth0, kind: .veth, master: other)
@@ -215,7 +215,7 @@ func onlyBridge() {
     #expect(topology.announced == [other])
 }
 
-@Test("Devices and routes that depend on the device of the mesh are listed")
+@Test("Interfaces and routes that depend on the mesh interface are listed")
 func dependents() {
     var automatic = route("10.1.0.0/16", mesh)
     automatic.isAutomatic = true

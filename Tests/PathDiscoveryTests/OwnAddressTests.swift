@@ -3,7 +3,7 @@ import NetAddress
 import PathDiscovery
 import Testing
 
-/// As in an office's network, or a provider's.
+/// For example, in an office or ISP network.
 @Test("A NAT between two private networks is recognized")
 func privateNAT() {
     var random = SeededGenerator(seed: 1)

@@ -4,7 +4,7 @@ import NetAddress
 import PathDiscovery
 import Testing
 
-/// Two or three members and the network between them, as values.
+/// Two or three members and a simulated network between them.
 private struct Site {
     var finders: [PathFinder] = []
     var addresses: [SocketAddress] = []
@@ -22,7 +22,7 @@ private struct Site {
         }
     }
 
-    /// Runs due timers and delivers until nothing is under way.
+    /// Runs due timers and delivers packets until none are in flight.
     mutating func settle() {
         for index in finders.indices {
             var actions: [PathAction] = []
@@ -53,9 +53,8 @@ private func state(_ finder: PathFinder) -> UInt64 {
     return fingerprint.value
 }
 
-/// Of two machines with a copy of one disk, only the other can have answered a fresh hello; a recording
-/// proves nothing.
-@Test("A second machine with the same identity is noticed when it answers a hello")
+/// Only a running clone can respond to a fresh hello; a replay proves nothing.
+@Test("A second machine with the same identity is detected when it responds to a hello")
 func duplicateIdentity() {
     var copy = testConfiguration(1)
     copy.bootNonce = 99
@@ -66,7 +65,7 @@ func duplicateIdentity() {
     #expect(!site.finders[1].hasTwinEvents)
     #expect(introductions(site.log[0] + site.log[1]).isEmpty)
 
-    // The hello and the welcome of an earlier life, played to a later one.
+    // Replay the hello and the welcome of a previous run to a later one.
     var earlier = Site([testConfiguration(1), copy])
     earlier.finders[0].addCandidate(earlier.addresses[1], source: .lan, at: earlier.now)
     earlier.settle()
@@ -81,14 +80,14 @@ func duplicateIdentity() {
     }
     #expect(!restarted.hasTwinEvents)
 
-    // Its own hello that comes back to it is nothing either.
+    // A reflected hello is not a twin either.
     var mirror = Site([testConfiguration(1), testConfiguration(1)])
     mirror.finders[0].addCandidate(mirror.addresses[1], source: .lan, at: mirror.now)
     mirror.settle()
     #expect(!mirror.finders[0].hasTwinEvents && !mirror.finders[1].hasTwinEvents)
 }
 
-@Test("Two members can talk when one of them knows an address of the other")
+@Test("Two members can exchange messages when one knows the other's address")
 func oneAddress() {
     var site = Site([testConfiguration(1), testConfiguration(2)])
     site.finders[0].addCandidate(site.addresses[1], source: .lan, at: site.now)
@@ -107,7 +106,7 @@ func oneAddress() {
     #expect(received == [[1, 2, 3]])
 }
 
-@Test("A hello under another token gets no answer and changes nothing")
+@Test("A hello with another token gets no response and changes no state")
 func strangers() {
     let stranger = testConfiguration(2, discovery: 55)
     let otherMesh = testConfiguration(3, mesh: [UInt8](repeating: 8, count: 16))
@@ -127,7 +126,7 @@ func strangers() {
     }
 }
 
-@Test("Garbage of any length changes nothing")
+@Test("Garbage of any length is dropped and changes no state")
 func garbage() {
     var site = Site([testConfiguration(1), testConfiguration(2)])
     site.finders[0].addCandidate(site.addresses[1], source: .lan, at: site.now)
@@ -150,7 +149,7 @@ func garbage() {
     #expect(state(site.finders[1]) == before)
 }
 
-@Test("The path moves when the member answers from elsewhere, and not for a replayed message")
+@Test("A path moves after a response from a new address, but not after a replay")
 func replayedMessages() {
     var site = Site([testConfiguration(1), testConfiguration(2)])
     site.finders[0].addCandidate(site.addresses[1], source: .lan, at: site.now)
@@ -186,7 +185,7 @@ func replayedMessages() {
         if case .send(_, let target) = action { target } else { nil }
     }
     #expect(probed.contains(elsewhere))
-    // The member is at the new address only, so the old one stops answering.
+    // The member has moved, so the old address stops responding.
     site.addresses[0] = elsewhere
     site.deliver(results, from: 1)
     for _ in 0..<10 {
@@ -203,7 +202,7 @@ func replayedHello() {
     var actions: [PathAction] = []
     site.finders[0].timeout(at: site.now, random: &site.random, into: &actions)
     site.deliver(actions, from: 0)
-    // One that did not arrive when it was sent.
+    // Capture a hello that was never delivered.
     let elsewhere = SocketAddress(ip: .v4(0x0A09_0909), port: 9)
     site.finders[0].addCandidate(elsewhere, source: .lan, at: site.now)
     actions = []
@@ -220,7 +219,7 @@ func replayedHello() {
     #expect(target == elsewhere && welcome.count <= hello.count)
 }
 
-@Test("One address gets 20 welcomes at once")
+@Test("Welcomes to one address are limited to a burst of 20")
 func welcomeLimit() {
     var site = Site([testConfiguration(1), testConfiguration(2)])
     for port in 1...100 as ClosedRange<UInt16> {
@@ -239,7 +238,7 @@ func welcomeLimit() {
     #expect(welcomes == 20)
 }
 
-@Test("A hello that comes back to its sender is dropped")
+@Test("A reflected hello is dropped")
 func ownHello() {
     var site = Site([testConfiguration(1)])
     site.finders[0].addCandidate(site.addresses[0], source: .configured, at: site.now)
@@ -251,7 +250,7 @@ func ownHello() {
     }
 }
 
-@Test("A configured address gets hellos for ever, one that a member named gets eight")
+@Test("A configured address gets hellos indefinitely, and one from a member gets eight")
 func helloLimits() {
     var site = Site([testConfiguration(1)])
     let quiet = (1...2).map { SocketAddress(ip: .v4(0x0A00_0100 + UInt32($0)), port: 7) }
@@ -268,7 +267,7 @@ func helloLimits() {
     #expect(hellos[1] == 8)
 }
 
-/// The second network is slower, so that both members keep to the first.
+/// The second network is slower, so both members stay on the first.
 @Test("Members with two addresses each send no more hellos once both paths are known")
 func twoAddresses() {
     var site = Site([testConfiguration(1), testConfiguration(2)])
@@ -298,7 +297,7 @@ func twoAddresses() {
                     continue
                 }
                 if network == networks[1] { site.now = site.now + .milliseconds(20) }
-                // Hellos and welcomes are the only long ones.
+                // Hellos and welcomes are the only large datagrams.
                 if datagram.count > 700 { introductions += 1 }
                 var replies: [PathAction] = []
                 site.finders[1 - sender].receive(

@@ -2,9 +2,10 @@ import MeshBase
 import PathDiscovery
 import Testing
 
-// The table of docs/development/protocols/paths.md, on the direct path between two members.
+// Tests the state table in docs/development/protocols/paths.md on the direct path between two
+// members.
 
-/// Both ends need each other, and the path was just validated.
+/// Both nodes keep the path alive, and it was just validated.
 private func liveNetwork() -> TestNetwork {
     var network = TestNetwork(2, onOneLink: false)
     for (near, far) in [(0, 1), (1, 0)] { network.keepAlive(far, by: near, for: .seconds(600)) }
@@ -12,12 +13,12 @@ private func liveNetwork() -> TestNetwork {
     return network
 }
 
-@Test("A path that answers is live")
+@Test("A path that responds is live")
 func livePath() {
     #expect(liveNetwork().state == .live)
 }
 
-@Test("A path is doubtful after a lost probe and live again after an answer")
+@Test("A path is doubtful after a lost probe and live again after a response")
 func doubtfulPath() {
     var network = liveNetwork()
     network.losses = [0: 1]
@@ -29,7 +30,7 @@ func doubtfulPath() {
 }
 
 @Test(
-    "A path that stops answering is broken within 1 s of its first lost probe, and live when it answers"
+    "A blocked path breaks within 1 s of its first lost probe and recovers later"
 )
 func brokenPath() {
     var network = liveNetwork()
@@ -42,7 +43,7 @@ func brokenPath() {
     #expect(network.state == .live)
 }
 
-@Test("A path that nobody needs is stale 65 s after its last answer")
+@Test("An unused path is stale 65 s after its last response")
 func stalePathState() {
     var network = TestNetwork(2)
     network.run(.seconds(50))
@@ -51,7 +52,7 @@ func stalePathState() {
     #expect(network.state == .stale)
 }
 
-@Test("A path is unvalidated until a member answers there")
+@Test("A path is unvalidated until the member responds on it")
 func unvalidatedPath() {
     var network = liveNetwork()
     var actions: [PathAction] = []

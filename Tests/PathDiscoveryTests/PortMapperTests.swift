@@ -7,7 +7,7 @@ private let gateway = IPAddress.v4(0xC0A8_0101)
 private let client = IPAddress.v4(0xC0A8_0102)
 private let server = SocketAddress(ip: gateway, port: 5_351)
 
-/// A mapper, and the gateway that the test plays.
+/// A port mapper whose gateway is simulated by the test.
 private struct Bench {
     var random = SeededGenerator(seed: 4)
     var mapper: PortMapper
@@ -19,7 +19,7 @@ private struct Bench {
         mapper.setGateway(gateway, client: client, at: now, into: &actions)
     }
 
-    /// Everything sent since the last call.
+    /// Returns the datagrams sent since the last call.
     mutating func sent() -> [[UInt8]] {
         defer { actions = [] }
         return actions.compactMap { if case .send(let bytes, _) = $0 { bytes } else { nil } }
@@ -29,7 +29,7 @@ private struct Bench {
         mapper.receive(datagram, from: source, at: now, random: &random, into: &actions)
     }
 
-    /// Lets time pass until the mapper has had its say so often.
+    /// Advances time through the mapper's next `rounds` deadlines.
     mutating func wait(_ rounds: Int) {
         for _ in 0..<rounds {
             guard let due = mapper.deadline else { return }
@@ -38,7 +38,7 @@ private struct Bench {
         }
     }
 
-    /// The HTTP request that was asked for last, with its number; 0 for none.
+    /// Returns the last HTTP request and its ID, which is 0 if there is none.
     mutating func request() -> (UInt32, String) {
         defer { actions = [] }
         for case .exchange(let number, let bytes, _) in actions.reversed() {
@@ -69,7 +69,7 @@ private func pcpAnswer(to request: [UInt8], result: UInt8 = 0, epoch: UInt8 = 9)
         + bytes("c353 00000000000000000000ffff 2d120202")
 }
 
-@Test("A PCP request is that of RFC 6887, and its answer gives the mapped address")
+@Test("A PCP request matches RFC 6887, and its response sets the mapped address")
 func pcp() throws {
     var bench = Bench()
     let request = try #require(bench.sent().first)
@@ -83,13 +83,13 @@ func pcp() throws {
     #expect(bench.mapper.mappedBy == .pcp)
 }
 
-@Test("A mapping is renewed at half its lifetime and removed when the node leaves")
+@Test("A mapping is renewed at half its lifetime and deleted when the node stops")
 func renewal() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
     bench.hear(pcpAnswer(to: first))
     let begin = bench.now
-    // Its clock is asked for every 15 s until then.
+    // Until then, the epoch is polled every 15 s.
     bench.wait(3_600 / 15 - 1)
     #expect(bench.sent().allSatisfy { $0.count == 24 })
     bench.wait(1)
@@ -105,11 +105,11 @@ func renewal() throws {
     #expect(last[24..<36] == first[24..<36])
 }
 
-@Test("A gateway that refuses PCP is asked by NAT-PMP")
+@Test("The mapper falls back to NAT-PMP when the gateway rejects PCP")
 func natPMP() throws {
     var bench = Bench()
     _ = bench.sent()
-    // RFC 6887 appendix A: such a gateway says that it does not know version 2.
+    // RFC 6887 appendix A: such a gateway reports version 2 as unsupported.
     bench.hear(bytes("0081 0001 00000010"))
     #expect(bench.sent() == [bytes("0000")])
     // RFC 6886 section 3.2: success, epoch 16, 45.18.2.2.
@@ -123,14 +123,14 @@ func natPMP() throws {
     #expect(bench.sent() == [bytes("0001 0000 a2a9 0000 00000000")])
 }
 
-@Test("A gateway that announces a restart is asked for a new mapping")
+@Test("The mapping is renewed when the gateway announces a restart")
 func announcedRestart() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
     bench.hear(pcpAnswer(to: first, epoch: 200))
     bench.actions = []
     bench.now = bench.now + .seconds(100)
-    // An announcement with the epoch that is due changes nothing.
+    // An announcement with the expected epoch changes nothing.
     bench.hear(bytes("02800000 00000000 0000012c 000000000000000000000000"))
     #expect(bench.sent().isEmpty)
     bench.hear(bytes("02800000 00000000 00000003 000000000000000000000000"))
@@ -138,8 +138,8 @@ func announcedRestart() throws {
     #expect(bench.mapper.mapped != nil, "until it is known otherwise it stands")
 }
 
-/// Says nothing when it starts, and does so a moment after it mapped.
-@Test("A restart that a gateway does not announce is noticed by its clock")
+/// The gateway restarts just after it maps the port.
+@Test("An unannounced gateway restart is detected from its epoch")
 func silentRestart() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
@@ -147,7 +147,7 @@ func silentRestart() throws {
     bench.actions = []
     bench.wait(1)
     #expect(bench.sent() == [bytes("02000000 00000000 00000000000000000000ffffc0a80102")])
-    // On for 14 seconds, and not for 17.
+    // The epoch is 14 seconds instead of the expected 17.
     bench.hear(bytes("02800000 00000000 0000000e 000000000000000000000000"))
     let again = try #require(bench.sent().last)
     #expect(again.count == 60 && again[24..<36] == first[24..<36])
@@ -159,8 +159,8 @@ func silentRestart() throws {
     #expect(bench.sent().isEmpty, "its clock goes as ours does")
 }
 
-/// A restart takes longer than questions are repeated.
-@Test("A gateway that was away is asked again as soon as it announces itself")
+/// The restart takes longer than the retransmissions.
+@Test("The mapper retries as soon as an offline gateway announces itself")
 func returningGateway() throws {
     var bench = Bench()
     bench.hear(pcpAnswer(to: try #require(bench.sent().first), epoch: 200))
@@ -177,17 +177,17 @@ func returningGateway() throws {
     #expect(bench.mapper.mappedBy == .pcp)
 }
 
-@Test("A mapping that cannot be renewed is given up")
+@Test("A mapping that cannot be renewed is dropped")
 func lostMapping() throws {
     var bench = Bench()
     bench.hear(pcpAnswer(to: try #require(bench.sent().first)))
-    // Half of its life with questions for the clock, then four steps without an answer.
+    // Half the lifetime of epoch polls, then four timeouts.
     bench.wait(3_600 / 15 + 4)
     #expect(bench.mapper.mapped == nil)
     #expect(bench.actions.contains(.changed))
 }
 
-@Test("A gateway without an answer by PCP and NAT-PMP is asked by UPnP")
+@Test("The mapper falls back to UPnP when PCP and NAT-PMP get no response")
 func upnp() {
     var bench = Bench()
     _ = bench.sent()
@@ -206,7 +206,7 @@ func upnp() {
         <serviceType>urn:schemas-upnp-org:service:WANIPConnection:1</serviceType>
         <controlURL>/control</controlURL></service></root>
         """
-    // In chunks, as some devices answer.
+    // Some devices use chunked encoding.
     let size = String(description.utf8.count, radix: 16)
     bench.answer(
         number,
@@ -220,10 +220,10 @@ func upnp() {
         number,
         "HTTP/1.1 200 OK\r\n\r\n<NewExternalIPAddress>45.18.2.2</NewExternalIPAddress>")
     (number, request) = bench.request()
-    // Not our own port: others have probed it already.
+    // The external port differs from the internal one, which peers have already probed.
     #expect(request.contains("<NewExternalPort>8873</NewExternalPort>"))
     #expect(request.contains("<NewInternalClient>192.168.1.2</NewInternalClient>"))
-    // Another machine has the port, then the device knows no leases.
+    // First a port conflict, then a gateway that supports only permanent leases.
     bench.answer(number, "HTTP/1.1 500 Error\r\n\r\n<errorCode>718</errorCode>")
     (number, request) = bench.request()
     #expect(!request.contains("<NewExternalPort>8873</NewExternalPort>"))
@@ -238,7 +238,7 @@ func upnp() {
     #expect(request.contains("#DeletePortMapping"))
 }
 
-/// A bench whose gateway has mapped by UPnP.
+/// Returns a bench with an established UPnP mapping.
 private func benchWithUPnP() -> Bench {
     var bench = Bench()
     bench.wait(6)
@@ -255,8 +255,8 @@ private func benchWithUPnP() -> Bench {
     return bench
 }
 
-/// UPnP has no clock that could be asked: the gateway is asked for the mapping itself.
-@Test("A UPnP gateway that lost the mapping is asked for a new one within a minute")
+/// UPnP has no epoch, so the mapper polls the mapping itself.
+@Test("A lost UPnP mapping is recreated within a minute")
 func lostUPnPMapping() {
     var bench = benchWithUPnP()
     let mapped = bench.mapper.mapped
@@ -270,7 +270,7 @@ func lostUPnPMapping() {
         number, "HTTP/1.1 200 OK\r\n\r\n<NewInternalClient>192.168.1.2</NewInternalClient>")
     #expect(bench.actions.isEmpty, "it stands")
 
-    // The gateway was restarted: it knows nothing of it.
+    // The gateway restarted and lost the mapping.
     bench.wait(1)
     (number, request) = bench.request()
     #expect(request.contains("#GetSpecificPortMappingEntry"))
@@ -280,7 +280,7 @@ func lostUPnPMapping() {
     #expect(request.contains("<NewExternalPort>8873</NewExternalPort>"))
     bench.answer(number, "HTTP/1.1 200 OK\r\n\r\n")
     #expect(bench.mapper.mapped == mapped && bench.actions.isEmpty)
-    // Every minute, and half an hour after it was mapped it is renewed.
+    // The mapping is polled every minute and renewed after 30 minutes.
     for _ in 0..<30 {
         bench.wait(1)
         (number, request) = bench.request()
@@ -292,8 +292,8 @@ func lostUPnPMapping() {
     #expect(bench.request().1.contains("#AddPortMapping"))
 }
 
-/// It is starting: whoever mapped before is asked again soon.
-@Test("A UPnP gateway that is away is asked again after a minute, by PCP first")
+/// A gateway that has mapped a port before is probably restarting.
+@Test("An offline UPnP gateway is retried after a minute, starting with PCP")
 func absentUPnPGateway() {
     var bench = benchWithUPnP()
     bench.wait(1)
@@ -322,7 +322,7 @@ func foreignDescription() {
     }
 }
 
-@Test("Datagrams of strangers and garbage change no mapping")
+@Test("Garbage and datagrams from other hosts do not affect the mapping")
 func hostileDatagrams() throws {
     var bench = Bench()
     let request = try #require(bench.sent().first)
@@ -336,7 +336,7 @@ func hostileDatagrams() throws {
     #expect(bench.state == before)
     for count in 0..<200 {
         var garbage = bench.random.bytes(count)
-        // Nothing that says no in due form.
+        // Clear the response bit, so that this is never a valid error response.
         if count > 1 { garbage[1] &= 0x7F }
         bench.hear(garbage)
         bench.hear(garbage, from: SocketAddress(ip: gateway, port: 1_900))
@@ -345,7 +345,7 @@ func hostileDatagrams() throws {
     #expect(bench.state == before && bench.actions.isEmpty)
 }
 
-@Test("A gateway that maps nothing is asked again after ten minutes")
+@Test("A gateway without port mapping is retried after ten minutes")
 func unwillingGateway() {
     var bench = Bench()
     bench.wait(9)

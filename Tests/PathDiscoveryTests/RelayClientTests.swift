@@ -14,7 +14,7 @@ func staleAndGone() {
     #expect(needed < .seconds(1))
 }
 
-@Test("A third relay is asked when the nearest two do not reach the member")
+@Test("A third relay is used when the closest two cannot reach the member")
 func thirdRelay() {
     var network = TestNetwork(5, onOneLink: false)
     for relay in 2...4 { network.keepAlive(relay, for: .seconds(9_000)) }
@@ -55,7 +55,7 @@ func lastRelay(othersRefuse: Bool) throws {
     #expect(needed < .seconds(6))
 }
 
-@Test("A relay opens 64 channels for one member and ends those that nobody renews")
+@Test("A relay allows 64 channels per member and expires those that are not renewed")
 func channelLimit() {
     var relay = RelayServer()
     var random = SeededGenerator(seed: 4)

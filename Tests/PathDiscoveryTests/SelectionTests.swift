@@ -91,7 +91,7 @@ private func selection(_ row: Case) {
     #expect(reversed?.address == row.expected, "the order of the paths decides nothing")
 }
 
-@Test("Messages about paths are decoded as they were encoded")
+@Test("Path messages survive a round trip")
 func coding() throws {
     let node = NodeID(Bytes32(word0: 1, word1: 2, word2: 3, word3: 4))
     let messages: [PathMessage] = [
@@ -116,7 +116,7 @@ func coding() throws {
         }
         #expect(try PathMessage(decoding: bytes + [7]) == message, "a later field")
     }
-    // Whatever decodes says the same when it is written again.
+    // Any message that decodes must survive a round trip.
     var decoded = 0
     for _ in 0..<20_000 {
         var bytes = random.bytes(Int(random.next() % 64) + 1)

@@ -4,12 +4,12 @@ import NetAddress
 import PathDiscovery
 import Testing
 
-/// Two members on one network with an IPv4 and an IPv6 address each, and answers that take long.
+/// Two dual-stack members on one network with high latency.
 private struct SlowNetwork {
     var finders: [PathFinder] = []
     var random: SeededGenerator
     var now = BootInstant(nanoseconds: 1_000_000_000)
-    /// In one direction, drawn for each datagram.
+    /// The one-way delay, randomized per datagram.
     var delay: ClosedRange<Duration>
     var sent = 0
     var sentBytes = 0
@@ -54,7 +54,8 @@ private struct SlowNetwork {
         }
     }
 
-    /// Both keep their paths alive, and send a message each second, as liveness does.
+    /// Both members keep their paths alive and send one message per second, like the liveness
+    /// protocol.
     mutating func run(for span: Duration) {
         let end = now + span
         var nextMessage = now
@@ -88,8 +89,8 @@ private struct SlowNetwork {
     }
 }
 
-/// A slow machine answers late. Who took that for loss would probe more, and make it slower.
-@Test("Slow answers cause no further probes", arguments: [1, 300, 600, 1_500])
+/// Treating a slow machine's late responses as loss would cause more probes and slow it further.
+@Test("Slow responses cause no extra probes", arguments: [1, 300, 600, 1_500])
 func slowAnswers(roundTrip: Int64) {
     let least = Duration.milliseconds(roundTrip) / 4
     var perMinute: [Int] = []
@@ -110,12 +111,12 @@ func slowAnswers(roundTrip: Int64) {
         "\(perMinute) probes and answers a minute")
 }
 
-@Test("A hello is not repeated while a slow welcome is under way")
+@Test("A hello is not retransmitted while a slow welcome is in flight")
 func slowWelcome() {
     var network = SlowNetwork(.milliseconds(400)...(.milliseconds(600)))
     network.run(for: .seconds(20))
     let before = network.finders[0].sentBytes["hello"] ?? 0
-    // The member is searched for, as after a long silence.
+    // Search for the member, as after a long silence.
     network.finders[0].search(
         for: network.node(1), at: SlowNetwork.addresses[1], isForced: true, at: network.now)
     network.run(for: .seconds(20))

@@ -7,7 +7,7 @@ import Testing
 private let world = SocketAddress(ip: .v4(0x2D12_0102), port: 7_001)
 private let stream = SocketAddress(ip: .streamHost, port: 40_000)
 
-/// A node that knows one address, and what it does with sockets.
+/// A node with one configured address, and the socket commands that it issues.
 private struct Bench {
     var finder: PathFinder
     var random = SeededGenerator(seed: 3)
@@ -26,7 +26,7 @@ private struct Bench {
         finder.addCandidate(address, source: .configured, at: now)
     }
 
-    /// Lets `span` pass and answers every attempt with `answer`.
+    /// Advances time by `span`, responding to each connection attempt with `answer`.
     ///
     /// - Returns: the attempts with their times.
     mutating func pass(
@@ -50,7 +50,7 @@ private struct Bench {
     }
 }
 
-@Test("An address without an answer by UDP is tried by TCP and by TLS on port 443")
+@Test("An address that ignores UDP is tried over TCP, and over TLS on port 443")
 func silentUDP() {
     var bench = Bench()
     let attempts = bench.pass(.seconds(5)) { .failed($0, $1) }
@@ -62,7 +62,7 @@ func silentUDP() {
     #expect(attempts.contains { $0.address == secure && $0.kind == .tls })
 }
 
-@Test("An address that refuses TCP is tried ever more rarely")
+@Test("An address that refuses TCP is retried with backoff")
 func refusedTCP() {
     var bench = Bench()
     let first = bench.pass(.seconds(60)) { .failed($0, $1) }
@@ -72,7 +72,7 @@ func refusedTCP() {
     #expect((1...40).contains(later.count), "\(later.count)")
 }
 
-@Test("Two streams are opened and no more")
+@Test("At most two streams are opened")
 func twoStreams() {
     var bench = Bench()
     var port: UInt16 = 40_000
@@ -83,13 +83,13 @@ func twoStreams() {
     #expect(attempts.count == 2)
 }
 
-@Test("No stream is opened where nobody executes socket commands")
+@Test("No stream is opened if the caller cannot open sockets")
 func noSockets() {
     var bench = Bench(canOpenSockets: false)
     #expect(bench.pass(.seconds(60)) { _, _ in nil }.isEmpty)
 }
 
-@Test("A virtual address that somebody names gets no hello")
+@Test("A virtual candidate address gets no hello")
 func virtualCandidates() {
     for address in [stream, SocketAddress(ip: .extraSocketHost, port: 9)] {
         var bench = Bench(address: address)
@@ -98,7 +98,7 @@ func virtualCandidates() {
     }
 }
 
-@Test("Events of sockets that were never opened change nothing")
+@Test("Events for sockets that were never opened change no state")
 func strayEvents() {
     var bench = Bench()
     _ = bench.pass(.milliseconds(100)) { _, _ in nil }

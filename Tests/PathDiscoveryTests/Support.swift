@@ -3,7 +3,7 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// A member made from its number.
+/// Returns a deterministic member configuration for `number`.
 func testConfiguration(
     _ number: UInt8, discovery: UInt8 = 1, mesh: [UInt8] = [UInt8](repeating: 9, count: 16)
 ) -> PathConfiguration {

@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// Members that have met, 20 ms apart; all of them relay.
+/// Connected members with 20 ms of one-way delay. All of them are relays.
 struct TestNetwork {
     private struct Packet {
         let arrival: BootInstant
@@ -17,22 +17,22 @@ struct TestNetwork {
     private var inFlight: [Packet] = []
 
     let addresses: [SocketAddress]
-    /// Of a second network between the same machines.
+    /// The addresses on a second network between the same machines.
     let secondAddresses: [SocketAddress]
 
     /// How many of a sender's next datagrams are lost.
     var losses: [Int: Int] = [:]
-    /// Networks in which nothing passes, by the first byte of their addresses.
+    /// Networks that drop everything, by the first byte of their addresses.
     var deadNetworks: Set<UInt32> = []
-    /// Pairs between which nothing passes, the smaller number first.
+    /// Pairs that cannot reach each other, the smaller index first.
     var blockedPairs: Set<[Int]> = []
 
-    // Since the last ``resetCounters()``.
+    // Counters since the last ``resetCounters()``.
     /// Datagrams by sender.
     private(set) var sent: [Int]
-    /// Datagrams by where they went.
+    /// Datagrams by destination.
     private(set) var sentTo: [SocketAddress: Int] = [:]
-    /// Paths that were selected, and by whom.
+    /// Each path selection and the member that made it.
     private(set) var selections: [(member: Int, address: SocketAddress)] = []
 
     init(_ count: UInt32 = 3, onOneLink: Bool = true, hasSecondNetwork: Bool = false) {
@@ -72,9 +72,9 @@ struct TestNetwork {
         selections = []
     }
 
-    /// Lets time pass, or as much of it as it takes.
+    /// Runs for `span` or until `isDone`.
     ///
-    /// - Returns: how much passed.
+    /// - Returns: the elapsed time.
     @discardableResult
     mutating func run(
         _ span: Duration, until isDone: (TestNetwork) -> Bool = { _ in false }
@@ -138,22 +138,22 @@ struct TestNetwork {
         execute(actions, of: index)
     }
 
-    // MARK: - What the first member knows
+    // MARK: - The first member's view
 
-    /// Whether its path to the second one was validated a moment ago.
+    /// Whether the path to the second member was just validated.
     var isConfirmed: Bool { finders[0].isConfirmed(node(1), at: now) }
 
-    /// Whether it selected a relay since the last ``resetCounters()``.
+    /// Whether the first member selected a relay since the last ``resetCounters()``.
     var hasSelectedRelay: Bool {
         selections.contains { $0.member == 0 && $0.address.isRelayed }
     }
 
-    /// The state of its path to the second one.
+    /// The state of the path to the second member.
     var state: PathState? {
         finders[0].report(of: node(1), at: now)?.paths.first { $0.address == addresses[1] }?.state
     }
 
-    /// The members that it reaches directly, the nearest first: it asks relays in this order.
+    /// The directly reachable members, lowest RTT first. Relays are tried in this order.
     var nearest: [NodeID] {
         finders.indices.dropFirst().compactMap { index -> (Duration, NodeID)? in
             let paths = finders[0].report(of: node(index), at: now)?.paths ?? []

@@ -51,10 +51,11 @@ private struct Run {
     }
 }
 
-@Suite struct TwinTests {
+@Suite("Duplicate identities")
+struct TwinTests {
     private let now = BootInstant.zero + .seconds(100)
 
-    @Test("The later of two runs concedes, and the earlier one learns of it")
+    @Test("The later of two runs concedes, and the earlier one is notified")
     func laterRunConcedes() {
         var (original, copy) = (Run(nonce: 1, activeSince: .zero), Run(nonce: 2))
         let response = original.receive(
@@ -91,7 +92,7 @@ private struct Run {
         #expect(!restarted.finder.hasTwinEvents && !restarted.finder.hasRival)
     }
 
-    @Test("A claim that arrives late does not count, because its sender may have stopped")
+    @Test("A late claim is ignored, because its sender may have stopped")
     func delayedClaim() {
         var (original, copy) = (Run(nonce: 1, activeSince: .zero), Run(nonce: 2))
         let response = original.receive(

@@ -2,12 +2,12 @@ import NetAddress
 import Proxy
 import Testing
 
-@Suite("What clients say to the proxy")
+@Suite("Proxy handshake")
 struct ProxyHandshakeTests {
     private static let greeting: [UInt8] = [5, 1, 0]
     private static let name: [UInt8] = [5, 1, 0, 3, 4] + Array("anna".utf8) + [0, 80]
 
-    /// Every step up to the first that waits, leads somewhere or refuses.
+    /// Returns the steps up to the first `wait`, `connect` or `refuse`.
     private static func steps(
         _ handshake: inout ProxyHandshake, _ bytes: [UInt8]
     ) -> [ProxyHandshake.Step] {
@@ -37,7 +37,8 @@ struct ProxyHandshakeTests {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    @Test func addressesAndNamesOfSOCKSComeThrough() throws {
+    @Test("SOCKS5 accepts IPv4, IPv6 and hostname targets")
+    func addressesAndNamesOfSOCKSComeThrough() throws {
         let ipv6 = try #require(IPAddress("fd00::7"))
         for (address, target) in [
             ([1, 10, 1, 2, 3], ProxyTarget(.v4(0x0A01_0203), port: 80)),
@@ -52,7 +53,8 @@ struct ProxyHandshakeTests {
         }
     }
 
-    @Test func aRequestMayComeByteByByteAndWithDataBehindIt() {
+    @Test("A SOCKS5 request may arrive byte by byte and be followed by data")
+    func aRequestMayComeByteByByteAndWithDataBehindIt() {
         var handshake = ProxyHandshake()
         var steps: [ProxyHandshake.Step] = []
         for byte in Self.greeting + Self.name { steps += Self.steps(&handshake, [byte]) }
@@ -64,8 +66,9 @@ struct ProxyHandshakeTests {
             ProxyOutcome.allCases.map { handshake.answer($0)[1] } == [0, 5, 4, 4, 2])
     }
 
-    @Test func whatSOCKSCanAndThisProxyCannotIsRefused() {
-        // BIND, UDP ASSOCIATE, and an unknown kind of address.
+    @Test("Unsupported SOCKS commands, address types, methods and versions are rejected")
+    func whatSOCKSCanAndThisProxyCannotIsRefused() {
+        // BIND, UDP ASSOCIATE, and an unknown address type.
         #expect(Self.steps(Self.greeting + [5, 2, 0, 1, 0]).last == .refuse(reply(7)))
         #expect(Self.steps(Self.greeting + [5, 3, 0, 1, 0]).last == .refuse(reply(7)))
         #expect(Self.steps(Self.greeting + [5, 1, 0, 9, 0]).last == .refuse(reply(8)))
@@ -77,7 +80,8 @@ struct ProxyHandshakeTests {
 
     private func reply(_ code: UInt8) -> [UInt8] { [5, code, 0, 1, 0, 0, 0, 0, 0, 0] }
 
-    @Test func aPasswordIsAskedForWhereOneIsSet() throws {
+    @Test("SOCKS5 and HTTP require the password if one is configured")
+    func aPasswordIsAskedForWhereOneIsSet() throws {
         let login = try #require(ProxyLogin("bert:se:cret"))
         #expect(Self.steps([5, 1, 0], login: login) == [.refuse([5, 0xFF])])
         let asked: [UInt8] = [5, 2, 0, 2]
@@ -103,7 +107,8 @@ struct ProxyHandshakeTests {
         }
     }
 
-    @Test func connectLeadsToHostsOfEveryKind() throws {
+    @Test("HTTP CONNECT accepts hostnames and IPv6 addresses")
+    func connectLeadsToHostsOfEveryKind() throws {
         let ipv6 = try #require(IPAddress("fd00::7"))
         for (text, target) in [
             ("anna.mesh.internal:443", ProxyTarget(host: "anna.mesh.internal", port: 443)),
@@ -119,14 +124,16 @@ struct ProxyHandshakeTests {
         #expect(handshake.answer(.outside).starts(with: Array("HTTP/1.1 403 ".utf8)))
     }
 
-    @Test func otherRequestsAreToldWhatToDo() {
+    @Test("Invalid HTTP requests get status 400 or a hint to use CONNECT")
+    func otherRequestsAreToldWhatToDo() {
         #expect(Self.refusal("GET https://anna/ HTTP/1.1\n\n")?.contains("CONNECT") == true)
         #expect(Self.refusal("CONNECT anna HTTP/1.1\n\n")?.hasPrefix("HTTP/1.1 400 ") == true)
         #expect(Self.refusal("CONNECT anna:80\n\n")?.hasPrefix("HTTP/1.1 400 ") == true)
         #expect(Self.refusal("HELO anna\n\n")?.hasPrefix("HTTP/1.1 400 ") == true)
     }
 
-    @Test func aHeadWithoutAnEndIsRefusedAtTheBound() {
+    @Test("An unterminated HTTP head is rejected at the size limit")
+    func aHeadWithoutAnEndIsRefusedAtTheBound() {
         let long = Array("CONNECT ".utf8) + [UInt8](repeating: 97, count: ProxyHandshake.inputLimit)
         #expect(Self.steps(Array(long.dropLast(9))).isEmpty)
         guard case .refuse? = Self.steps(long).last else {

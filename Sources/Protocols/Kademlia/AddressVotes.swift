@@ -1,7 +1,8 @@
 import MeshBase
 import NetAddress
 
-/// Our own addresses as others see them (BEP 42, `ip`): the newest word of each observer.
+/// This node's external addresses as reported by other nodes (BEP 42, `ip`). Keeps the latest
+/// report of each observer.
 struct AddressVotes: Sendable {
     private var votes: [Vote] = []
 
@@ -10,7 +11,7 @@ struct AddressVotes: Sendable {
         var address: SocketAddress
     }
 
-    /// Enough for a clear majority in both families; old words leave.
+    /// Enough for a clear majority in both address families. The oldest vote is evicted first.
     static let limit = 32
 
     mutating func add(_ address: SocketAddress, by observer: SocketAddress) {
@@ -20,7 +21,7 @@ struct AddressVotes: Sendable {
         if votes.count > Self.limit { votes.removeFirst() }
     }
 
-    /// The address that most observers saw, the newest among equals.
+    /// Returns the address that most observers reported. The most recent one wins a tie.
     func believed(_ family: AddressFamily) -> SocketAddress? {
         var counts: [SocketAddress: Int] = [:]
         var best: (address: SocketAddress, count: Int)?
@@ -32,7 +33,7 @@ struct AddressVotes: Sendable {
         return best?.address
     }
 
-    /// Whether observers in so many different networks agree on `ip`.
+    /// Whether observers in at least `count` different subnets agree on `ip`.
     func agree(on ip: IPAddress, count: Int) -> Bool {
         let observers = votes.filter { $0.address.ip == ip }.map(\.observer.neighbourhood)
         return Set(observers).count >= count

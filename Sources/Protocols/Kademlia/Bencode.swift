@@ -1,8 +1,8 @@
-/// A bencoded value (BEP 3): the four kinds, with dictionary keys in order.
+/// A bencoded value (BEP 3), with sorted dictionary keys.
 ///
-/// The decoder takes canonical encodings only (numbers without leading zeros, keys sorted and
-/// unique, nothing behind the value), so encoding a decoded value gives the same bytes. Signatures
-/// over received values rest on that.
+/// The decoder accepts only canonical encodings (no leading zeros, sorted and unique keys, no
+/// trailing bytes), so re-encoding a decoded value gives the same bytes. Verifying the signature of
+/// a received value depends on this.
 package enum Bencode: Hashable, Sendable {
     case integer(Int64)
     case bytes([UInt8])
@@ -10,29 +10,29 @@ package enum Bencode: Hashable, Sendable {
     case dictionary([BencodeEntry])
 }
 
-/// One key of a dictionary with its value.
+/// A key-value pair of a dictionary.
 package struct BencodeEntry: Hashable, Sendable {
     package var key: [UInt8]
     package var value: Bencode
 }
 
-/// Why bytes are not one canonical bencoded value.
+/// The reason that input is not exactly one canonical bencoded value.
 package enum BencodeFailure: Error, Hashable, Sendable {
     case truncated, trailingBytes, tooDeep, tooManyValues
     case badNumber, badLength, unsortedKeys, unknownKind
 }
 
 package enum BencodeLimits {
-    /// KRPC nests four levels; values of strangers may nest some more.
+    /// KRPC nests four levels deep; values stored by other clients may nest deeper.
     static let depth = 16
-    /// More than fit a datagram in any sensible message; bounds what a hostile one costs.
+    /// More values than any reasonable datagram holds. Bounds the cost of parsing a hostile one.
     static let values = 1_024
 }
 
 // MARK: - Building and reading
 
 extension Bencode {
-    /// A dictionary; keys are sorted here, `nil` values left out.
+    /// Builds a dictionary, sorting the keys and omitting `nil` values.
     package static func dictionary(_ pairs: [(String, Bencode?)]) -> Bencode {
         let entries = pairs.compactMap { key, value in
             value.map { BencodeEntry(key: Array(key.utf8), value: $0) }
@@ -101,7 +101,7 @@ extension Bencode {
 // MARK: - Decoding
 
 extension Bencode {
-    /// Takes exactly one canonical value.
+    /// Decodes exactly one canonical value.
     package init(decoding bytes: [UInt8]) throws(BencodeFailure) {
         var parser = BencodeParser(bytes: bytes)
         self = try parser.value(depth: 0)
@@ -164,7 +164,7 @@ private struct BencodeParser {
         return Array(bytes[position..<position + Int(length)])
     }
 
-    /// Digits with an optional minus: no leading zeros, no minus zero, nothing beyond 64 bits.
+    /// Parses a signed decimal number. Rejects leading zeros, negative zero and 64-bit overflow.
     private mutating func number(endingWith end: UInt8) throws(BencodeFailure) -> Int64 {
         let isNegative = try peek() == UInt8(ascii: "-")
         if isNegative { position += 1 }

@@ -2,22 +2,22 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// A node of the DHT, and the rendezvous of one mesh that uses it: each one's actions are the
-/// other's inputs.
+/// Connects a DHT node to the rendezvous of one mesh: the actions of each are the inputs of the
+/// other.
 package struct DHTAgent: Sendable {
     package private(set) var node: DHTNode
     private var rendezvous: Rendezvous?
     private var announcer: PeerAnnouncer?
-    /// Walks on behalf of the announcer.
+    /// Lookups started for the announcer.
     private var announcements: Set<DHTOperation> = []
-    /// Walks and writes on behalf of the rendezvous.
+    /// Lookups and writes started for the rendezvous.
     private var slots: [DHTOperation: RendezvousSlot] = [:]
-    /// The newest walk to each slot: what a write comes after.
+    /// The latest lookup of each slot, whose write tokens a write to that slot uses.
     private var walks: [RendezvousSlot: DHTOperation] = [:]
 
     /// - Parameters:
-    ///   - rendezvous: `nil` for a node that only serves others.
-    ///   - announcer: `nil` unless it was asked for.
+    ///   - rendezvous: `nil` for a node that only serves other nodes.
+    ///   - announcer: `nil` unless peer announcements are enabled.
     package init(
         configuration: DHTConfiguration, rendezvous: Rendezvous?,
         announcer: PeerAnnouncer? = nil, at now: BootInstant, random: inout SeededGenerator
@@ -27,7 +27,7 @@ package struct DHTAgent: Sendable {
         self.rendezvous = rendezvous
     }
 
-    // MARK: - What the owner knows
+    // MARK: - Configuration
 
     package mutating func addBootstrap(_ addresses: [SocketAddress], at now: BootInstant) {
         node.addBootstrap(addresses, at: now)
@@ -52,7 +52,7 @@ package struct DHTAgent: Sendable {
         announcer?.setAlone(alone, at: now)
     }
 
-    /// Does something with the node; the rendezvous hears of what comes of it.
+    /// Runs `body` on the node and passes the resulting actions to the rendezvous.
     @discardableResult
     package mutating func with<Result>(
         at now: Now, random: inout SeededGenerator, into actions: inout [DHTAction],
@@ -64,7 +64,7 @@ package struct DHTAgent: Sendable {
         return result
     }
 
-    // MARK: - The contract
+    // MARK: - Packets and timers
 
     /// See ``DHTNode/receive(_:from:room:at:random:into:)``.
     package mutating func receive(
@@ -104,7 +104,7 @@ package struct DHTAgent: Sendable {
         announcer?.fingerprint(into: &fingerprint)
     }
 
-    // MARK: - Between the two
+    // MARK: - Action dispatch
 
     private mutating func announce(
         _ name: KademliaID, at now: Now, random: inout SeededGenerator,
@@ -138,7 +138,7 @@ package struct DHTAgent: Sendable {
                 rendezvous?.read(
                     slot, item: walk.item, storers: walk.storers, at: now, random: &random,
                     into: &wanted)
-                // Without a write to come, nobody will ask for this walk again.
+                // The lookup's result is only needed for a write.
                 if !wanted.contains(where: \.isWrite) { forget(operation) }
                 perform(wanted, at: now, random: &random, into: &actions)
             case .stored(let operation, let storing):
@@ -151,7 +151,7 @@ package struct DHTAgent: Sendable {
                     slot, stored: storing.stored, conflicts: storing.conflicts, at: now,
                     random: &random)
             case .foundEarly(let operation, let item):
-                // Whoever is there is worth a hello before the farthest corner has answered.
+                // Contact the members found so far instead of waiting for the slowest DHT node.
                 guard let slot = slots[operation] else { continue }
                 var wanted: [RendezvousAction] = []
                 rendezvous?.foundEarly(slot, item: item, at: now, into: &wanted)

@@ -1,19 +1,19 @@
 import MeshBase
 import NetAddress
 
-/// A walk, and the write that may follow it.
+/// A lookup, and the write that may follow it.
 struct RunningOperation: Sendable {
     var lookup: Lookup
     var isUpkeep = false
     var hasEnded = false
-    /// BEP 5: announce ourselves at the end, with this port, or that of our datagrams.
+    /// If set, this node announces itself when the lookup finishes (BEP 5).
     var announcing: Announcement?
     var writing: Writing?
-    /// When it is forgotten, after its end.
+    /// When the result of the finished lookup is discarded.
     var expiresAt: BootInstant?
 
     struct Announcement: Sendable {
-        /// For those who do not take the port that the datagram came from.
+        /// For nodes that ignore `implied_port`.
         var port: UInt16
     }
 
@@ -28,12 +28,12 @@ enum WriteResult {
 }
 
 extension DHTNode {
-    // MARK: - Verbs
+    // MARK: - Operations
 
-    /// Looks for peers of `infoHash`; announces us there when `announcing` gives the port of our
-    /// socket. Where others see another one, that counts.
+    /// Looks up the peers of `infoHash`, and announces this node there if `announcing` specifies
+    /// the local port. The externally observed port takes precedence over it.
     ///
-    /// - Returns: `nil` when too many walks run already.
+    /// - Returns: `nil` if too many lookups are running.
     package mutating func findPeers(
         of infoHash: KademliaID, announcing port: UInt16? = nil, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [DHTAction]
@@ -47,7 +47,7 @@ extension DHTNode {
         return operation
     }
 
-    /// Looks for the newest value of a key (BEP 44).
+    /// Looks up the latest mutable value of a key (BEP 44).
     package mutating func get(
         _ key: NodeID, salt: [UInt8], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [DHTAction]
@@ -59,7 +59,7 @@ extension DHTNode {
             at: now, random: &random, into: &actions)
     }
 
-    /// Looks for an immutable value, and for the nodes that would store it.
+    /// Looks up an immutable value and the nodes that would store it.
     package mutating func get(
         _ target: KademliaID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [DHTAction]
@@ -69,10 +69,10 @@ extension DHTNode {
             into: &actions)
     }
 
-    /// Stores a value at the nodes at which a walk to it ended. A mutable value goes only where
-    /// what the walk saw still stands (`cas`).
+    /// Stores a value on the closest nodes of a finished lookup. A mutable value is written only
+    /// where the sequence number is unchanged since the lookup (`cas`).
     ///
-    /// - Returns: `false` when the walk is forgotten, runs still, or found nobody.
+    /// - Returns: `false` if the lookup has expired, is still running, or found no nodes.
     package mutating func put(
         _ value: StoredValue, after operation: DHTOperation, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [DHTAction]
@@ -96,7 +96,7 @@ extension DHTNode {
         return true
     }
 
-    // MARK: - Walking
+    // MARK: - Lookups
 
     mutating func walk(
         _ start: Lookup, isUpkeep: Bool = false, at now: BootInstant,
@@ -122,7 +122,7 @@ extension DHTNode {
         return operation
     }
 
-    /// A finished walk makes room for a new one.
+    /// Evicts the oldest finished lookup to make room for a new one.
     private mutating func forgetOldest() -> Bool {
         let finished = operations.filter { $0.value.expiresAt != nil }.keys.min()
         guard let finished else { return false }
@@ -130,7 +130,7 @@ extension DHTNode {
         return true
     }
 
-    /// Asks whoever is next, and ends the walk when nobody is.
+    /// Queries the next candidates, and finishes the lookup if none are left.
     mutating func advance(
         _ operation: DHTOperation, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [DHTAction]

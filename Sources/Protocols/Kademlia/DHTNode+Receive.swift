@@ -2,9 +2,9 @@ import MeshBase
 import NetAddress
 
 extension DHTNode {
-    /// Takes one KRPC datagram.
+    /// Handles one KRPC datagram.
     ///
-    /// - Parameter room: bytes that arrived, padding included; `nil` when there was none.
+    /// - Parameter room: the received size in bytes, including padding; `nil` if it was not padded.
     package mutating func receive(
         _ datagram: [UInt8], from source: SocketAddress, room: Int? = nil,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
@@ -52,7 +52,7 @@ extension DHTNode {
         }
     }
 
-    /// An answer counts only from the address that was asked, with the transaction we chose.
+    /// Removes and returns the pending query that matches both the transaction ID and the source.
     private mutating func takePending(_ message: KRPCMessage, from source: SocketAddress)
         -> PendingQuery?
     {
@@ -85,7 +85,7 @@ extension DHTNode {
     ) {
         let contact = NodeContact(id: response.sender, address: query.address)
         let family = query.address.family
-        // In the open, who is asked by everybody is no neighbour of ours.
+        // Bootstrap routers of the public DHT stay out of the routing table.
         if !routers.contains(query.address) {
             let isNew = tables[family]?.contains(query.address) == false
             let stays = tables[family]?.answered(contact, at: now) ?? false
@@ -126,7 +126,7 @@ extension DHTNode {
         }
     }
 
-    // MARK: - Answering
+    // MARK: - Responding to queries
 
     private mutating func receiveQuery(
         _ query: KRPCQuery, _ message: KRPCMessage, from source: SocketAddress, replyLimit: Int?,
@@ -157,7 +157,7 @@ extension DHTNode {
         }
     }
 
-    /// Sends an answer that fits, leaving out nodes, then peers, then the value.
+    /// Sends a response, dropping nodes, then peers, then the value until it fits the size limit.
     private mutating func reply(
         _ message: KRPCMessage, to target: SocketAddress, limit: Int?, at now: BootInstant,
         into actions: inout [DHTAction]
@@ -186,10 +186,10 @@ extension DHTNode {
         actions.append(.send(datagram, to: target, atLeast: 0))
     }
 
-    /// BEP 32 sends no more.
+    /// The maximum size of a sent datagram (BEP 32).
     static let replyLimit = 1_024
-    /// Nodes that are told where the line is nearly full: enough for a walk to go on, and a third of
-    /// the bytes.
+    /// Nodes per response when the response budget is low: enough for a lookup to proceed, at a
+    /// third of the bytes.
     static let strainedCount = 2
 
     private mutating func answer(

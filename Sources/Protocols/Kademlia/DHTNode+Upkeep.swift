@@ -1,15 +1,15 @@
 import MeshBase
 import NetAddress
 
-/// When what is done to stay known and to know others.
+/// The schedule of routing table maintenance.
 struct Upkeep: Sendable {
-    /// The next walk towards our own name.
+    /// When to look up this node's own ID next.
     var walkAt: BootInstant
-    /// Walks since the tables were empty.
+    /// Self-lookups since the routing tables were last empty.
     var attempts = 0
-    /// The next look at the node that was asked longest ago.
+    /// When to check the least recently queried node next.
     var tickAt: BootInstant
-    /// When somebody answered last.
+    /// When the last response arrived.
     var heardAt: BootInstant
 
     init(at now: BootInstant) {
@@ -20,15 +20,15 @@ struct Upkeep: Sendable {
 
     var deadline: BootInstant { min(walkAt, tickAt) }
 
-    /// libtorrent's pace is 5 s; a third of it costs 5 bytes per second and keeps a table of
-    /// hundred nodes fresh within the hour that routers keep a mapping alive anyway.
+    /// libtorrent uses 5 s. A third of that rate costs 5 bytes per second and refreshes a table of
+    /// 100 nodes within the hour for which routers keep a mapping anyway.
     static let tick = Duration.seconds(15)
-    /// BEP 5: nodes are good for 15 minutes after they answered.
+    /// A node is good for 15 minutes after its last response (BEP 5).
     static let freshness = Duration.seconds(15 * 60)
     static let ownWalk = Duration.seconds(10 * 60)
 
-    /// 1 s, doubled up to a minute, while nobody is known. Those who come at the same time find
-    /// each other by the first quick walks.
+    /// The delay until the next self-lookup: 1 s, doubling up to a minute, while no node is known.
+    /// The first quick lookups let nodes that start together find each other.
     static func pause(afterAttempt attempt: Int, isKnown: Bool) -> Duration {
         if isKnown { return attempt <= 3 ? .seconds(5 * attempt) : ownWalk }
         return .seconds(min(60, 1 << min(attempt - 1, 6)))
@@ -57,7 +57,7 @@ extension DHTNode {
         upkeep.tickAt = now + Upkeep.tick
         storage.expire(at: now)
         if nodeCount == 0, upkeep.attempts > 3 {
-            // The network was away: begin as at the start.
+            // The network was down, so bootstrap again.
             upkeep.attempts = 0
             upkeep.walkAt = min(upkeep.walkAt, now + .seconds(60))
         }
@@ -76,8 +76,8 @@ extension DHTNode {
         }
     }
 
-    /// Two halves of a small network that were cut apart find back by the addresses that both knew
-    /// at first. The world's network is never cut, and its routers are busy.
+    /// Pings bootstrap addresses that are not in the table, so that a small network recovers from a
+    /// partition. Skipped on the public DHT, which does not partition and has busy routers.
     private mutating func askLost(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
     ) {
@@ -88,12 +88,12 @@ extension DHTNode {
         }
     }
 
-    /// Among a handful of our own, who is gone should be known soon.
+    /// Shorter in a small private DHT, where a departed node should be detected quickly.
     private var staleAge: Duration {
         rules.startsReadOnly ? Upkeep.freshness : .seconds(120)
     }
 
-    /// What others see of us decides our name (BEP 42) and whether we may serve (BEP 43).
+    /// Updates the node ID (BEP 42) and the read-only state (BEP 43) from the external addresses.
     mutating func noteReachability(at now: BootInstant) {
         for family in AddressFamily.allCases {
             guard let address = believed[family] else { continue }
@@ -104,12 +104,12 @@ extension DHTNode {
         }
     }
 
-    /// Takes a name that `ip` may bear, where names must be earned.
+    /// Switches to a node ID that is valid for `ip`, if the rules require BEP 42 IDs.
     mutating func earnName(for ip: IPAddress, _ family: AddressFamily, at now: BootInstant) {
         guard rules.requiresEarnedNames, let ownID = tables[family]?.ownID,
             !ownID.isEarned(by: ip)
         else { return }
-        // The name is derived from nothing but the address and our former name.
+        // The new ID depends only on the address and the previous ID.
         var random = SeededGenerator(
             seed: Bytes32([UInt8](repeating: 0, count: 12) + ownID.bytes) ?? .zero)
         tables[family]?.rename(
@@ -119,9 +119,9 @@ extension DHTNode {
         upkeep.walkAt = now
     }
 
-    // MARK: - Over restarts
+    // MARK: - Persistence
 
-    /// Contacts for the next start, at most 4 kB: those that answered.
+    /// The addresses of nodes that responded, encoded for the next start. At most 4 kB.
     package var snapshot: [UInt8] {
         var writer = ByteWriter()
         for family in AddressFamily.allCases {
@@ -134,7 +134,7 @@ extension DHTNode {
 
     private static let snapshotLimit = 150
 
-    /// Takes what an earlier life knew as addresses to ask first; damage ends the list.
+    /// Adds the contacts of a previous run as bootstrap addresses. Corrupt data ends the list.
     package mutating func restore(_ bytes: [UInt8], at now: BootInstant) {
         var reader = ByteReader(bytes)
         var addresses: [SocketAddress] = []
@@ -148,17 +148,17 @@ extension DHTNode {
     }
 }
 
-/// Whether strangers can reach us (BEP 43). A node behind a router must not be entered in tables:
-/// queries to it would be lost.
+/// Tracks whether this node accepts unsolicited traffic (BEP 43). A node behind a NAT must stay out
+/// of routing tables, because queries to it would be lost.
 ///
-/// Read-only nodes ask with `ro` and answer nobody. After a while, or at once when an interface
-/// has a public address or the one that others see, we answer on probation; a query from somebody to whom we never
-/// sent anything proves us.
+/// A read-only node sets `ro` in its queries and sends no responses. After a while it starts to
+/// respond on probation, or immediately if an interface has a public address or the observed one. A
+/// query from an address that this node never contacted proves that it is reachable.
 struct Reachability: Sendable {
     private var phase: Phase
     private var known: [IPAddress: BootInstant] = [:]
     private(set) var local: Set<IPAddress> = []
-    /// Whether an address of our own has had its probation.
+    /// Whether the current local addresses have already triggered a probation period.
     private var hasTriedDirect = false
 
     private enum Phase: Hashable, Sendable {
@@ -167,12 +167,12 @@ struct Reachability: Sendable {
         case proven
     }
 
-    /// As other programs: servers after a quarter of an hour.
+    /// Other implementations also start serving after 15 minutes.
     private static let probationTime = Duration.seconds(15 * 60)
     private static let pause = Duration.seconds(3_600)
-    /// Addresses to which we sent lately: twice what one walk of each kind asks.
+    /// Recently contacted addresses to track: twice what one lookup of each kind queries.
     private static let knownLimit = 1_024
-    /// Routers forget a flow well before.
+    /// Well above the time after which routers expire a flow.
     private static let knownAge = Duration.seconds(15 * 60)
 
     init(rules: DHTRules, at now: BootInstant) {
@@ -183,7 +183,7 @@ struct Reachability: Sendable {
         if case .readOnly = phase { false } else { true }
     }
 
-    /// Moves on with time; `true` when the phase changed.
+    /// Moves to the next phase if it is due. Returns `true` if the phase changed.
     mutating func advance(at now: BootInstant) -> Bool {
         switch phase {
         case .readOnly(let end) where end <= now:
@@ -196,8 +196,8 @@ struct Reachability: Sendable {
         return true
     }
 
-    /// No router stands before a machine whose interface has a public address. Homes have those of
-    /// IPv6 behind a firewall, so they say something only where there is no IPv4.
+    /// Sets the interface addresses. A public one means that there is no NAT. Home networks
+    /// firewall their public IPv6 addresses, so those count only if there is no IPv4 address.
     mutating func setLocal(_ addresses: Set<IPAddress>, at now: BootInstant) {
         local = addresses
         hasTriedDirect = false
@@ -207,8 +207,8 @@ struct Reachability: Sendable {
         }
     }
 
-    /// An address of ours is one that the world sees; a firewall may still stand before it, so one
-    /// probation is all that follows.
+    /// Records that a local address is public. It may still be firewalled, so this only starts one
+    /// probation period.
     mutating func isDirect(at now: BootInstant) {
         guard case .readOnly = phase, !hasTriedDirect else { return }
         hasTriedDirect = true

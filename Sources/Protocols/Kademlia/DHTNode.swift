@@ -1,18 +1,17 @@
 import MeshBase
 import NetAddress
 
-/// A node of the Mainline DHT as a value (BEP 5, 32, 42, 43, 44).
+/// A Mainline DHT node as a value type (BEP 5, 32, 42, 43, 44).
 ///
-/// 1. ``addBootstrap(_:at:)`` names addresses; a walk towards our own name fills the tables.
-/// 2. ``findPeers(of:announcing:at:random:into:)`` and ``get(_:salt:at:random:into:)`` walk to a target;
-///    ``put(_:after:at:random:into:)`` writes at the nodes that the walk ended at.
-/// 3. ``receive(_:from:room:at:random:into:)`` takes answers to our questions, and answers
-///    those of others.
+/// 1. ``addBootstrap(_:at:)`` adds addresses, and a self-lookup fills the routing tables.
+/// 2. ``findPeers(of:announcing:at:random:into:)`` and ``get(_:salt:at:random:into:)`` look up a
+///    target, and ``put(_:after:at:random:into:)`` writes to the closest nodes found.
+/// 3. ``receive(_:from:room:at:random:into:)`` handles responses and incoming queries.
 package struct DHTNode: Sendable {
     package let configuration: DHTConfiguration
     var tables: [AddressFamily: RoutingTable] = [:]
     var pending: [UInt32: PendingQuery] = [:]
-    /// No question and no result is due before; it is found anew whenever it passes.
+    /// A lower bound for the deadlines of queries and results, recomputed when it passes.
     private var dueAt: BootInstant?
     var operations: [DHTOperation: RunningOperation] = [:]
     var nextOperation: UInt64 = 1
@@ -27,18 +26,18 @@ package struct DHTNode: Sendable {
     var storageSupport = StorageSupport()
     var sizes: [AddressFamily: SizeEstimate] = [:]
     var bootstrap: [SocketAddress] = []
-    /// Those of `bootstrap` that everybody asks.
+    /// The well-known routers among `bootstrap`.
     var routers: Set<SocketAddress> = []
     var upkeep: Upkeep
 
     var rules: DHTRules { configuration.rules }
 
-    /// 24 walks with five questions each, and their writes.
+    /// Enough for 24 lookups with five queries each, and their writes.
     static let pendingLimit = 512
-    /// Eight slots of two epochs, and our own upkeep.
+    /// Enough for eight slots in each of two epochs, plus maintenance.
     static let operationLimit = 24
     static let bootstrapLimit = 256
-    /// How long a finished walk's tokens may be written with (BEP 5: ten minutes).
+    /// How long the write tokens of a finished lookup are used (BEP 5 allows ten minutes).
     static let resultLifetime = Duration.seconds(120)
 
     package init(
@@ -58,12 +57,12 @@ package struct DHTNode: Sendable {
         upkeep = Upkeep(at: now)
     }
 
-    // MARK: - Knowing others
+    // MARK: - Contacts and addresses
 
-    /// Learns addresses where nodes may be. They are asked when too few others are known.
+    /// Adds addresses to query when too few nodes are known.
     ///
-    /// - Parameter areRouters: whether everybody was told these addresses; in the open such nodes are
-    ///   busy, and no neighbours of ours.
+    /// - Parameter areRouters: whether these are well-known addresses. On the public DHT such nodes
+    ///   are busy and stay out of the routing table.
     package mutating func addBootstrap(
         _ addresses: [SocketAddress], areRouters: Bool = true, at now: BootInstant
     ) {
@@ -81,13 +80,14 @@ package struct DHTNode: Sendable {
         }
     }
 
-    /// The addresses of this machine's interfaces: an observed one among them needs no router.
+    /// Sets this machine's interface addresses. If the observed address is one of them, there is no
+    /// NAT.
     package mutating func setLocalAddresses(_ addresses: Set<IPAddress>, at now: BootInstant) {
         guard addresses != reachability.local else { return }
         reachability.setLocal(addresses, at: now)
         for family in AddressFamily.allCases {
             let own = addresses.filter { $0.isPublic && $0.isIPv4 == (family == .v4) }
-            // Several differ in what does not count for the name, or any of them will do.
+            // Any of them will do; they often differ only in bits that do not affect the ID.
             if let ip = own.min(by: { $0.bytes.lexicographicallyPrecedes($1.bytes) }) {
                 earnName(for: ip, family, at: now)
             }
@@ -103,7 +103,7 @@ package struct DHTNode: Sendable {
         tables[family]?.contacts ?? []
     }
 
-    /// Our address as most others see it.
+    /// Returns the external address that most other nodes report.
     package func observedAddress(_ family: AddressFamily) -> SocketAddress? { believed[family] }
 
     package var status: DHTStatus {
@@ -114,9 +114,9 @@ package struct DHTNode: Sendable {
             storedPeers: storage.torrents.values.reduce(0) { $0 + $1.count })
     }
 
-    // MARK: - Asking
+    // MARK: - Queries
 
-    /// Sends a query and remembers that it waits for an answer; `false` when there is no room.
+    /// Sends a query and records it as pending. Returns `false` if too many queries are pending.
     @discardableResult
     mutating func ask(
         _ method: KRPCQuery.Method, _ address: SocketAddress, for purpose: PendingQuery.Purpose,
@@ -153,7 +153,7 @@ package struct DHTNode: Sendable {
         return true
     }
 
-    /// When ``timeout(at:random:into:)`` wants to run next.
+    /// When to call ``timeout(at:random:into:)`` next.
     package var deadline: BootInstant? { earlier(upkeep.deadline, dueAt) }
 
     package mutating func timeout(
@@ -184,7 +184,8 @@ package struct DHTNode: Sendable {
         for running in operations.values { dueAt = earlier(dueAt, running.expiresAt) }
     }
 
-    /// First a second try and another slot for the walk, then the walk goes on without, then the end.
+    /// Handles a query timeout. The first retransmits and frees a concurrency slot of the lookup,
+    /// the second lets the lookup proceed without the node, and the third drops the query.
     private mutating func overdue(
         _ transaction: UInt32, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [DHTAction]
@@ -229,8 +230,8 @@ package struct DHTNode: Sendable {
         }
     }
 
-    /// Programs that do not know `get` are silent, and good nodes nevertheless. Another question finds
-    /// out; its answer is as long, so that a node that spares its line treats both alike.
+    /// Sends `find_node` to a node that did not respond to `get`, because good nodes without BEP 44
+    /// may ignore `get`. The responses are similar in size, so a rate limit affects both alike.
     private mutating func doubt(
         _ address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [DHTAction]
@@ -243,7 +244,7 @@ package struct DHTNode: Sendable {
         )
     }
 
-    /// Pings a node that would fill a place in a table.
+    /// Pings a node that could be added to a routing table.
     mutating func verify(
         _ address: SocketAddress, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [DHTAction]
@@ -274,7 +275,7 @@ package struct DHTNode: Sendable {
     }
 }
 
-/// A question that waits for its answer.
+/// A query that awaits its response.
 struct PendingQuery: Sendable {
     var address: SocketAddress
     var purpose: Purpose
@@ -282,7 +283,7 @@ struct PendingQuery: Sendable {
     var answerRoom: Int
     var isGet: Bool
     var sentAt: BootInstant
-    /// When the answer is late; `nil` once it did for good.
+    /// The next soft timeout; `nil` after the last one.
     var again: BootInstant?
     var wasRepeated = false
 
@@ -290,20 +291,21 @@ struct PendingQuery: Sendable {
         case walk(DHTOperation)
         case store(DHTOperation)
         case upkeep
-        /// It did not answer a `get`.
+        /// A `find_node` that checks a node that did not respond to `get`.
         case doubt
     }
 
-    /// Answers later than this are not waited for.
+    /// The hard timeout of a query.
     static let limit = Duration.seconds(4)
 
     var deadline: BootInstant { sentAt + Self.limit }
     var next: BootInstant { again.map { min($0, deadline) } ?? deadline }
-    /// Upkeep that gets lost is repeated by itself.
+    /// Maintenance queries are periodic, so they need no retransmission.
     var isWorthRepeating: Bool { purpose != .upkeep && purpose != .doubt }
 }
 
-/// How long answers take: a short timeout opens another slot early without giving up.
+/// Estimates the RTT, so that a lookup can query another node early without giving up on a slow
+/// one.
 struct RoundTripEstimate: Sendable {
     private var smoothed: Double?
     private var deviation = 0.0
@@ -318,7 +320,7 @@ struct RoundTripEstimate: Sendable {
         smoothed = known + (seconds - known) / 8
     }
 
-    /// RFC 6298's estimate between 0.4 and 1 s.
+    /// The retransmission timeout of RFC 6298, clamped to 0.4 to 1 s.
     var answerTimeout: Duration {
         guard let smoothed else { return .seconds(1) }
         return .milliseconds(Int(min(1, max(0.4, smoothed + 4 * deviation)) * 1_000))
@@ -330,12 +332,12 @@ extension KRPCQuery.Method {
         if case .get = self { true } else { false }
     }
 
-    /// Bytes that the answer may need, for nodes that answer with no more than they were asked.
+    /// The size to pad this query to, for nodes whose responses are never larger than the query.
     fileprivate func answerRoom(families: Int) -> Int {
         switch self {
         case .ping, .announcePeer, .put: 128
         case .findNode, .unknown: families == 1 ? 432 : 704
-        // 700 for a slot of the rendezvous with its key and signature, and the nodes beside it.
+        // 700 bytes for a rendezvous slot with its key and signature, plus the node list.
         case .get, .getPeers: 1_120
         }
     }

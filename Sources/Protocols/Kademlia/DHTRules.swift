@@ -1,46 +1,46 @@
 import MeshBase
 import NetAddress
 
-/// How a node behaves among strangers, and how among its own.
+/// The limits and policies of a node, which differ between the public DHT and a private one.
 package struct DHTRules: Hashable, Sendable {
-    /// BEP 42: names must fit addresses.
+    /// Node IDs must be derived from IP addresses (BEP 42).
     var requiresEarnedNames: Bool
-    /// One place per /24 or /64 instead of one per address and port.
+    /// Allows one entry per /24 or /64 instead of one per address and port.
     var limitsNeighbourhoods: Bool
-    /// BEP 43: read-only until somebody from outside reached us.
+    /// The node is read-only until it proves to be reachable (BEP 43).
     var startsReadOnly: Bool
-    /// Queries that one source may make: refill per second and most at once.
+    /// The query rate limit per source: queries per second, and burst.
     var sourceRate: Double
     var sourceBurst: Double
-    /// Bytes of answers per second, and most at once.
+    /// The response rate limit: bytes per second, and burst.
     var replyRate: Double
     var replyBurst: Double
-    /// Never answer an address that has not proven itself with more than it sent.
+    /// Prevents amplification: a response to an unverified address is never larger than the query.
     var trimsReplies: Bool
-    /// How many distinct observers must agree before our name follows our address.
+    /// How many distinct observers must agree on the external address before the node ID changes.
     var observerQuorum: Int
-    /// Halves of a walk that share no node.
+    /// The number of disjoint paths in a lookup.
     var branches: Int
-    /// Whether somebody may settle around a target with many names.
+    /// Whether to expect Sybil attacks, in which many IDs are placed near a target.
     var expectsCrowds: Bool
-    /// Pings per second to nodes that asked us, to learn whether they can be entered.
+    /// Pings per second to nodes that sent a query, to verify them for the routing table.
     var verificationRate: Double
 
-    /// The world's DHT: libtorrent's limits (5 messages per second and source, 8 kB/s).
+    /// The public DHT, with libtorrent's limits (5 messages per second per source, 8 kB/s).
     package static let world = DHTRules(
         requiresEarnedNames: true, limitsNeighbourhoods: true, startsReadOnly: true,
         sourceRate: 5, sourceBurst: 50, replyRate: 8_000, replyBurst: 24_000,
         trimsReplies: false, observerQuorum: 5, branches: 2, expectsCrowds: true,
         verificationRate: 2)
 
-    /// Our own nodes inside the sealed envelope, many of them perhaps behind one address.
+    /// The private DHT of members, inside the encrypted envelope. Many may share one IP address.
     package static let members = DHTRules(
         requiresEarnedNames: false, limitsNeighbourhoods: false, startsReadOnly: false,
         sourceRate: 50, sourceBurst: 200, replyRate: 64_000, replyBurst: 192_000,
         trimsReplies: true, observerQuorum: 2, branches: 1, expectsCrowds: false,
         verificationRate: 10)
 
-    /// A private network that speaks plain KRPC, for tests with other programs.
+    /// A private network with plain KRPC, for interoperability tests.
     package static let plain = DHTRules(
         requiresEarnedNames: false, limitsNeighbourhoods: false, startsReadOnly: false,
         sourceRate: 50, sourceBurst: 200, replyRate: 64_000, replyBurst: 192_000,

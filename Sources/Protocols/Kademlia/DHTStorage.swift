@@ -1,20 +1,20 @@
 import MeshBase
 import NetAddress
 
-/// What we keep for others: values (BEP 44) and peers of info-hashes (BEP 5).
+/// Data stored for other nodes: values (BEP 44) and the peers of info-hashes (BEP 5).
 struct DHTStorage: Sendable {
     private(set) var items: [KademliaID: StoredItem] = [:]
     private(set) var torrents: [KademliaID: [SocketAddress: BootInstant]] = [:]
 
-    /// 500 values of 1,000 bytes and 500 x 100 peers of some 40 bytes: 2.5 MB at the most.
+    /// 500 values of 1,000 bytes and 500 x 100 peers of about 40 bytes: at most 2.5 MB.
     static let itemLimit = 500
     static let torrentLimit = 500
     static let peersPerTorrent = 100
-    /// BEP 44: the owner puts again every hour.
+    /// The owner republishes every hour (BEP 44).
     static let itemLifetime = Duration.seconds(2 * 3_600)
-    /// As libtorrent: 1.5 times the announce interval.
+    /// 1.5 times the announce interval, as in libtorrent.
     static let peerLifetime = Duration.seconds(45 * 60)
-    /// Peers of one answer: 50 x 8 bytes beside the nodes stay below 1,024 (BEP 32).
+    /// 50 peers of 8 bytes plus the node list stay below 1,024 bytes (BEP 32).
     static let peersPerAnswer = 50
 
     struct StoredItem: Sendable {
@@ -24,14 +24,14 @@ struct DHTStorage: Sendable {
 
     // MARK: - Values
 
-    /// - Throws: the refusal of BEP 44; nothing changed then.
+    /// - Throws: a BEP 44 error, in which case the value is not stored.
     mutating func put(
         _ value: StoredValue, comparing: Int64?, ownID: KademliaID, at now: BootInstant
     ) throws(KRPCFailure) {
         let target = value.target
         let known = item(target, at: now)
         if case .mutable(let item) = value {
-            // The same again is a repetition, whatever it was compared with.
+            // An identical item is a retransmission, so its `cas` value is ignored.
             if case .mutable(let stored)? = known, item != stored {
                 if let comparing, comparing != stored.sequence { throw .compareFailed }
                 guard item.sequence > stored.sequence else { throw .staleSequence }
@@ -54,7 +54,7 @@ struct DHTStorage: Sendable {
         return found.value
     }
 
-    /// A value nearer to us is more ours to keep.
+    /// Evicts the value farthest from `ownID`, if `target` is closer.
     private mutating func evictFarthest(from ownID: KademliaID, than target: KademliaID) -> Bool {
         guard let farthest = items.keys.max(by: { $0 ^ ownID < $1 ^ ownID }),
             target ^ ownID < farthest ^ ownID
@@ -83,7 +83,7 @@ struct DHTStorage: Sendable {
         torrents[infoHash] = peers
     }
 
-    /// Peers of one family, a random choice when there are many.
+    /// Returns the peers of one address family, or a random sample if there are too many.
     func peers(
         _ infoHash: KademliaID, family: AddressFamily, at now: BootInstant,
         random: inout SeededGenerator

@@ -1,12 +1,12 @@
 import MeshBase
 import NetAddress
 
-/// What a ``DHTNode`` is told at start.
+/// The startup configuration of a ``DHTNode``.
 package struct DHTConfiguration: Sendable {
     package var rules: DHTRules
-    /// The families that the node's socket speaks.
+    /// The address families that the node's socket supports.
     package var families: [AddressFamily]
-    /// The program and its version (`v`, BEP 5): two letters and two numbers.
+    /// The client version (`v`, BEP 5): two letters and two numbers.
     package static let version: [UInt8] = Array("ES".utf8) + [0, 1]
 
     package init(rules: DHTRules, families: [AddressFamily] = AddressFamily.allCases) {
@@ -15,7 +15,7 @@ package struct DHTConfiguration: Sendable {
     }
 }
 
-/// Names one walk or write of a ``DHTNode`` for its caller.
+/// Identifies a lookup or write of a ``DHTNode``.
 package struct DHTOperation: Hashable, Comparable, Sendable {
     let number: UInt64
 
@@ -24,51 +24,51 @@ package struct DHTOperation: Hashable, Comparable, Sendable {
     }
 }
 
-/// What a ``DHTNode`` wants done, in order.
+/// An action that the caller of a ``DHTNode`` must perform, in order.
 package enum DHTAction: Sendable {
-    /// - Parameter atLeast: where size can be hidden, pad the datagram to so many bytes: its
-    ///   answer may not be longer.
+    /// - Parameter atLeast: the size to pad the datagram to, if the transport supports padding. The
+    ///   response may not be larger.
     case send([UInt8], to: SocketAddress, atLeast: Int)
-    /// A walk that still goes on saw a value, the newest so far.
+    /// A running lookup received a value that is the newest so far.
     case foundEarly(DHTOperation, MutableItem)
-    /// A walk came to its end.
+    /// A lookup finished.
     case walked(DHTOperation, DHTWalk)
-    /// A write came to its end.
+    /// A write finished.
     case stored(DHTOperation, DHTStoring)
-    /// Others see us at this address now.
+    /// The externally observed address changed.
     case observed(SocketAddress)
-    /// A node answered for the first time.
+    /// A node responded for the first time.
     case met(NodeContact)
-    /// Other members were at the rendezvous.
+    /// The rendezvous found other members.
     case found([RendezvousRecord])
-    /// Members, or whoever says so, announced themselves at these addresses.
+    /// These addresses were announced as members. They are not authenticated.
     case foundPeers([SocketAddress])
     case dropped(DHTDropReason)
 }
 
 package enum DHTDropReason: String, Sendable, CaseIterable {
     case malformed, unexpected, rateLimited, readOnly
-    /// A slot of the rendezvous held something that no member wrote.
+    /// A rendezvous slot held a value that no member wrote.
     case foreignSlot
 }
 
-/// What a walk found.
+/// The result of a lookup.
 package struct DHTWalk: Sendable {
-    /// The signed value with the highest number.
+    /// The signed value with the highest sequence number.
     package var item: MutableItem?
     /// An immutable value, bencoded.
     package var value: [UInt8]?
     package var peers: [SocketAddress] = []
-    /// Nodes that answered.
+    /// The number of nodes that responded.
     package var answered = 0
-    /// Nodes that would store a value; 0 means that a write cannot succeed.
+    /// The number of nodes that would store a value. If it is 0, a write cannot succeed.
     package var storers = 0
 }
 
-/// What became of a write.
+/// The result of a write.
 package struct DHTStoring: Sendable {
     package var stored = 0
-    /// Refused since somebody else wrote first (301, 302).
+    /// Rejected because another writer was first (errors 301 and 302).
     package var conflicts = 0
     package var failed = 0
 }
@@ -77,14 +77,14 @@ package struct DHTStoring: Sendable {
 package struct DHTStatus: Sendable {
     package var nodesIPv4: Int
     package var nodesIPv6: Int
-    /// Whether queries of strangers are answered.
+    /// Whether the node responds to queries.
     package var isServing: Bool
     package var observedIPv4: SocketAddress?
     package var observedIPv6: SocketAddress?
     package var storedItems: Int
     package var storedPeers: Int
 
-    /// A node that is not there.
+    /// The status when the DHT is disabled.
     package static let off = DHTStatus(
         nodesIPv4: 0, nodesIPv6: 0, isServing: false, storedItems: 0, storedPeers: 0)
 }

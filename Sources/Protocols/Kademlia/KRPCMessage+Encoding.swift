@@ -84,18 +84,19 @@ extension KRPCResponse {
 
 // MARK: - Decoding
 
-/// Why a datagram got no further, and what the asker may be told.
+/// The reason that a datagram could not be decoded.
 package enum KRPCProblem: Error, Hashable, Sendable {
-    /// Not a message at all: no answer.
+    /// Not a KRPC message. It gets no response.
     case notKRPC
-    /// A query that names its transaction and is wrong: it may be refused.
+    /// An invalid query with a transaction ID. It may get an error response.
     case refused(transaction: [UInt8], KRPCFailure)
 }
 
 extension KRPCMessage {
-    /// Longer datagrams are not read; BEP 32 lets us send 1,024 and take more.
+    /// Larger datagrams are dropped. BEP 32 limits sending to 1,024 bytes but allows receiving
+    /// more.
     package static let sizeLimit = 2_040
-    /// Everyone sends 2 to 8 bytes; one of 40 was seen.
+    /// Clients normally send 2 to 8 bytes; one was seen with 40.
     static let transactionLimit = 64
     static let tokenLimit = 64
     static let peerLimit = 128
@@ -175,7 +176,7 @@ extension KRPCQuery {
 }
 
 extension StoredValue {
-    /// The arguments of a `put`, checked as far as that needs no state.
+    /// Parses the arguments of a `put` and runs the stateless checks.
     fileprivate init(_ arguments: Bencode) throws(KRPCFailure) {
         guard let value = arguments["v"]?.encoded else { throw .malformed }
         guard value.count <= MutableItem.valueLimit else { throw .tooBig }

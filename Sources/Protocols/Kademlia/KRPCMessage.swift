@@ -1,16 +1,16 @@
 import MeshBase
 import NetAddress
 
-/// One datagram of the Mainline DHT (BEP 5): a query, its answer or its refusal.
+/// A Mainline DHT message (BEP 5): a query, a response or an error.
 package struct KRPCMessage: Hashable, Sendable {
-    /// Chosen by the asker, echoed by the answerer.
+    /// Chosen by the querying node and echoed in the response.
     package var transaction: [UInt8]
     package var body: Body
-    /// The program that speaks (`v`).
+    /// The client version (`v`).
     package var version: [UInt8]?
     /// The receiver's address as the sender sees it (`ip`, BEP 42).
     package var observed: SocketAddress?
-    /// Set on queries of a node that answers none (`ro`, BEP 43).
+    /// Set in the queries of a node that does not respond to queries (`ro`, BEP 43).
     package var isReadOnly: Bool
 
     package enum Body: Hashable, Sendable {
@@ -34,20 +34,21 @@ package struct KRPCMessage: Hashable, Sendable {
 package struct KRPCQuery: Hashable, Sendable {
     package var sender: KademliaID
     package var method: Method
-    /// Which families of nodes the asker wants (BEP 32); empty means that of the transport.
+    /// The address families of the requested nodes (BEP 32). Empty means the family of the
+    /// transport.
     package var want: [AddressFamily]
 
     package enum Method: Hashable, Sendable {
         case ping
         case findNode(target: KademliaID)
         case getPeers(infoHash: KademliaID)
-        /// With `isImplied` the port that the query came from counts (`implied_port`); some
-        /// programs do not know that and take `port`.
+        /// With `isImplied`, the query's source port is announced (`implied_port`). Some clients do
+        /// not support this and use `port`.
         case announcePeer(infoHash: KademliaID, port: UInt16, isImplied: Bool, token: [UInt8])
-        /// BEP 44; with `sequence` only a newer value is wanted.
+        /// BEP 44. With `sequence`, only a newer value is returned.
         case get(target: KademliaID, sequence: Int64?)
         case put(StoredValue, comparing: Int64?, token: [UInt8])
-        /// A method of the future that names a target: answered like `find_node`.
+        /// An unknown method with a target, handled like `find_node`.
         case unknown(target: KademliaID)
     }
 
@@ -63,7 +64,7 @@ package struct KRPCResponse: Hashable, Sendable {
     package var nodes: [NodeContact] = []
     package var token: [UInt8]?
     package var peers: [SocketAddress] = []
-    /// The value of a `get`, bencoded; what belongs to a mutable one stands beside it.
+    /// The bencoded value of a `get`. The following fields are set if it is mutable.
     package var value: [UInt8]?
     package var key: NodeID?
     package var signature: [UInt8]?
@@ -106,7 +107,7 @@ extension SocketAddress {
     package var family: AddressFamily { ip.isIPv4 ? .v4 : .v6 }
 }
 
-/// A node of the DHT: its name and where it is.
+/// The ID and address of a DHT node.
 package struct NodeContact: Hashable, Sendable {
     package var id: KademliaID
     package var address: SocketAddress
@@ -131,14 +132,15 @@ extension SocketAddress {
         self.init(ip: ip.unmapped, port: port)
     }
 
-    /// Whether a datagram may be sent there at all.
+    /// Whether this is a valid unicast destination.
     var isUsable: Bool { port != 0 && !ip.isUnspecified && !ip.isMulticast }
 }
 
 extension NodeContact {
     package var compact: [UInt8] { id.bytes + address.compact }
 
-    /// Every contact of a list whose entries have 26 or 38 bytes; `nil` for another length.
+    /// Parses compact node info with entries of 26 or 38 bytes. Returns `nil` for an invalid
+    /// length.
     static func list(_ bytes: [UInt8], family: AddressFamily) -> [NodeContact]? {
         let size = family == .v4 ? 26 : 38
         guard bytes.count.isMultiple(of: size) else { return nil }

@@ -2,7 +2,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// A 160-bit name of a node or a value on the DHT (BEP 5); the distance of two is their XOR.
+/// A 160-bit ID of a DHT node or value (BEP 5). The distance between two IDs is their XOR.
 package struct KademliaID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// Big-endian words, so that comparing words compares bytes.
     private let high, middle: UInt64
@@ -14,7 +14,7 @@ package struct KademliaID: Hashable, Comparable, Sendable, CustomStringConvertib
         (self.high, self.middle, self.low) = (high, middle, low)
     }
 
-    /// Takes exactly 20 bytes; `nil` for any other count.
+    /// Returns `nil` unless there are exactly 20 bytes.
     package init?(_ bytes: some Collection<UInt8>) {
         guard bytes.count == Self.count else { return nil }
         var reader = ByteReader(Array(bytes))
@@ -24,7 +24,7 @@ package struct KademliaID: Hashable, Comparable, Sendable, CustomStringConvertib
         self.init(high: high, middle: middle, low: low)
     }
 
-    /// The name of a value: its SHA-1.
+    /// Creates the ID of a value, which is its SHA-1 hash.
     package init(hashing bytes: [UInt8]) {
         var reader = ByteReader(sha1(bytes))
         high = (try? reader.readUInt64()) ?? 0
@@ -57,10 +57,10 @@ package struct KademliaID: Hashable, Comparable, Sendable, CustomStringConvertib
             high: lhs.high ^ rhs.high, middle: lhs.middle ^ rhs.middle, low: lhs.low ^ rhs.low)
     }
 
-    /// This name, or a distance, as a part of the whole space.
+    /// This ID or distance as a fraction of the key space.
     var fraction: Double { Double(high) / 0x1p64 }
 
-    /// How many leading bits two names share: 0...160.
+    /// Returns the length of the common prefix of two IDs: 0 to 160 bits.
     package func sharedBits(with other: KademliaID) -> Int {
         let distance = self ^ other
         if distance.high != 0 { return distance.high.leadingZeroBitCount }
@@ -68,7 +68,7 @@ package struct KademliaID: Hashable, Comparable, Sendable, CustomStringConvertib
         return 128 + distance.low.leadingZeroBitCount
     }
 
-    /// A random name that shares exactly `bits` leading bits with this one.
+    /// Returns a random ID that shares exactly `bits` leading bits with this one.
     func neighbour(sharing bits: Int, random: inout SeededGenerator) -> KademliaID {
         var result = bytes
         let noise = random.bytes(Self.count)
@@ -81,12 +81,13 @@ package struct KademliaID: Hashable, Comparable, Sendable, CustomStringConvertib
     }
 }
 
-// MARK: - BEP 42: names that an address earns
+// MARK: - Secure node IDs (BEP 42)
 
 extension KademliaID {
-    /// A name that `address` may bear: its first 21 bits come from a CRC of the masked address.
+    /// Creates an ID that is valid for `address`: the first 21 bits come from a CRC of the masked
+    /// address.
     ///
-    /// - Parameter seed: the last byte; its low three bits enter the CRC.
+    /// - Parameter seed: the last byte of the ID. Its low three bits are part of the CRC input.
     package init(for address: IPAddress, seed: UInt8, random: inout SeededGenerator) {
         let checksum = KademliaID.checksum(of: address, seed: seed)
         var bytes = random.bytes(Self.count)
@@ -97,8 +98,7 @@ extension KademliaID {
         self = KademliaID(bytes) ?? KademliaID(random: &random)
     }
 
-    /// Whether this name fits `address`. Addresses that nobody can reach from outside may bear
-    /// any name.
+    /// Whether this ID is valid for `address`. Any ID is valid for a local address.
     package func isEarned(by address: IPAddress) -> Bool {
         if address.isExemptFromSecureNames { return true }
         let checksum = KademliaID.checksum(of: address, seed: UInt8(truncatingIfNeeded: low))
@@ -116,7 +116,7 @@ extension KademliaID {
 }
 
 extension IPAddress {
-    /// The blocks of BEP 42 without a rule, and their counterparts of IPv6.
+    /// Whether this is in one of the local ranges that BEP 42 exempts, or in an IPv6 equivalent.
     package var isExemptFromSecureNames: Bool {
         if isLoopback || isLinkLocal { return true }
         switch self {
@@ -127,19 +127,20 @@ extension IPAddress {
         }
     }
 
-    /// Whether the world's routers know it.
+    /// Whether the address is globally routable.
     var isPublic: Bool {
         guard !isExemptFromSecureNames, !isUnspecified, !isMulticast else { return false }
-        // Carriers' own addresses (RFC 6598).
+        // Carrier-grade NAT space (RFC 6598).
         if case .v4(let value) = self { return value >> 22 != 0x6440_0000 >> 22 }
         return true
     }
 
-    /// The block whose addresses count as one source: the /24, or the /64 of IPv6.
+    /// The subnet whose addresses count as one source: the IPv4 /24 or the IPv6 /64.
     package var neighbourhood: IPAddress { masked(to: isIPv4 ? 24 : 64) }
 }
 
-/// CRC-32C (RFC 3720 appendix B.4), bit by bit: a few bytes a few times a second.
+/// Computes CRC-32C (RFC 3720 appendix B.4) bit by bit, which is fast enough for a few bytes a few
+/// times per second.
 package func crc32c(_ bytes: [UInt8]) -> UInt32 {
     var remainder = ~UInt32(0)
     for byte in bytes {

@@ -1,21 +1,21 @@
 import MeshBase
 import NetAddress
 
-/// One walk towards a target: ask the nearest nodes known, learn of nearer ones, stop when the
-/// nearest of each family have all answered (BEP 5).
+/// An iterative lookup (BEP 5). It queries the closest known nodes, learns of closer ones, and
+/// stops when the closest nodes of each address family have all responded.
 ///
-/// A node that does not answer in a short time keeps its chance and gives its slot to the next one.
+/// A slow node may still respond, but its concurrency slot goes to the next candidate.
 ///
-/// Among strangers the walk has two halves that share no node: each follows only what its own nodes
-/// told, so that one node that lies cannot lead both astray. And where the target's neighbourhood
-/// is denser than chance makes it, more than a bucketful is asked and written to: a crowd that
-/// settled there does not keep everybody else out.
+/// On the public DHT, a lookup has two disjoint branches. Each follows only the referrals of its
+/// own nodes, so one malicious node cannot mislead both. If the IDs near the target are denser than
+/// expected, the lookup queries and writes to more than k nodes, so that a Sybil cluster cannot
+/// displace all honest ones.
 struct Lookup: Sendable {
     let target: KademliaID
     let kind: Kind
     let rules: DHTRules
     private(set) var candidates: [Candidate] = []
-    /// The signed value with the highest number so far.
+    /// The signed value with the highest sequence number so far.
     private(set) var best: MutableItem?
     private(set) var immutable: [UInt8]?
     private(set) var peers: [SocketAddress] = []
@@ -26,7 +26,7 @@ struct Lookup: Sendable {
         case getPeers
         /// An immutable value.
         case get
-        /// A mutable value: who signs it, and its salt.
+        /// A mutable value, identified by its signing key and salt.
         case getMutable(NodeID, salt: [UInt8])
 
         var isGet: Bool {
@@ -39,37 +39,37 @@ struct Lookup: Sendable {
 
     enum State: Hashable, Sendable {
         case fresh
-        /// Asked, and may still answer.
+        /// Queried, and awaiting the response.
         case asked
-        /// Asked, and slow: another one is asked in its stead.
+        /// Queried but overdue. Another node is queried in the meantime.
         case slow
         case answered
         case failed
     }
 
     struct Candidate: Sendable {
-        /// `nil` for an address whose name is not known yet; it counts as farthest.
+        /// `nil` if the ID is not known yet. Such a candidate sorts last.
         var id: KademliaID?
         var address: SocketAddress
-        /// Which half of the walk it belongs to.
+        /// The disjoint branch that the candidate belongs to.
         var branch = 0
         var state = State.fresh
         var token: [UInt8]?
-        /// The number of the value that it holds.
+        /// The sequence number of the value that the node stores.
         var sequence: Int64?
     }
 
-    /// Candidates kept, nearest first: a walk asks 20 to 60.
+    /// The closest candidates to keep. A lookup queries 20 to 60.
     static let candidateLimit = 100
-    /// After so many a walk learns of no more nodes, so that it ends whatever they say.
+    /// After this many queries, a lookup adds no more candidates, which guarantees termination.
     static let questionLimit = 200
-    /// In each branch.
+    /// Concurrent queries per branch.
     let concurrency: Int
     static let peerLimit = 500
-    /// What a crowd around the target may make us ask and write to, per branch and in all: as many
-    /// as the mainline crate always does.
+    /// The most nodes to query per branch, and to write to in total, in a Sybil cluster. The
+    /// mainline crate always uses this many.
     static let crowdLimit = 20
-    /// See ``SizeEstimate/crowdRadius``; nothing for rules that expect no crowds.
+    /// See ``SizeEstimate/crowdRadius``. Empty if the rules do not expect Sybil attacks.
     var crowdRadius: [AddressFamily: Double] = [:]
 
     init(target: KademliaID, kind: Kind, rules: DHTRules) {
@@ -90,8 +90,8 @@ struct Lookup: Sendable {
             }
             return
         }
-        // The first of a neighbourhood stays: those who answered brought it, and a crowd that
-        // comes later cannot push it out.
+        // Keep the first candidate of each subnet. It came from a node that responded, and later
+        // Sybil nodes cannot displace it.
         let isCrowded = candidates.contains {
             $0.id == contact.id || rules.areNeighbours($0.address, contact.address)
         }
@@ -100,7 +100,7 @@ struct Lookup: Sendable {
             Candidate(id: contact.id, address: contact.address, branch: branch ?? nextBranch))
     }
 
-    /// An address that may be a node: a bootstrap address, a remembered one.
+    /// Adds a bootstrap or cached address whose ID is unknown.
     mutating func add(_ address: SocketAddress) {
         guard address.isUsable, !candidates.contains(where: { $0.address == address }) else {
             return
@@ -108,10 +108,10 @@ struct Lookup: Sendable {
         insert(Candidate(id: nil, address: address, branch: nextBranch))
     }
 
-    /// What we know ourselves goes to the branches in turn.
+    /// Initial candidates are assigned to the branches round-robin.
     private var nextBranch: Int { candidates.count % rules.branches }
 
-    /// Nearest first; those without a name last, in the order in which they came.
+    /// Inserts in order of distance. Candidates without an ID go last, in arrival order.
     private mutating func insert(_ candidate: Candidate) {
         var (low, high) = (0, candidates.count)
         while low < high {
@@ -136,7 +136,8 @@ struct Lookup: Sendable {
 
     mutating func nextUnlessFinished() -> SocketAddress? { isFinished ? nil : next() }
 
-    /// The next address to ask, marked as asked; `nil` when all slots are taken or nobody is left.
+    /// Returns the next address to query and marks it as queried. Returns `nil` if the concurrency
+    /// limit is reached or no candidate is left.
     mutating func next() -> SocketAddress? {
         for branch in 0..<rules.branches {
             let running = candidates.count { $0.state == .asked && $0.branch == branch }
@@ -152,12 +153,12 @@ struct Lookup: Sendable {
         return nil
     }
 
-    /// The nearest of a family and branch that did not fail: those that decide.
+    /// Returns the closest candidates of a family and branch that have not failed.
     private func nearest(_ family: AddressFamily, _ branch: Int) -> [Int] {
         around(family) { $0.branch == branch && $0.state != .failed }
     }
 
-    /// The nearest of those that `counts` lets through: a bucketful, and more in a crowd.
+    /// Returns the closest candidates that satisfy `counts`: k of them, or more in a Sybil cluster.
     private func around(_ family: AddressFamily, _ counts: (Candidate) -> Bool) -> [Int] {
         let radius = crowdRadius[family] ?? 0
         var result: [Int] = []
@@ -176,7 +177,7 @@ struct Lookup: Sendable {
         candidates[index].id.map { ($0 ^ target).fraction }
     }
 
-    /// How far the nearest are that answered, ascending.
+    /// Returns the distances of the closest nodes that responded, in ascending order.
     func nearestDistances(_ family: AddressFamily) -> [Double] {
         Array(
             candidates.indices.filter {
@@ -184,7 +185,8 @@ struct Lookup: Sendable {
             }.compactMap(distance).prefix(RoutingTable.bucketSize))
     }
 
-    /// Whether the nearest of every family have answered; slow ones farther away do not matter.
+    /// Whether the closest nodes of every family have responded. Slow nodes farther away are
+    /// ignored.
     var isFinished: Bool {
         (0..<rules.branches).allSatisfy { branch in
             AddressFamily.allCases.allSatisfy { family in
@@ -200,7 +202,7 @@ struct Lookup: Sendable {
         candidates[index].state = state
     }
 
-    // MARK: - Answers
+    // MARK: - Responses
 
     mutating func answered(_ response: KRPCResponse, from address: SocketAddress) {
         guard let index = candidates.firstIndex(where: { $0.address == address }) else { return }
@@ -214,8 +216,9 @@ struct Lookup: Sendable {
         for contact in credible(response.nodes, from: address) { add(contact, branch: branch) }
     }
 
-    /// The nearest bucketful of each family (BEP 5), so that no answer pushes the other candidates
-    /// out. Private addresses may bear any name (BEP 42): a public node's word for them is worthless.
+    /// Returns the k closest contacts per family (BEP 5), so that one response cannot displace all
+    /// other candidates. Drops private addresses from a public node, because any ID is valid for
+    /// them (BEP 42).
     private func credible(_ contacts: [NodeContact], from source: SocketAddress) -> [NodeContact] {
         let takesPrivate = !rules.requiresEarnedNames || source.ip.isExemptFromSecureNames
         let nearest = contacts.filter { takesPrivate || !$0.address.ip.isExemptFromSecureNames }
@@ -249,7 +252,7 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Where the value belongs: the nearest nodes of each family that gave a token.
+    /// The nodes to write to: the closest ones of each family that returned a write token.
     var storers: [Candidate] {
         AddressFamily.allCases.flatMap { family in
             around(family) { $0.state == .answered && $0.token != nil }.map { candidates[$0] }

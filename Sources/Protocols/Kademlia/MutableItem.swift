@@ -1,10 +1,11 @@
 import Cryptography
 import MeshBase
 
-/// A value whose owner may replace it (BEP 44): signed, numbered, named by its key and a salt.
+/// A signed value with a sequence number, addressed by its public key and a salt (BEP 44).
 package struct MutableItem: Hashable, Sendable {
     package var key: NodeID
-    /// Lets one key own many values; part of the name, never stored in clear by others.
+    /// Lets one key own many values. It is hashed into the target; other nodes never store it in
+    /// the clear.
     package var salt: [UInt8]
     package var sequence: Int64
     /// Bencoded.
@@ -25,7 +26,7 @@ package struct MutableItem: Hashable, Sendable {
         self.signature = signature
     }
 
-    /// Signs a new one.
+    /// Creates and signs an item.
     package init(signing value: Bencode, with key: SigningKey, salt: [UInt8], sequence: Int64) {
         let encoded = value.encoded
         precondition(encoded.count <= Self.valueLimit && salt.count <= Self.saltLimit)
@@ -48,7 +49,8 @@ package struct MutableItem: Hashable, Sendable {
             for: Self.signedBytes(salt: salt, sequence: sequence, value: value), by: key)
     }
 
-    /// What is signed: the fields as a dictionary without its frame, the value verbatim.
+    /// Returns the signature input: the bencoded fields without the dictionary delimiters, with the
+    /// value verbatim.
     static func signedBytes(salt: [UInt8], sequence: Int64, value: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = []
         if !salt.isEmpty { bytes += Array("4:salt\(salt.count):".utf8) + salt }
@@ -56,9 +58,9 @@ package struct MutableItem: Hashable, Sendable {
     }
 }
 
-/// What a `put` stores.
+/// The value of a `put`.
 package enum StoredValue: Hashable, Sendable {
-    /// Bencoded; its name is its hash.
+    /// A bencoded value, addressed by its hash.
     case immutable([UInt8])
     case mutable(MutableItem)
 

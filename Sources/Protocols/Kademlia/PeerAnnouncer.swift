@@ -2,12 +2,11 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Finds members the way BitTorrent finds peers: each announces itself under a name of the hour
-/// that only holders of the token can compute.
+/// Discovers members as BitTorrent discovers peers: each member announces itself under an hourly
+/// info-hash that only token holders can compute.
 ///
-/// Every node of the DHT serves that, where slots of the ``Rendezvous`` need BEP 44. But whoever is
-/// asked for the name learns it and can list everybody there, so it is done only where it was asked
-/// for.
+/// Every DHT node supports this, whereas ``Rendezvous`` slots need BEP 44. However, any queried
+/// node learns the info-hash and can list all members, so this is opt-in.
 package struct PeerAnnouncer: Sendable {
     private let secret: SecretBytes
     let port: UInt16
@@ -15,20 +14,20 @@ package struct PeerAnnouncer: Sendable {
     private var rounds = 0
     private var nextRound: BootInstant
 
-    /// Peers that count per walk: strangers may add as many as they like, and members introduce
-    /// each other once one is found.
+    /// Peers to use per lookup. Anyone can add entries, and one real member is enough to find the
+    /// rest.
     static let peerLimit = 16
 
     /// - Parameters:
     ///   - secret: the token's discovery secret.
-    ///   - port: that of our socket.
+    ///   - port: the local port of the DHT socket.
     package init(secret: SecretBytes, port: UInt16, at now: BootInstant) {
         self.secret = secret
         self.port = port
         nextRound = now
     }
 
-    /// The name under which members announce themselves in an hour since 1970.
+    /// Returns the info-hash under which members announce themselves in `epoch` (hours since 1970).
     package static func name(of epoch: Int64, secret: SecretBytes) -> KademliaID {
         var key = deriveKey(
             from: secret, label: "rendezvous peers", context: RendezvousSlot.bytes(epoch)
@@ -51,7 +50,7 @@ package struct PeerAnnouncer: Sendable {
 
     var deadline: BootInstant { nextRound }
 
-    /// Where to look and announce now.
+    /// Returns the info-hashes to look up and announce under now.
     mutating func timeout(at now: Now, random: inout SeededGenerator) -> [KademliaID] {
         guard nextRound <= now.boot else { return [] }
         rounds += 1

@@ -1,7 +1,7 @@
 import MeshBase
 import NetAddress
 
-/// A token bucket: so much per second, so much at once.
+/// A token bucket with a refill rate per second and a burst size.
 struct TokenBucket: Sendable {
     private let rate: Double
     private let burst: Double
@@ -32,15 +32,15 @@ struct TokenBucket: Sendable {
     }
 }
 
-/// What strangers may ask of us: per source network, and all of them together.
+/// Rate-limits incoming queries per source subnet, and response bytes in total.
 struct QueryLimiter: Sendable {
     private let rules: DHTRules
     private var sources: [IPAddress: TokenBucket] = [:]
-    /// Shared by the sources beyond the table.
+    /// Shared by the sources that do not fit in the table.
     private var others: TokenBucket
     private var replies: TokenBucket
 
-    /// More sources than ask within the seconds that a bucket takes to fill again.
+    /// More sources than normally send queries in the time that a bucket takes to refill.
     static let sourceLimit = 1_024
 
     init(rules: DHTRules, at now: BootInstant) {
@@ -62,7 +62,7 @@ struct QueryLimiter: Sendable {
         return allowance.spend(1, at: now)
     }
 
-    /// Whether answers had better be short, so that there are some for all.
+    /// Whether the response budget is low, so that responses should be shortened.
     func isStrained(at now: BootInstant) -> Bool { replies.isLow(at: now) }
 
     mutating func admitsReply(of count: Int, at now: BootInstant) -> Bool {

@@ -2,40 +2,40 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Lets members that share nothing but the token meet on a DHT.
+/// Lets members that share only the token find each other on a DHT.
 ///
-/// 1. Every hour has eight slots whose names only holders of the token can compute. A member writes
-///    itself into one of them and reads all.
-/// 2. Reading: a walk to the slot (``RendezvousAction/look``), its outcome by ``read(_:...)``. Records of
-///    others become addresses to send hellos to.
-/// 3. Writing: what was read, merged with our own record, goes where nothing changed since (`cas`).
-///    Whoever wrote first wins; the other reads again. A later look sees whether our record stayed.
-/// 4. Alone we read often and ever more rarely; with members the hourly change of slots, and a look
-///    every quarter to half hour, keep two halves of a mesh from staying apart.
+/// 1. Each hour has eight slots whose targets only token holders can compute. A member writes its
+///    record to one slot and reads all of them.
+/// 2. A read is a lookup of the slot (``RendezvousAction/look``), whose result goes to
+///    ``read(_:...)``. The records of other members provide addresses to send hellos to.
+/// 3. A write merges the records that were read with this node's record, using compare-and-swap
+///    (`cas`). The first writer wins and the other reads again. A later read verifies the write.
+/// 4. An isolated node reads often, with backoff. A connected node reads about every 15 minutes,
+///    which together with the hourly slot rotation heals a partitioned mesh.
 package struct Rendezvous: Sendable {
     private let node: NodeID
     private let secret: SecretBytes
     private var slots: [RendezvousSlot: Place] = [:]
     private var endpoints: [SocketAddress] = []
     private var isAlone = true
-    /// Rounds of reading since we were alone.
+    /// Read rounds since the schedule was last reset.
     private var rounds = 0
     private var nextRound: BootInstant
 
     private struct Place: Sendable {
         var keys: RendezvousKeys
         var readAt: BootInstant
-        /// Whether a walk or a write is under way; past this it counts as lost.
+        /// Set while a lookup or write is running. After this time it counts as lost.
         var busyUntil: BootInstant?
-        /// Writes that met another writer, in a row.
+        /// Consecutive write conflicts.
         var conflicts = 0
         var publishedAt: BootInstant?
         var lastSequence: Int64 = 0
     }
 
-    /// A record is renewed when it is older.
+    /// The age in seconds at which a record is republished.
     static let renewal: UInt32 = 20 * 60
-    /// Records older than their slot's life are of no use; some more for clocks that disagree.
+    /// The maximum age of a record in seconds: the lifetime of a slot plus a margin for clock skew.
     static let lifetime: Int64 = 2 * 3_600
     static let conflictLimit = 3
     private static let writeTimeout = Duration.seconds(60)
@@ -49,21 +49,21 @@ package struct Rendezvous: Sendable {
 
     private var ownTag: UInt64 { node.bytes.prefix64 }
 
-    // MARK: - What the node knows
+    // MARK: - Inputs
 
-    /// Where we may be reached, best first; a change is written soon.
+    /// Sets this node's endpoints, best first. A change is published shortly.
     package mutating func setEndpoints(_ addresses: [SocketAddress], at now: BootInstant) {
         let fitting = RendezvousRecord.fitting(addresses)
         guard fitting != endpoints else { return }
         endpoints = fitting
         for slot in slots.keys where slot == RendezvousSlot(of: node, epoch: slot.epoch) {
-            // Several addresses may change within a moment.
+            // Debounce, since several addresses may change at once.
             let planned = slots[slot]?.readAt ?? now
             slots[slot]?.readAt = min(planned, now + .seconds(2))
         }
     }
 
-    /// Whether any member is connected.
+    /// Sets whether this node has no connected members.
     package mutating func setAlone(_ alone: Bool, at now: BootInstant) {
         guard alone != isAlone else { return }
         isAlone = alone
@@ -71,7 +71,7 @@ package struct Rendezvous: Sendable {
         nextRound = alone ? now : now + .seconds(60)
     }
 
-    /// The DHT has just become usable.
+    /// Starts a new round because the DHT has become usable.
     package mutating func dhtIsReady(at now: BootInstant) {
         rounds = 0
         nextRound = now
@@ -85,7 +85,7 @@ package struct Rendezvous: Sendable {
         return result
     }
 
-    // MARK: - Time
+    // MARK: - Timers
 
     package mutating func timeout(
         at now: Now, random: inout SeededGenerator, into actions: inout [RendezvousAction]
@@ -113,7 +113,7 @@ package struct Rendezvous: Sendable {
         nextRound = now.boot + pause + random.duration(in: .zero...(pause / 4))
         let active = RendezvousSlot.epochs(at: now.wall)
         var epochs = active
-        // A clock that is wrong by an hour is found by looking into the hours beside ours.
+        // Also read the adjacent epochs, in case a clock is off by an hour.
         if isAlone, rounds.isMultiple(of: 4), let current = active.first {
             epochs = [current - 1, current, current + 1]
         }
@@ -130,13 +130,13 @@ package struct Rendezvous: Sendable {
         }
     }
 
-    // MARK: - Outcomes
+    // MARK: - Results
 
-    /// A walk to a slot ended.
+    /// Handles a finished lookup of a slot.
     ///
     /// - Parameters:
-    ///   - item: what it found, authentic under the slot's key.
-    ///   - storers: how many nodes would take a write.
+    ///   - item: the value found, verified with the slot's key.
+    ///   - storers: the number of nodes that would accept a write.
     package mutating func read(
         _ slot: RendezvousSlot, item: MutableItem?, storers: Int, at now: Now,
         random: inout SeededGenerator, into actions: inout [RendezvousAction]
@@ -164,7 +164,7 @@ package struct Rendezvous: Sendable {
             random: &random, into: &actions)
     }
 
-    /// A walk to a slot that is still under way saw `item`, authentic under the slot's key.
+    /// Handles an early result of a running lookup. `item` is verified with the slot's key.
     package func foundEarly(
         _ slot: RendezvousSlot, item: MutableItem, at now: Now,
         into actions: inout [RendezvousAction]
@@ -174,7 +174,7 @@ package struct Rendezvous: Sendable {
         if !others.isEmpty { actions.append(.found(others)) }
     }
 
-    /// `nil` when no member wrote it.
+    /// Returns the unexpired records, or `nil` if no member wrote the item.
     private func freshRecords(
         _ item: MutableItem, _ slot: RendezvousSlot, _ place: Place, at now: Now
     ) -> [RendezvousRecord]? {
@@ -194,14 +194,14 @@ package struct Rendezvous: Sendable {
             slots[slot] = place
             return
         }
-        // A crowded slot serves its purpose without us; half of the rounds leave it alone.
+        // A busy slot works without this node's record, so skip half of the writes.
         let writers = others.count { $0.time <= time && time - $0.time < Self.renewal }
         if own == nil, writers >= 4, random.next(upperBound: UInt64(2)) == 0 { return }
         let newest = others.sorted { ($0.time, $0.tag) > ($1.time, $1.tag) }
         let record = RendezvousRecord(tag: ownTag, time: time, endpoints: endpoints)
         let milliseconds = now.wall.seconds * 1_000 + Int64(now.wall.nanoseconds / 1_000_000)
         let sequence = max(place.lastSequence &+ 1, milliseconds, 1)
-        // A number at its end can never be followed.
+        // The sequence number is exhausted.
         guard sequence > place.lastSequence else { return }
         place.busyUntil = now.boot + Self.writeTimeout
         slots[slot] = place
@@ -215,7 +215,7 @@ package struct Rendezvous: Sendable {
                     sequence: sequence)))
     }
 
-    /// A write ended, or could not begin.
+    /// Handles a write that finished or could not start.
     package mutating func wrote(
         _ slot: RendezvousSlot, stored: Int, conflicts: Int, at now: Now,
         random: inout SeededGenerator
@@ -227,7 +227,7 @@ package struct Rendezvous: Sendable {
             place.readAt =
                 now.boot + random.duration(in: .milliseconds(50)...(.milliseconds(500)))
         } else if stored > 0 {
-            // Somebody may have written at the same moment: look once whether we are still there.
+            // Read back once, in case a concurrent write replaced this node's record.
             if place.publishedAt.map({ now.boot - $0 > .seconds(60) }) ?? true {
                 place.readAt = now.boot + random.duration(in: .seconds(3)...(.seconds(6)))
             }
@@ -254,14 +254,14 @@ package struct Rendezvous: Sendable {
     }
 }
 
-/// What a ``Rendezvous`` wants done, in order.
+/// An action that the caller of a ``Rendezvous`` must perform, in order.
 package enum RendezvousAction: Sendable {
-    /// Walk to the slot; tell the outcome.
+    /// Look up the slot and report the result.
     case look(RendezvousSlot, key: NodeID, salt: [UInt8])
-    /// Store the value after the walk to the slot; tell the outcome.
+    /// Store the value on the nodes of the slot's last lookup and report the result.
     case write(RendezvousSlot, MutableItem)
-    /// Other members were here.
+    /// The records of other members were found.
     case found([RendezvousRecord])
-    /// A slot held something that no member wrote.
+    /// A slot held a value that no member wrote.
     case dropped
 }

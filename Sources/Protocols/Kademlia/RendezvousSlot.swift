@@ -2,14 +2,13 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// One place on the DHT where members meet: it has a name for one hour, and then nobody looks
-/// there any more.
+/// A DHT location where members publish their endpoints. Each slot is used for one hour.
 package struct RendezvousSlot: Hashable, Comparable, Sendable {
     /// Hours since 1970.
     package var epoch: Int64
     package var index: UInt8
 
-    /// Eight slots of six records show 48 members at a time: any one of them is enough.
+    /// Eight slots of six records list 48 members at a time, and finding any one is enough.
     package static let count: UInt8 = 8
     package static let epochLength: Int64 = 3_600
 
@@ -18,7 +17,7 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
         self.index = index
     }
 
-    /// Where `node` writes in `epoch`.
+    /// Creates the slot that `node` writes to in `epoch`.
     package init(of node: NodeID, epoch: Int64) {
         let hash = sha256(node.bytes.bytes + RendezvousSlot.bytes(epoch))
         self.init(epoch: epoch, index: UInt8(hash.prefix64 % UInt64(Self.count)))
@@ -28,10 +27,11 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
         (lhs.epoch, lhs.index) < (rhs.epoch, rhs.index)
     }
 
-    /// Both neighbours count so long before and after the hour, for clocks that disagree.
+    /// Both epochs are active for this many seconds on either side of the hour, to allow for clock
+    /// skew.
     static let edge: Int64 = 600
 
-    /// The hours that count now, the current one first.
+    /// Returns the active epochs, the current one first.
     static func epochs(at wall: WallTime) -> [Int64] {
         let current = Int64((Double(wall.seconds) / Double(epochLength)).rounded(.down))
         let second = wall.seconds - current * epochLength
@@ -40,8 +40,8 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
         return [current]
     }
 
-    /// 1, 2, 4 ... 60 s while alone, five minutes after a quarter of an hour; a quarter of an hour
-    /// among members.
+    /// Returns the delay between read rounds. While isolated: 1, 2, 4 ... 60 s, and five minutes
+    /// after about 15 minutes. While connected: 15 minutes.
     static func pause(afterRound round: Int, isAlone: Bool) -> Duration {
         guard isAlone else { return .seconds(15 * 60) }
         return round > 20 ? .seconds(300) : .seconds(min(60, 1 << min(max(round - 1, 0), 6)))
@@ -56,8 +56,7 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
     }
 }
 
-/// What holders of the token derive for a slot: who signs there, under which salt, and the key
-/// that hides the content from everybody else.
+/// The signing key, salt and encryption key of a slot, derived from the token.
 package struct RendezvousKeys: Sendable {
     package let signer: SigningKey
     package let salt: [UInt8]
@@ -74,10 +73,11 @@ package struct RendezvousKeys: Sendable {
     }
 }
 
-/// One member in a slot: a hint where to send a hello. Its certificate proves the rest.
+/// A member's entry in a slot. It is only a hint where to send a hello; the member's certificate
+/// authenticates it later.
 ///
 ///     size  field
-///     8     the first bytes of the node id
+///     8     prefix of the node ID
 ///     4     seconds since 1970
 ///     1     number of endpoints
 ///     51    endpoints (7 or 19 bytes each), then zeros
@@ -118,7 +118,7 @@ package struct RendezvousRecord: Hashable, Sendable {
         guard room.readRest().allSatisfy({ $0 == 0 }) else { throw .trailingBytes }
     }
 
-    /// The endpoints that fit, in their order.
+    /// Returns the endpoints that fit in a record, in order.
     static func fitting(_ endpoints: [SocketAddress]) -> [SocketAddress] {
         var room = endpointRoom
         return endpoints.filter { endpoint in
@@ -154,7 +154,7 @@ package enum RendezvousContent {
         return seal(plain: writer.bytes, slot: slot, keys: keys, random: &random)
     }
 
-    /// Seals what need not be records: a member may be hostile, too.
+    /// Encrypts arbitrary plaintext, which lets tests simulate a malicious member.
     package static func seal(
         plain: [UInt8], slot: RendezvousSlot, keys: RendezvousKeys, random: inout SeededGenerator
     ) -> Bencode {
@@ -165,7 +165,7 @@ package enum RendezvousContent {
                     plain, key: keys.seal, nonce: nonce, associatedData: slot.context))
     }
 
-    /// `nil` for anything that no holder of the token wrote.
+    /// Decrypts the records. Returns `nil` unless a token holder wrote the value.
     static func open(_ value: [UInt8], slot: RendezvousSlot, keys: RendezvousKeys)
         -> [RendezvousRecord]?
     {

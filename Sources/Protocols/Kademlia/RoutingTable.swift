@@ -1,23 +1,23 @@
 import MeshBase
 import NetAddress
 
-/// The nodes that answered us, in buckets by how many leading bits their name shares with ours
-/// (BEP 5). One table serves one family (BEP 32).
+/// The nodes that responded to a query, in buckets by the length of the prefix that their ID shares
+/// with this node's (BEP 5). There is one table per address family (BEP 32).
 ///
-/// Only a node that answered a question of ours gets in. One address, and in the open one /24 or
-/// /64, has one place in a bucket, so that a crowd in one network cannot fill it.
+/// A bucket holds one entry per address, or per /24 or /64 on the public DHT, so that Sybil nodes
+/// in one subnet cannot fill it.
 package struct RoutingTable: Sendable {
     package private(set) var ownID: KademliaID
     let rules: DHTRules
     private var buckets: [Int: Bucket] = [:]
-    /// Where an address stands: its bucket.
+    /// The bucket index of each address.
     private var places: [SocketAddress: Int] = [:]
 
-    /// BEP 5: k = 8. The first four buckets cover 15/16 of all names, and there room costs nothing
-    /// and saves a hop (as libtorrent does it).
+    /// k = 8 (BEP 5). As in libtorrent, the first four buckets are larger: they cover 15/16 of the
+    /// key space, and the extra entries cheaply save a hop.
     package static let bucketSize = 8
     static let wideBuckets = [128, 64, 32, 16]
-    /// Nodes that wait for a place, per bucket.
+    /// The size of each bucket's replacement cache.
     static let spareLimit = 8
     /// BEP 5: a node that failed twice is bad.
     static let failureLimit = 2
@@ -31,7 +31,7 @@ package struct RoutingTable: Sendable {
 
     struct Bucket: Sendable {
         var entries: [Entry] = []
-        /// Heard of and not asked yet, newest last.
+        /// The replacement cache: unverified candidates, newest last.
         var spares: [NodeContact] = []
         var refreshedAt: BootInstant
     }
@@ -54,10 +54,11 @@ package struct RoutingTable: Sendable {
 
     func contains(_ address: SocketAddress) -> Bool { places[address] != nil }
 
-    /// The `count` nodes nearest to `target` that answered lately or at least did not fail.
+    /// Returns the `count` nodes closest to `target` that have not failed since their last
+    /// response.
     ///
-    /// The names in the target's own bucket share one bit more with it than any in a nearer bucket, and
-    /// those share more than any farther away: so only few are compared.
+    /// IDs in the target's bucket are closest, followed by those in all higher buckets, then by
+    /// each lower bucket in turn. So only a few entries need sorting.
     func closest(to target: KademliaID, count: Int = RoutingTable.bucketSize) -> [NodeContact] {
         let home = ownID.sharedBits(with: target)
         var result: [NodeContact] = []
@@ -80,9 +81,9 @@ package struct RoutingTable: Sendable {
 
     // MARK: - Changes
 
-    /// A node answered.
+    /// Records a response from a node.
     ///
-    /// - Returns: `false` when it changed its name and was put out for that.
+    /// - Returns: `false` if the node changed its ID and was evicted.
     @discardableResult
     mutating func answered(_ contact: NodeContact, at now: BootInstant) -> Bool {
         if let index = places[contact.address] {
@@ -92,7 +93,7 @@ package struct RoutingTable: Sendable {
                 buckets[index]?.entries[position].failures = 0
                 return true
             }
-            // A place that changes its name is two nodes, or one that wants to be everywhere.
+            // An address with a changing ID is either two nodes or a Sybil attack.
             remove(contact.address)
             return false
         }
@@ -104,7 +105,7 @@ package struct RoutingTable: Sendable {
         if let rival = bucket.entries.firstIndex(where: {
             $0.contact.id == contact.id || rules.areNeighbours($0.contact.address, contact.address)
         }) {
-            // The newcomer takes the place of a neighbour only when that one is bad.
+            // Replace an entry with the same ID or subnet only if it has failed.
             if bucket.entries[rival].failures > 0 {
                 places[bucket.entries[rival].contact.address] = nil
                 bucket.entries[rival] = entry
@@ -124,7 +125,8 @@ package struct RoutingTable: Sendable {
         return true
     }
 
-    /// A node was heard of; `true` when asking it could fill a free place.
+    /// Records an unverified contact. Returns `true` if it is worth a ping because its bucket has
+    /// room.
     mutating func heardOf(_ contact: NodeContact, at now: BootInstant) -> Bool {
         guard contact.id != ownID, rules.admits(contact), places[contact.address] == nil else {
             return false
@@ -145,7 +147,7 @@ package struct RoutingTable: Sendable {
         return false
     }
 
-    /// A node did not answer. Returns a spare that may take its place once it answers.
+    /// Records a timeout. Returns a replacement candidate to verify, if there is one.
     mutating func failed(_ address: SocketAddress) -> NodeContact? {
         guard let index = places[address], let position = position(of: address, in: index) else {
             return nil
@@ -153,7 +155,7 @@ package struct RoutingTable: Sendable {
         buckets[index]?.entries[position].failures += 1
         let failures = buckets[index]?.entries[position].failures ?? 0
         let spare = buckets[index]?.spares.popLast()
-        // Without a successor a silent node stays some time: our own network may be down.
+        // Without a replacement, keep the node for a while: the local network may be down.
         if failures >= Self.failureLimit, spare != nil || failures >= 4 * Self.failureLimit {
             remove(address)
         }
@@ -176,7 +178,7 @@ package struct RoutingTable: Sendable {
         buckets[index]?.entries.firstIndex { $0.contact.address == address }
     }
 
-    /// Takes another name of our own; the nodes find new places as far as there is room.
+    /// Changes this node's ID and reinserts as many entries as fit.
     mutating func rename(_ id: KademliaID, at now: BootInstant) {
         let former = sortedEntries
         ownID = id
@@ -185,16 +187,16 @@ package struct RoutingTable: Sendable {
         for entry in former { answered(entry.contact, at: entry.answeredAt) }
     }
 
-    // MARK: - Upkeep
+    // MARK: - Maintenance
 
-    /// The node that was asked longest ago, if that is longer than `age`.
+    /// Returns the least recently queried node, if its last query was at least `age` ago.
     func stalest(olderThan age: Duration, at now: BootInstant) -> NodeContact? {
         let oldest = sortedEntries.min { $0.askedAt < $1.askedAt }
         guard let oldest, now - oldest.askedAt >= age else { return nil }
         return oldest.contact
     }
 
-    /// A bucket that nobody touched for `age` (BEP 5: 15 minutes), and marks it as refreshed.
+    /// Returns a bucket that has been idle for `age` (BEP 5: 15 minutes) and marks it as refreshed.
     mutating func bucketToRefresh(after age: Duration, at now: BootInstant) -> Int? {
         let due = buckets.filter { now - $0.value.refreshedAt >= age && !$0.value.entries.isEmpty }
             .keys.min()

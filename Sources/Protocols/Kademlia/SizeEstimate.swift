@@ -1,19 +1,20 @@
 import MeshBase
 
-/// How many nodes a DHT has, from how near the nearest ones are to targets.
+/// Estimates the size of a DHT from the distances of the nodes closest to lookup targets.
 ///
-/// Of n names spread evenly the i-th nearest is expected at i / n of the whole space. Each walk
-/// gives one estimate by least squares over its nearest; the median of the last walks counts, so
-/// that a crowd around one target says nothing about the whole.
+/// With n uniformly distributed IDs, the i-th closest is expected at i / n of the key space. Each
+/// lookup gives one least-squares estimate. The result is the median of recent lookups, so a Sybil
+/// cluster around one target does not skew it.
 struct SizeEstimate: Sendable {
     private var samples: [Double] = []
 
-    /// An odd number; enough for the spread of a single one (some 28 %) not to matter.
+    /// Odd, and large enough to smooth out the spread of a single sample (about 28%).
     static let sampleLimit = 15
-    /// Below that many walks nothing is known.
+    /// With fewer samples there is no estimate.
     static let sampleMinimum = 3
 
-    /// - Parameter distances: of the nearest that answered, ascending, as parts of the space.
+    /// - Parameter distances: of the closest nodes that responded, in ascending order, as fractions
+    ///   of the key space.
     mutating func add(distances: [Double]) {
         guard distances.count >= RoutingTable.bucketSize else { return }
         var (squares, products) = (0.0, 0.0)
@@ -27,14 +28,14 @@ struct SizeEstimate: Sendable {
         if samples.count > Self.sampleLimit { samples.removeFirst() }
     }
 
-    /// `nil` while too little is known.
+    /// The estimated number of nodes; `nil` with too few samples.
     var count: Double? {
         guard samples.count >= Self.sampleMinimum else { return nil }
         return samples.sorted()[samples.count / 2]
     }
 
-    /// The part of the space around a target within which more than a bucketful of names is a
-    /// crowd: half of what eight should span, which chance alone brings about in one of twenty walks.
+    /// More than k IDs within this distance of a target suggest a Sybil cluster. It is half the
+    /// expected span of eight IDs, which occurs by chance in one of twenty lookups.
     var crowdRadius: Double {
         guard let count else { return 0 }
         return Double(RoutingTable.bucketSize) / count / 2

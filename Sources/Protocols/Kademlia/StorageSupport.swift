@@ -1,29 +1,29 @@
 import MeshBase
 import NetAddress
 
-/// Nodes that answer but not to `get`: many programs know nothing of BEP 44, and some of them are
-/// silent instead of refusing. Walks ask them for nodes only, so that nobody waits.
+/// Tracks nodes that ignore `get`. Many clients lack BEP 44, and some send no error. Lookups send
+/// these nodes `find_node` instead, to avoid the timeout.
 ///
-/// Busy nodes are silent, too. So silence counts only when the node answers a question for nodes
-/// right afterwards, never once it answered a `get`, and at first not for long.
+/// Busy nodes also drop queries. So a timeout counts only if the node responds to `find_node` right
+/// afterward and has never responded to a `get`, and at first the mark expires quickly.
 struct StorageSupport: Sendable {
     private var nodes: [SocketAddress: Knowledge] = [:]
 
     private enum Knowledge: Hashable, Sendable {
-        /// It answered a `get`, at that time last.
+        /// The node last responded to a `get` at this time.
         case answers(at: BootInstant)
-        /// So many were in vain, the last at that time.
+        /// The number of `get` timeouts, and the time of the last one.
         case silent(count: Int, at: BootInstant)
     }
 
-    /// As many as the walks of a whole round ask.
+    /// As many nodes as the lookups of one round query.
     static let limit = 512
     /// One lost exchange proves nothing.
     static let threshold = 2
-    /// What is older than this is forgotten.
+    /// The age at which an entry may be evicted.
     static let lifetime = Duration.seconds(30 * 60)
 
-    /// A minute, doubled with each `get` in vain up to a quarter of an hour.
+    /// One minute, doubling with each further `get` timeout up to 16 minutes.
     private static func pause(after count: Int) -> Duration {
         .seconds(min(16, 1 << max(0, min(4, count - threshold))) * 60)
     }
@@ -35,7 +35,7 @@ struct StorageSupport: Sendable {
         return now - at < Self.pause(after: count)
     }
 
-    /// A `get` was in vain and a question for nodes was not.
+    /// Records that a node ignored `get` but responded to `find_node`.
     mutating func noteSilence(of address: SocketAddress, at now: BootInstant) {
         switch nodes[address] {
         case .answers: return

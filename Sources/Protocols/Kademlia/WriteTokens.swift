@@ -2,10 +2,10 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Proofs that an address can receive: given with answers, wanted with writes (BEP 5).
+/// Write tokens (BEP 5), which prove that a writer can receive at its source address.
 ///
-/// A token is a MAC of the address and the target. The secret changes every five minutes and its
-/// predecessor still counts, so a token lives five to ten minutes.
+/// A token is a MAC of the address and the target. The secret rotates every five minutes and the
+/// previous one stays valid, so a token lasts five to ten minutes.
 struct WriteTokens: Sendable {
     private var current: [UInt8]
     private var previous: [UInt8]

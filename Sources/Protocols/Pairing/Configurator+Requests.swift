@@ -2,19 +2,19 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What the member says and hears under the key that it shares with the machine.
+/// The member's side of the encrypted request-response phase.
 extension Configurator {
-    /// The person's answer: whether both screens show the same words.
+    /// Applies the user's decision on whether both screens show the same words.
     package mutating func decide(
         _ isSame: Bool, at now: BootInstant, into actions: inout [ConfiguratorAction]
     ) {
         guard case .comparing(let machine) = stage else { return }
         stage = isSame ? .delivering(machine, sent: 0) : .cancelling(machine)
-        // What is under way is answered first.
+        // Wait for the response to a pending request first.
         if pending?.isAnswered != false { proceed(at: now, into: &actions) }
     }
 
-    /// The next request of this stage.
+    /// Sends or schedules the next request of the current stage.
     private mutating func proceed(
         at now: BootInstant, into actions: inout [ConfiguratorAction]
     ) {
@@ -34,7 +34,7 @@ extension Configurator {
         }
     }
 
-    /// Sends the next request under the common key.
+    /// Sends a request, encrypted with the session key.
     mutating func request(
         _ request: PairingRequest, at now: BootInstant, into actions: inout [ConfiguratorAction]
     ) {

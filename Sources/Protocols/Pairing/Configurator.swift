@@ -2,51 +2,54 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What a member does, beside asking.
+/// An action that the caller of a ``Configurator`` must perform.
 package enum ConfiguratorAction: Sendable {
-    /// To every machine on the network, or where the user says that the new one is.
+    /// Send to every machine on the LAN, or to the address that the user specified.
     case find([UInt8])
     case send([UInt8], to: SocketAddress)
-    /// The new machine's screen must show the same words: ask, then call ``Configurator/decide(_:at:into:)``.
+    /// Ask the user whether the new machine shows the same words, then call
+    /// ``Configurator/decide(_:at:into:)``.
     case compare(words: String, host: String, address: SocketAddress)
-    /// Others have shown the machine the right code, too, and got nothing.
+    /// Other members also presented the correct code, and were rejected.
     case warn(rivals: Int)
     case end(ConfiguratorEnd)
 }
 
-/// How the member's part ended.
+/// The result of pairing on the member's side.
 package enum ConfiguratorEnd: Hashable, Sendable {
-    /// The machine has everything on its disk.
+    /// The new machine has stored the token and options.
     case delivered(host: String)
-    /// No machine answered.
+    /// No machine responded.
     case notFound
     case wrongCode(guessesLeft: Int)
     /// Another member was first.
     case taken(by: String)
-    /// The machine does not have the key of the long code: somebody stands between.
+    /// The machine did not prove the key in the long code, which indicates a man in the middle.
     case impostor
     case cancelled
-    /// The machine could not store what it was given; it has nothing.
+    /// The machine could not store the package, and kept none of it.
     case refused(String)
-    /// It was not heard any more. It has nothing, unless everything was sent: then its screen says what it has.
+    /// The machine stopped responding. It has stored nothing, unless all parts were sent; in that
+    /// case its screen shows the result.
     case silent(wasSent: Bool)
 }
 
-/// The side of a member: finds the machine that shows a code, and gives it token and options after the
-/// person has compared the words, or at once when the long code names the machine's key.
+/// The member's side of pairing. It finds the machine that shows a code and sends it the token and
+/// options, after the user confirms the words or immediately if the long code authenticates the
+/// machine.
 package struct Configurator: Sendable {
     let code: PairingCode
     let host: String
     let mesh: String
     let parts: [[UInt8]]
     var stage = Stage.ended
-    /// The member's half of the session's name.
+    /// The member's half of the session ID.
     var session: [UInt8] = []
-    /// What is sent again until it is answered.
+    /// The message to retransmit until a response arrives.
     var pending: Pending?
-    /// Until when the person may compare words.
+    /// The deadline for the user to compare the words.
     var decisionDue = BootInstant.distantFuture
-    /// Others that answered to the same first digits.
+    /// Other machines that responded to the same locator.
     var others: [SocketAddress] = []
     var rivals: UInt8 = 0
 
@@ -54,9 +57,9 @@ package struct Configurator: Sendable {
         case finding
         case sharing(Machine, commitment: Bytes32, exchange: PairingExchange)
         case greeting(Machine)
-        /// The person compares; `wait` is said now and then.
+        /// The user is comparing the words; `wait` is sent periodically.
         case comparing(Machine)
-        /// How many pieces were sent; all but the last were answered.
+        /// `sent` parts have been sent, and all but the last acknowledged.
         case delivering(Machine, sent: Int)
         case cancelling(Machine)
         case ended
@@ -72,26 +75,26 @@ package struct Configurator: Sendable {
 
     struct Pending {
         var bytes: [UInt8]
-        /// `nil` for everybody.
+        /// `nil` to send to all machines.
         var address: SocketAddress?
         var isAnswered = false
-        /// When it is sent again, or the next one is due.
+        /// When to retransmit, or to send the next request.
         var nextAt: BootInstant
         var giveUpAt: BootInstant
     }
 
     static let retryInterval = Duration.milliseconds(500)
     static let waitInterval = Duration.seconds(2)
-    /// Shorter than the machine's own, so that it is free again soon after.
+    /// Shorter than the new machine's timeout, so that it is available again soon afterward.
     static let silenceLimit = Duration.seconds(12)
-    /// Somebody who has left the keyboard must not keep the machine for good.
+    /// Keeps an unattended prompt from blocking the new machine indefinitely.
     static let decisionLimit = Duration.seconds(300)
-    /// More machines with the same two digits than chance brings together.
+    /// More machines with the same two-digit locator than are likely by chance.
     static let otherLimit = 8
 
     /// - Parameters:
-    ///   - host: this machine's name, for the other one's screen; `mesh` as well.
-    /// - Returns: `nil` when the package is larger than any token and its options.
+    ///   - host: this machine's hostname, shown on the new machine along with `mesh`.
+    /// - Returns: `nil` if the package exceeds the size limit.
     package init?(code: PairingCode, host: String, mesh: String, package: PairingPackage) {
         guard let parts = package.parts() else { return nil }
         self.code = code
@@ -105,7 +108,7 @@ package struct Configurator: Sendable {
         pending.map { min($0.nextAt, $0.giveUpAt) }
     }
 
-    /// Begins to look for the machine.
+    /// Starts searching for the new machine.
     package mutating func start(
         at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ConfiguratorAction]
@@ -122,7 +125,7 @@ package struct Configurator: Sendable {
         say(.find(locator: code.locator), to: address, at: now, into: &actions)
     }
 
-    // MARK: The exchange
+    // MARK: Key exchange
 
     package mutating func receive(
         _ bytes: [UInt8], from source: SocketAddress, at now: BootInstant,
@@ -158,7 +161,8 @@ package struct Configurator: Sendable {
         }
     }
 
-    /// One machine answers in both families; another one with the same digits is tried next.
+    /// Queues another machine with the same locator to try next. The nonce identifies a machine
+    /// that responds over both IPv4 and IPv6.
     private mutating func noteOther(_ source: SocketAddress, _ nonce: [UInt8]) {
         guard let machine, machine.nonce != nonce, !others.contains(source),
             others.count < Configurator.otherLimit
@@ -175,9 +179,9 @@ package struct Configurator: Sendable {
         }
     }
 
-    // MARK: Time
+    // MARK: Timers
 
-    /// Repeats what was not answered, and gives up on who is silent.
+    /// Retransmits the pending message, or gives up on an unresponsive machine.
     package mutating func timeout(
         at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ConfiguratorAction]

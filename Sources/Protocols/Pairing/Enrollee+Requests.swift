@@ -2,7 +2,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What the machine does under the key that it shares with a member.
+/// The new machine's side of the encrypted request-response phase.
 extension Enrollee {
     mutating func receive(
         request number: UInt32, _ sealed: [UInt8], in name: [UInt8], from source: SocketAddress,
@@ -13,7 +13,7 @@ extension Enrollee {
             actions.append(.send(answer, to: source))
             return
         }
-        // Once the guesses are used up, not even the right code is looked at.
+        // Once the guesses are used up, even the correct code is ignored.
         guard number == session.number &+ 1, session.number == 0 || session.answer != nil,
             number > 1 || guessesLeft > 0
         else { return }
@@ -35,7 +35,7 @@ extension Enrollee {
         handle(request, in: name, from: source, keys, into: &actions)
     }
 
-    /// The request did not open: the member's code is another one.
+    /// Rejects a first request that failed to decrypt, which means that the code was wrong.
     private mutating func refuse(
         _ name: [UInt8], _ sealed: [UInt8], from source: SocketAddress,
         into actions: inout [EnrolleeAction]
@@ -52,7 +52,7 @@ extension Enrollee {
         endIfGuessedOut(into: &actions)
     }
 
-    /// Whoever has shown the right code before goes on.
+    /// A member that has already proved the code may continue.
     private mutating func endIfGuessedOut(into actions: inout [EnrolleeAction]) {
         if guessesLeft <= 0, chosen == nil { end(.guessesUsedUp, into: &actions) }
     }
@@ -101,7 +101,7 @@ extension Enrollee {
             return
         }
         chosen = name
-        // The words stand here before the person at the member is asked about them.
+        // Show the words here before the member prompts its user to compare them.
         actions.append(
             .show(
                 .member(
@@ -140,11 +140,11 @@ extension Enrollee {
         actions.append(.send(bytes, to: source))
     }
 
-    // MARK: The end
+    // MARK: Completion
 
-    /// Everything is on the disk, or nothing.
+    /// Reports the result of storing the package, which is all or nothing.
     ///
-    /// - Parameter problem: why nothing is; the member's screen shows it.
+    /// - Parameter problem: the error to show on the member's screen; `nil` on success.
     package mutating func stored(
         problem: String?, at now: BootInstant, into actions: inout [EnrolleeAction]
     ) {
@@ -154,7 +154,7 @@ extension Enrollee {
         answer(problem.map { .failed($0) } ?? .stored, in: chosen, to: member, into: &actions)
     }
 
-    /// Ends what has waited for too long.
+    /// Handles expiry of the code, the member's idle timeout and the end of the linger period.
     package mutating func timeout(at now: BootInstant, into actions: inout [EnrolleeAction]) {
         guard let deadline, deadline <= now else { return }
         switch phase {
@@ -172,7 +172,7 @@ extension Enrollee {
     private mutating func release(
         _ news: EnrolleeNews, into actions: inout [EnrolleeAction]
     ) {
-        // What it had sent so far is forgotten with it; its last answer may have to be repeated.
+        // Discard the received parts, but keep the last response for retransmission.
         if let chosen { sessions[chosen]?.parts = [:] }
         chosen = nil
         rivals = 0

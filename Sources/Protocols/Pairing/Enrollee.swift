@@ -2,49 +2,50 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What a new machine does, beside answering.
+/// An action that the caller of an ``Enrollee`` must perform.
 package enum EnrolleeAction: Sendable {
     case send([UInt8], to: SocketAddress)
-    /// For the machine's screen.
+    /// Display on the new machine's screen.
     case show(EnrolleeNews)
-    /// Put everything on the disk or nothing, then call ``Enrollee/stored(problem:at:into:)``.
+    /// Store the package atomically, then call ``Enrollee/stored(problem:at:into:)``.
     case store(PairingPackage, from: SocketAddress)
     case end(EnrolleeEnd)
 }
 
-/// What happened, for the person in front of the machine.
+/// An event to show to the user of the new machine.
 package enum EnrolleeNews: Hashable, Sendable {
-    /// A member has shown the code; its screen must show the same words.
+    /// A member proved the code. Its screen must show the same words.
     case member(name: String, mesh: String, address: SocketAddress, words: String)
-    /// The member was not heard any more; the code still counts.
+    /// The member stopped responding. The code stays valid.
     case memberSilent
-    /// The person said no there; the code still counts.
+    /// The user declined on the member. The code stays valid.
     case memberCancelled
     case wrongCode(from: SocketAddress, guessesLeft: Int)
-    /// Another machine has shown the right code, and got nothing.
+    /// A second machine presented the correct code and was rejected.
     case rivalRefused(name: String, mesh: String, address: SocketAddress)
 }
 
-/// How the pairing ended.
+/// The result of pairing on the new machine.
 package enum EnrolleeEnd: Hashable, Sendable {
     case paired
     case storingFailed(String)
     case expired
-    /// The code was guessed at too often.
+    /// There were too many wrong guesses.
     case guessesUsedUp
 }
 
-/// The side without a token: shows a code, waits for a member that has it, and takes what it is given.
+/// The new machine's side of pairing. It shows a code, waits for a member that knows it, and
+/// receives the token and options.
 ///
-/// It answers only who names the first two digits of the code, and one member gets further than that: the
-/// first one that proves that it has all of them.
+/// It responds only to queries with the first two digits of the code, and accepts only the first
+/// member that proves the whole code.
 package struct Enrollee: Sendable {
     let code: PairingCode
     let key: SigningKey
     let host: String
     let expiry: BootInstant
     var sessions: [[UInt8]: Session] = [:]
-    /// The session of the member that the machine waits for.
+    /// The session of the accepted member.
     var chosen: [UInt8]?
     var rivals: UInt8 = 0
     var guessesLeft = Enrollee.guessLimit
@@ -52,9 +53,9 @@ package struct Enrollee: Sendable {
 
     enum Phase {
         case open
-        /// The package is being written; the member waits there for the answer.
+        /// The package is being written, and the member at this address awaits the result.
         case storing(member: SocketAddress)
-        /// The last answer may have been lost: it is repeated until then.
+        /// Lingers until the deadline, to retransmit the last response if it was lost.
         case done(EnrolleeEnd, until: BootInstant)
         case ended
     }
@@ -65,7 +66,7 @@ package struct Enrollee: Sendable {
         var heardAt: BootInstant
         var peerShare: Bytes32?
         var keys: PairingKeys?
-        /// The last request that counted, and the answer to it.
+        /// The last accepted request and its cached response.
         var number: UInt32 = 0
         var request: [UInt8] = []
         var answer: [UInt8]?
@@ -74,17 +75,17 @@ package struct Enrollee: Sendable {
         var parts: [UInt8: [UInt8]] = [:]
     }
 
-    /// One in 2^25 guesses is right.
+    /// A guess succeeds with a probability of one in 2^25.
     static let guessLimit = 5
-    /// Members that try at the same time; strangers can fill it, and members then begin anew.
+    /// Concurrent sessions. An attacker can fill the table, which forces members to start over.
     static let sessionLimit = 16
-    /// A member says something every two seconds.
+    /// A member sends a request every two seconds.
     static let silenceLimit = Duration.seconds(15)
 
     /// - Parameters:
-    ///   - code: drawn with `key`'s public part.
-    ///   - host: this machine's name, for the member's screen.
-    ///   - validity: how long the code counts.
+    ///   - code: generated with the public key of `key`.
+    ///   - host: this machine's hostname, shown on the member's screen.
+    ///   - validity: how long the code is valid.
     package init(
         code: PairingCode, key: SigningKey, host: String, validity: Duration, at now: BootInstant
     ) {
@@ -136,7 +137,7 @@ package struct Enrollee: Sendable {
         }
     }
 
-    /// A repeated question gets the same offer.
+    /// A retransmitted `find` gets the same offer.
     private mutating func offer(
         to name: [UInt8], at now: BootInstant, random: inout SeededGenerator
     ) -> PairingMessage {

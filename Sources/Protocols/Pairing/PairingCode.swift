@@ -1,14 +1,14 @@
 import Cryptography
 import MeshBase
 
-/// What a new machine shows, and a member is given.
+/// The code that a new machine shows and the user enters on a member.
 ///
-/// Eight digits are there to be typed: two that say which machine is meant, five that prove that somebody has
-/// seen them, and one against misspelling. The long form has the machine's key behind them.
+/// The short form has eight digits: two locate the machine, five are the secret, and one is a check
+/// digit. The long form appends the machine's public key.
 package struct PairingCode: Hashable, Sendable {
-    /// Capital letters and figures.
+    /// Uppercase letters and digits.
     package let digits: String
-    /// What the machine signs with; `nil` when only the short form is known.
+    /// The machine's public signing key; `nil` if only the short form is known.
     package var key: NodeID?
 
     package static let digitCount = 8
@@ -17,7 +17,7 @@ package struct PairingCode: Hashable, Sendable {
     /// Crockford's base 32: no I, L, O, which are read as 1 and 0, and no U.
     private static let alphabet = Array("0123456789ABCDEFGHJKMNPQRSTVWXYZ".utf8)
 
-    /// Draws a new code.
+    /// Generates a random code.
     package init(key: NodeID, random: inout SeededGenerator) {
         let values = (0..<PairingCode.digitCount - 1).map { _ in
             UInt8.random(in: 0..<32, using: &random)
@@ -26,7 +26,7 @@ package struct PairingCode: Hashable, Sendable {
         self.key = key
     }
 
-    /// Reads either form as people type it: in small letters, with spaces and hyphens.
+    /// Parses either form, ignoring case, whitespace and hyphens.
     package init(parsing text: String) throws(PairingCodeProblem) {
         var values: [UInt8] = []
         for character in text.utf8.prefix(256) where !" -\n\r\t".utf8.contains(character) {
@@ -50,7 +50,7 @@ package struct PairingCode: Hashable, Sendable {
     /// The short form as it is shown: `K7QM-3F9X`.
     package var short: String { "\(digits.prefix(4))-\(digits.dropFirst(4))" }
 
-    /// The long form, in characters for which QR codes have a dense mode.
+    /// The long form, using only characters of the QR code alphanumeric mode.
     package var long: String {
         guard let key else { return digits }
         var values: [UInt8] = []
@@ -68,10 +68,10 @@ package struct PairingCode: Hashable, Sendable {
         return digits + PairingCode.text(values)
     }
 
-    /// Which machine is meant: the part that may be sent in the clear.
+    /// The part of the code that identifies the machine and may be sent in the clear.
     var locator: [UInt8] { Array(digits.utf8.prefix(2)) }
 
-    /// Odd weights: no single wrong digit passes.
+    /// The weights are odd, so any single wrong digit is detected.
     private static func checkDigit(_ values: [UInt8]) -> UInt8 {
         var sum = 0
         for (index, value) in values.enumerated() { sum += (2 * index + 1) * Int(value) }
@@ -109,7 +109,7 @@ package struct PairingCode: Hashable, Sendable {
     }
 }
 
-/// Why a text is no code.
+/// The reason that a string is not a valid pairing code.
 package enum PairingCodeProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case foreignCharacter
     case wrongLength(Int)

@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// The key exchange of one session, from the code to the keys.
+/// The CPace key exchange of one session, with the code as the password.
 struct PairingExchange: Sendable {
     private let cpace: CPace
     private let session: [UInt8]
@@ -10,8 +10,8 @@ struct PairingExchange: Sendable {
     private static let channel = Array("edgevpn-swift pairing v1".utf8)
 
     /// - Parameters:
-    ///   - session: the member's half of the name, then the machine's.
-    ///   - role: the member begins.
+    ///   - session: the member's half of the session ID, followed by the new machine's.
+    ///   - role: the member is the initiator.
     init(code: PairingCode, session: [UInt8], role: CPace.Role, random: inout SeededGenerator) {
         cpace = CPace(
             password: Array(code.digits.utf8), channel: PairingExchange.channel,
@@ -24,13 +24,14 @@ struct PairingExchange: Sendable {
 
     var commitment: Bytes32 { PairingExchange.commitment(to: share, session: session) }
 
-    /// What the machine says before it has seen the member's share, so that nobody between the two can choose
-    /// shares until the words are the same on both sides (RFC 6189 section 4.4.1.1).
+    /// Returns the commitment that the new machine sends before it sees the member's share. It
+    /// keeps a man in the middle from trying shares until the words match on both sides (RFC 6189
+    /// section 4.4.1.1).
     static func commitment(to share: Bytes32, session: [UInt8]) -> Bytes32 {
         sha256(Array("edgevpn-swift pairing commitment".utf8) + session + share.bytes)
     }
 
-    /// `nil` when the other side's share is none.
+    /// Derives the session keys. Returns `nil` if the peer's share is invalid.
     func keys(with peer: Bytes32) -> PairingKeys? {
         guard var key = cpace.sessionKey(with: peer.bytes, as: role) else { return nil }
         defer { zeroize(&key) }
@@ -38,9 +39,9 @@ struct PairingExchange: Sendable {
     }
 }
 
-/// What both sides derive from the exchange's outcome.
+/// The keys that both sides derive from the exchange.
 struct PairingKeys: Sendable {
-    /// Equal on both sides if nobody stands between them.
+    /// Equal on both sides unless there is a man in the middle.
     let words: String
     private let requests: SecretBytes
     private let answers: SecretBytes
@@ -54,7 +55,7 @@ struct PairingKeys: Sendable {
             of: deriveKey(from: secret, label: "pairing words").exposedCopy())
     }
 
-    /// What the machine signs with the key of the long code.
+    /// The bytes that the new machine signs with the key in the long code.
     var signedBytes: [UInt8] {
         Array("edgevpn-swift pairing signature v1".utf8) + transcript.exposedCopy()
     }
@@ -66,7 +67,7 @@ struct PairingKeys: Sendable {
                 request.encoded, key: requests, nonce: nonce(number), associatedData: session))
     }
 
-    /// Each number is answered once: a repeated request gets the same bytes.
+    /// Call this once per request number. A retransmitted request gets the cached bytes.
     func seal(_ answer: PairingAnswer, number: UInt32, session: [UInt8]) -> PairingMessage {
         .answer(
             number: number,

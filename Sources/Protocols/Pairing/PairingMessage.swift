@@ -1,26 +1,26 @@
 import MeshBase
 
-/// What travels between the two sides (docs/development/protocols/pairing.md).
+/// A message of the pairing protocol (docs/development/protocols/pairing.md).
 enum PairingMessage: Hashable, Sendable {
-    /// From the member: is there a machine whose code begins like this?
+    /// From the member: searches for a machine whose code starts with `locator`.
     case find(locator: [UInt8])
-    /// The machine's half of the session's name, and a hash of its share.
+    /// The new machine's half of the session ID, and a commitment to its share.
     case offer(nonce: [UInt8], commitment: Bytes32)
     /// The member's share.
     case share(Bytes32)
     /// The machine's share.
     case reveal(Bytes32)
-    /// Under the common key, from the member.
+    /// An encrypted request from the member.
     case request(number: UInt32, sealed: [UInt8])
-    /// Under the common key, from the machine: to the request with this number.
+    /// The new machine's encrypted response to the request with this number.
     case answer(number: UInt32, sealed: [UInt8])
-    /// From the machine: the code was another one. More guesses are left.
+    /// From the new machine: the code was wrong, and this many guesses are left.
     case refusal(guessesLeft: UInt8)
 
     static let magic: [UInt8] = [0xEF, 0x57]
     static let version: UInt8 = 1
     static let sessionCount = 16
-    /// The length of an offer: a question is never shorter than what it brings about.
+    /// The size of an offer. `find` is padded to it to prevent amplification.
     private static let findCount = 68
 
     private var kind: UInt8 {
@@ -35,7 +35,7 @@ enum PairingMessage: Hashable, Sendable {
         }
     }
 
-    /// - Parameter session: the member's half of the session's name, in each message.
+    /// - Parameter session: the member's half of the session ID, which every message carries.
     func encoded(session: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(raw: PairingMessage.magic)
@@ -87,17 +87,18 @@ enum PairingMessage: Hashable, Sendable {
     }
 }
 
-/// What a request says once it is open.
+/// The plaintext of a request.
 package enum PairingRequest: Hashable, Sendable {
-    /// The first one: who the member is. That it opens proves that the member has the code.
+    /// The first request, which identifies the member. Decrypting it proves that the member has the
+    /// code.
     case hello(host: String, mesh: String)
-    /// The person is comparing words.
+    /// A keepalive while the user compares the words.
     case wait
-    /// One piece of what the machine is given; all but the last have the same length.
+    /// One fragment of the package. All but the last have the same length.
     case part(index: UInt8, count: UInt8, bytes: [UInt8])
-    /// The person said no.
+    /// The user declined.
     case cancel
-    /// The member has heard the last answer.
+    /// Acknowledges the last response.
     case bye
 
     package var encoded: [UInt8] {
@@ -119,7 +120,7 @@ package enum PairingRequest: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Later releases may say more behind what is known, pieces aside.
+    /// Ignores trailing bytes, so that later releases can extend every request except `part`.
     package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(bytes)
         switch try reader.readByte() {
@@ -136,22 +137,22 @@ package enum PairingRequest: Hashable, Sendable {
     }
 }
 
-/// What an answer says once it is open.
+/// The plaintext of a response.
 package struct PairingAnswer: Hashable, Sendable {
     package enum Content: Hashable, Sendable {
-        /// The machine waits for this member only, from now on.
+        /// The new machine now accepts only this member.
         case welcome(signature: [UInt8], host: String)
         /// Another member was first.
         case taken(by: String)
-        /// What was said has arrived.
+        /// Acknowledges the request.
         case received
-        /// Token and options are on the machine's disk.
+        /// The new machine has stored the token and options.
         case stored
-        /// Nothing is stored, and why.
+        /// Nothing was stored, for this reason.
         case failed(String)
     }
 
-    /// Other machines that have shown the right code.
+    /// The number of other machines that presented the correct code.
     package var rivals: UInt8
     package var content: Content
 
@@ -196,7 +197,8 @@ package struct PairingAnswer: Hashable, Sendable {
     }
 }
 
-/// At most as many bytes as a short text has room for; a character that was cut becomes a mark of three bytes.
+/// Truncates text to fit a short text field. A split character becomes the three-byte replacement
+/// character.
 private func shortened(_ text: String) -> String {
     String(decoding: text.utf8.prefix(250), as: UTF8.self)
 }

@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// What a new machine is given: the token, and options of `up` that are the same on every machine.
+/// The data sent to a new machine: the token, and the `up` options that all machines share.
 package struct PairingPackage: Hashable, Sendable, CustomStringConvertible, CustomReflectable {
     package struct Option: Hashable, Sendable {
         package var name: String
@@ -13,7 +13,7 @@ package struct PairingPackage: Hashable, Sendable, CustomStringConvertible, Cust
         }
     }
 
-    /// The token's text: a secret.
+    /// The token as text. This is a secret.
     package var token: [UInt8]
     package var options: [Option]
 
@@ -27,11 +27,11 @@ package struct PairingPackage: Hashable, Sendable, CustomStringConvertible, Cust
 
     /// Fits any token and as many bytes of options.
     static let limit = 40_000
-    /// With all that is around it, a piece fits the smallest MTU of IPv6.
+    /// The size of a fragment in bytes. With all headers it fits the IPv6 minimum MTU.
     static let partCount = 1_024
     static let partLimit = 40
 
-    /// `nil` when it is larger than any token and set of options.
+    /// Encodes the package as fragments. Returns `nil` if it exceeds the size limits.
     package func parts() -> [[UInt8]]? {
         guard token.count <= PairingPackage.limit, options.count <= 255 else { return nil }
         var writer = ByteWriter(capacity: 4_096)

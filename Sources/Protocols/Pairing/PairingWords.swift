@@ -1,6 +1,7 @@
-/// The words that both sides show and a person compares: 32 bits of the exchange's outcome.
+/// The short authentication string that the user compares on both screens: 32 bits derived from the
+/// key exchange.
 ///
-/// No two begin with the same three letters.
+/// No two words start with the same three letters.
 package enum PairingWords {
     static let count = 4
 

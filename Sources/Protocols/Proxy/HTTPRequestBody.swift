@@ -15,7 +15,7 @@ struct HTTPRequestBody: Sendable {
     /// Whether the last byte was the CR of a line ending.
     private var expectsLineFeed = false
 
-    /// More than any real body has, and one more digit cannot overflow.
+    /// Larger than any real body, and small enough that one more digit cannot overflow.
     private static let sizeLimit = Int.max >> 5
     private static let invalidChunk = HTTPRejection.badRequest(
         "the chunked request body is invalid")

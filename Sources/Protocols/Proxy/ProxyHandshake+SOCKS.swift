@@ -1,6 +1,6 @@
 import NetAddress
 
-/// Numbers of RFC 1928 and RFC 1929.
+/// Constants from RFC 1928 and RFC 1929.
 enum SOCKS {
     static let version: UInt8 = 5
     static let openMethod: UInt8 = 0
@@ -14,7 +14,7 @@ enum SOCKS {
     static let unknownCommand: UInt8 = 7
     static let unknownAddressType: UInt8 = 8
 
-    /// The address of the proxy's own end is of no use to clients, and zero as with most proxies.
+    /// Returns a reply with a zero bound address, as most proxies do. Clients have no use for it.
     static func reply(_ code: UInt8) -> [UInt8] {
         [version, code, 0, ipv4, 0, 0, 0, 0, 0, 0]
     }
@@ -33,7 +33,7 @@ extension ProxyOutcome {
 }
 
 extension ProxyHandshake {
-    /// The client's ways to log in: one is chosen.
+    /// Selects one of the client's authentication methods.
     mutating func readMethods() -> Step {
         guard input.count >= 2, input.count >= 2 + Int(input[1]) else { return .wait }
         let methods = input[2..<(2 + Int(input[1]))]

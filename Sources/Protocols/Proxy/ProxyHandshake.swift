@@ -1,16 +1,16 @@
 import MeshBase
 import NetAddress
 
-/// Parses what a proxy client sends before it is connected: SOCKS5 (RFC 1928), HTTP's CONNECT (RFC 9110
-/// section 9.3.6), or the head of an `http://` request. The first byte selects the protocol.
+/// Parses the handshake of a proxy client: SOCKS5 (RFC 1928), HTTP CONNECT (RFC 9110 section
+/// 9.3.6), or the head of an `http://` request. The first byte selects the protocol.
 ///
-/// ``append(_:)`` takes what arrived, and ``next()`` says what to do about it until it says `wait`. After
-/// `connect`, ``answer(_:)`` has the words for what came of it.
+/// Pass received bytes to ``append(_:)``, then call ``next()`` until it returns `wait`. After
+/// `connect`, ``answer(_:)`` returns the response that reports the result.
 package struct ProxyHandshake: Sendable {
     package enum Step: Hashable, Sendable {
-        /// The client has more to say.
+        /// More input is needed.
         case wait
-        /// Send these bytes and ask again.
+        /// Send these bytes and call `next()` again.
         case reply([UInt8])
         case connect(ProxyTarget)
         /// Send these bytes and close.
@@ -30,10 +30,11 @@ package struct ProxyHandshake: Sendable {
     /// The request to forward after `connect`; `nil` if the client requested a tunnel.
     package internal(set) var exchange: HTTPExchange?
 
-    /// Bytes in a handshake or an HTTP head. Cookies and tokens can take tens of kilobytes.
+    /// The maximum size of a handshake or an HTTP head. Cookies and tokens can take tens of
+    /// kilobytes.
     package static let inputLimit = 65_536
 
-    /// - Parameter login: what clients have to know; `nil` lets everybody in.
+    /// - Parameter login: the required credentials; `nil` disables authentication.
     package init(login: ProxyLogin? = nil) {
         self.login = login
     }
@@ -42,10 +43,10 @@ package struct ProxyHandshake: Sendable {
         input += bytes
     }
 
-    /// How many more bytes it takes.
+    /// How many more bytes the buffer accepts.
     package var room: Int { max(ProxyHandshake.inputLimit - input.count, 0) }
 
-    /// What the client said behind its request, for the other end.
+    /// The data that the client sent after its request, to forward to the target.
     package var rest: [UInt8] { input }
 
     package mutating func next() -> Step {
@@ -53,7 +54,7 @@ package struct ProxyHandshake: Sendable {
         case .greeting:
             guard let first = input.first else { return .wait }
             if first == SOCKS.version { return readMethods() }
-            // A method of HTTP is a word in capitals.
+            // An HTTP method starts with an uppercase letter.
             return (65...90).contains(first) ? readHead() : .refuse([])
         case .login: return readLogin()
         case .request: return readRequest()
@@ -61,14 +62,14 @@ package struct ProxyHandshake: Sendable {
         }
     }
 
-    /// What the client is told of its connection. After anything but `connected` it is closed.
+    /// Returns the response for the client. Close the connection after any outcome but `connected`.
     package func answer(_ outcome: ProxyOutcome) -> [UInt8] {
         guard case .answering(let isHTTP) = stage else { return [] }
         return isHTTP ? httpAnswer(outcome) : SOCKS.reply(outcome.socksCode)
     }
 }
 
-/// Where a client wants to go.
+/// The destination that a client requested.
 package struct ProxyTarget: Hashable, Sendable {
     package enum Host: Hashable, Sendable {
         case address(IPAddress)
@@ -78,7 +79,7 @@ package struct ProxyTarget: Hashable, Sendable {
     package var host: Host
     package var port: UInt16
 
-    /// Takes an address in text or a name.
+    /// - Parameter host: an IP address or a hostname.
     package init(host: String, port: UInt16) {
         self.host = IPAddress(host).map { .address($0) } ?? .name(host)
         self.port = port
@@ -90,14 +91,14 @@ package struct ProxyTarget: Hashable, Sendable {
     }
 }
 
-/// What came of a client's wish.
+/// The result of connecting to the target.
 package enum ProxyOutcome: Hashable, Sendable, CaseIterable {
     case connected
-    /// The machine is there, and nothing listens on the port.
+    /// The machine is reachable, but nothing listens on the port.
     case refused
     case silent
     case unknownName
-    /// The proxy leads to members alone.
+    /// The target is not a member of the mesh.
     case outside
 }
 
@@ -106,7 +107,7 @@ package struct ProxyLogin: Hashable, Sendable {
     let user: [UInt8]
     let password: [UInt8]
 
-    /// Takes `USER:PASSWORD`, each of 1 to 255 bytes.
+    /// Parses `USER:PASSWORD`, where each part has 1 to 255 bytes.
     package init?(_ text: String) {
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2 else { return nil }
@@ -121,12 +122,12 @@ package struct ProxyLogin: Hashable, Sendable {
         return isSame(password, self.password) && isUser
     }
 
-    /// - Parameter credentials: what stands behind `Basic`.
+    /// - Parameter credentials: the Base64 text after `Basic`.
     func admits(basic credentials: Substring) -> Bool {
         isSame(Array(credentials.utf8), Array((user + [UInt8(ascii: ":")] + password).base64.utf8))
     }
 
-    /// Takes as long for every wrong answer of the right length.
+    /// Compares in constant time if the lengths are equal.
     private func isSame(_ first: [UInt8], _ second: [UInt8]) -> Bool {
         first.count == second.count
             && zip(first, second).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0

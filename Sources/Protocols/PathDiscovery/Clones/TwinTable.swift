@@ -9,7 +9,7 @@ package struct Twin: Hashable, Sendable {
     package let address: SocketAddress
 }
 
-/// What the exchange of identity claims has established.
+/// A result of the exchange of identity claims.
 package enum TwinEvent: Hashable, Sendable {
     /// The twin outranks this node, which must give up the identity.
     case outranked(by: Twin)
@@ -17,7 +17,7 @@ package enum TwinEvent: Hashable, Sendable {
     case conceded(Twin)
     /// The twin runs a release that sends no claims, and never concedes.
     case cannotConcede(Twin)
-    /// A copy of this member conceded, and the sessions with the member may lead to that copy.
+    /// A copy of this member conceded, and the member's sessions may be with that copy.
     case memberCopyConceded(NodeID, elsewhere: [SocketAddress])
 }
 
@@ -36,13 +36,14 @@ struct TwinTable {
         var sent = 0
     }
 
-    /// Until then the node contacts no member, so that a copy takes over no path or session.
+    /// Until this time the node contacts no member, so that a copy cannot take over a path or
+    /// session.
     var quietUntil: BootInstant?
-    /// Until then every new candidate address is probed.
+    /// Until this time every new candidate address is probed.
     var searchUntil = BootInstant.zero
     /// Where to search again if the first search reached no member; `nil` after the first contact.
     var retry: (after: BootInstant, addresses: [SocketAddress])?
-    /// By boot nonce.
+    /// Keyed by boot nonce.
     private(set) var rivals: [UInt64: Rival] = [:]
     var events: [TwinEvent] = []
     private var probes: [SocketAddress: Probe] = [:]
@@ -51,21 +52,21 @@ struct TwinTable {
     /// Where runs of members were seen, oldest first.
     private var sightings: [(node: NodeID, address: SocketAddress)] = []
 
-    /// Between two claims to one address.
+    /// The interval between claims to one address.
     private static let claimInterval = Duration.milliseconds(300)
     /// Claims to an address at which no twin responds.
     private static let probeCount = 3
     /// A rival that is unresponsive for ten claims has stopped.
     private static let rivalLifetime = Duration.seconds(3)
-    /// The peer cache and the neighbours on a large LAN.
+    /// Enough for the peer cache and the neighbors on a large LAN.
     private static let probeLimit = 128
     /// More copies than this take turns: each one concedes to any twin that outranks it.
     private static let rivalLimit = 16
-    /// A rack of machines that boot from one image.
+    /// Enough for a rack of machines that boot from one image.
     private static let concessionLimit = 256
-    /// Members that start within the same moment.
+    /// Enough for the members that start at the same time.
     private static let sightingLimit = 256
-    /// Three copies of one member.
+    /// Enough for three copies of one member.
     private static let sightingsPerMember = 3
 
     var deadline: BootInstant? {

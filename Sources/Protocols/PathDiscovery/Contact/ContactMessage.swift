@@ -2,19 +2,19 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// The body of a hello or a welcome, signed by the node key.
+/// The body of a hello or a welcome, signed with the node key.
 ///
 ///     size      field
-///     16        transaction id (a welcome repeats the hello's)
+///     16        transaction ID (a welcome echoes the hello's)
 ///     1         protocol version
 ///     1         suites, one bit per packet suite
 ///     4         capabilities
 ///     8         boot nonce of the sender
 ///     7 or 19   the receiver's address as the sender sees it
 ///     2 + n     certificate
-///     64        signature over the label, the mesh id, the kind and everything above
-///     ...       zeros up to 768 bytes, so that a welcome is never longer than its hello; later
-///               releases may say more there
+///     64        signature over the label, the mesh ID, the kind and everything above
+///     ...       zeros up to 768 bytes, so that a welcome is never larger than its hello; later
+///               releases may add fields here
 struct ContactMessage {
     var transaction: [UInt8]
     var suites: UInt8
@@ -44,7 +44,7 @@ struct ContactMessage {
         return writer.bytes
     }
 
-    /// Parses and verifies; `nil` for anything but what a member signed.
+    /// Parses and verifies a message. Returns `nil` unless a member signed it.
     static func decode(
         _ body: [UInt8], kind: EnvelopeKind, meshID: [UInt8],
         verify: ([UInt8]) -> PeerCredential?
@@ -83,7 +83,7 @@ struct ContactMessage {
     }
 }
 
-/// What a verified membership certificate says about its owner, as far as paths need it.
+/// The fields of a verified membership certificate that path discovery needs.
 package struct PeerCredential: Hashable, Sendable {
     package let node: NodeID
     package let staticKey: StaticPublicKey

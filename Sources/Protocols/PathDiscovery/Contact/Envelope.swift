@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// The sealed envelope in which nodes speak outside of tunnels.
+/// The encrypted envelope for messages that nodes exchange outside tunnels.
 ///
 ///     offset  size  field
 ///     0       2     EB 56
@@ -11,10 +11,10 @@ import MeshBase
 ///     28      8     sender hint (pair kinds only), masked
 ///     ...           XChaCha20-Poly1305 ciphertext and tag; the bytes before it are associated data
 ///
-/// First-contact kinds are sealed under a key that every token holder derives; pair kinds under
-/// the static-static X25519 secret of the two nodes mixed with the admission secret. Without the
-/// token nothing opens, so strangers get no answer at all. The hint names the sender to token
-/// holders only: it is the first eight bytes of the node id, masked by a MAC of the nonce.
+/// First-contact kinds use a key that every token holder can derive. Pair kinds use the two nodes'
+/// static-static X25519 secret mixed with the admission secret. A sender without the token gets no
+/// response. The hint identifies the sender only to token holders: it is the first eight bytes of
+/// the node ID, masked with a MAC of the nonce.
 package enum EnvelopeKind: UInt8, Sendable {
     case hello = 1
     case welcome = 2
@@ -33,14 +33,14 @@ package enum EnvelopeFormat {
     /// The largest datagram that a node sends in an envelope: fits the IPv6 minimum MTU.
     package static let maximumCount = 1_232
 
-    /// Whether a datagram claims to be an envelope of ours.
+    /// Whether a datagram has the envelope's magic bytes and minimum size.
     package static func matches(_ datagram: [UInt8]) -> Bool {
         datagram.count >= headerCount + XChaCha20Poly1305.tagCount && datagram[0] == magic[0]
             && datagram[1] == magic[1]
     }
 }
 
-/// Keys of the first contact, the same on every holder of the token.
+/// The first-contact keys, which all token holders share.
 package struct ContactKeys: Sendable {
     let hello: SecretBytes
     let mask: SecretBytes
@@ -78,7 +78,7 @@ package struct ContactKeys: Sendable {
             + XChaCha20Poly1305.seal(body, key: pairKey, nonce: nonce, associatedData: header)
     }
 
-    /// The sender's first eight id bytes, as a token holder sees them; not yet authenticated.
+    /// Returns the first eight bytes of the sender's ID, unmasked but not yet authenticated.
     func senderHint(_ datagram: [UInt8]) -> UInt64? {
         let start = EnvelopeFormat.headerCount
         guard datagram.count >= start + EnvelopeFormat.hintCount + XChaCha20Poly1305.tagCount else {

@@ -1,27 +1,28 @@
 import MeshBase
 import NetAddress
 
-/// First contact: hellos go to addresses where a member may be, until one answers with a welcome.
+/// Sends hellos to candidate addresses until a member responds with a welcome.
 ///
-/// 1. ``add(_:source:at:)``: an address becomes known, from the local network, the configuration, the
-///    disk or another member.
-/// 2. ``nextHello(to:at:random:)``: a hello goes there, again and again with growing pauses.
-/// 3. ``finish(_:at:)``: a welcome came.
+/// 1. ``add(_:source:at:)`` adds an address from the LAN, the configuration, the cache or another
+///    member.
+/// 2. ``nextHello(to:at:random:)`` schedules hellos to it with exponential backoff.
+/// 3. ``finish(_:at:)`` handles the welcome.
 struct FirstContact {
-    /// An address that gets hellos.
+    /// A candidate address that hellos are sent to.
     struct Target {
         var source: CandidateSource
         var nextHello: BootInstant
         var hellos = 0
         var firstHello: BootInstant?
-        /// The welcome repeats it; the same in all hellos, empty before the first one.
+        /// The ID that the welcome echoes. It is the same in all hellos, and empty before the
+        /// first.
         var transaction: [UInt8] = []
     }
 
     private var targets: [SocketAddress: Target] = [:]
-    /// Hellos to where others say that somebody is; a site may have many members behind one address.
+    /// Limits hellos to addresses reported by other members. Many members may share one IP address.
     private var helloLimiter = AddressRateLimiter(burst: 64, perSecond: 8)
-    /// How long welcomes took lately, at most ``slowestWelcome``.
+    /// The recent latency of welcomes, capped at ``slowestWelcome``.
     private var welcomeTime = Duration.zero
 
     /// More addresses than any site announces.
@@ -39,7 +40,7 @@ struct FirstContact {
         targets.filter { $0.value.nextHello <= now }.keys.sorted()
     }
 
-    /// The targets that can be reached by other means as well, those that the user named first.
+    /// The targets with non-virtual addresses, configured ones first.
     var addresses: [(address: SocketAddress, source: CandidateSource)] {
         targets.filter { !$0.key.isVirtual }.map { ($0.key, $0.value.source) }.sorted {
             $0.1 == $1.1 ? $0.0 < $1.0 : $0.1 > $1.1
@@ -48,9 +49,9 @@ struct FirstContact {
 
     // MARK: - Targets
 
-    /// Adds an address, which gets a hello at once.
+    /// Adds an address and schedules an immediate hello.
     ///
-    /// - Returns: false when it was known, or has no room.
+    /// - Returns: `false` if the address is already known or the table is full.
     mutating func add(
         _ address: SocketAddress, source: CandidateSource, at now: BootInstant
     ) -> Bool {
@@ -63,11 +64,11 @@ struct FirstContact {
         return true
     }
 
-    /// Forgets, where there is no room, the target of the weakest source that got most hellos: what
-    /// others say never replaces what the user or the local network says, and every new address is
+    /// If the table is full, evicts the target with the lowest-priority source and the most hellos.
+    /// Addresses from members never displace configured or LAN addresses, and every new address is
     /// tried.
     ///
-    /// - Returns: false if all targets are of better sources.
+    /// - Returns: `false` if all targets have higher-priority sources.
     private mutating func makeRoom(for source: CandidateSource) -> Bool {
         guard targets.count >= Self.targetLimit else { return true }
         let victim = targets.filter { $0.value.source <= source && $0.value.source < .configured }
@@ -84,16 +85,16 @@ struct FirstContact {
 
     mutating func remove(_ address: SocketAddress) { targets[address] = nil }
 
-    /// Sends the next hello everywhere at once.
+    /// Makes the next hello to every target due immediately.
     mutating func hurry(at now: BootInstant) {
         for address in targets.keys { targets[address]?.nextHello = now }
     }
 
     // MARK: - Hellos and welcomes
 
-    /// Counts the next hello to a target.
+    /// Records the next hello to a target.
     ///
-    /// - Returns: its transaction id; `nil` when the target is given up or has to wait.
+    /// - Returns: the hello's transaction ID, or `nil` if the target is abandoned or rate-limited.
     mutating func nextHello(
         to address: SocketAddress, at now: BootInstant, random: inout SeededGenerator
     ) -> [UInt8]? {
@@ -102,7 +103,8 @@ struct FirstContact {
             targets[address] = nil
             return nil
         }
-        // Whoever names many ports of somebody else's host does not make every member flood it.
+        // Keeps an attacker who advertises many ports of a victim from making every member flood
+        // it.
         guard target.source >= .lan || helloLimiter.spend(for: address, at: now, random: &random)
         else {
             targets[address]?.nextHello = now + .seconds(1)
@@ -113,26 +115,27 @@ struct FirstContact {
         }
         target.hellos += 1
         target.firstHello = target.firstHello ?? now
-        // Where answers are slow to come, more hellos only make them slower.
+        // If responses are slow, more hellos would only slow them further.
         let pause = max(target.source.pause(afterHello: target.hellos), welcomeTime)
         target.nextHello = now + pause + random.duration(in: .zero...(pause / 8))
         targets[address] = target
         return target.transaction
     }
 
-    /// Where the hello went that a welcome answers.
+    /// Returns the destination of the hello with this transaction ID.
     func target(of transaction: [UInt8]) -> SocketAddress? {
         targets.first { $0.value.transaction == transaction }?.key
     }
 
-    /// Ends the hellos to an address at which a member answered.
+    /// Stops the hellos to an address at which a member responded.
     ///
-    /// - Returns: the round trip, if there was one hello only: of several nobody knows which one was
-    ///   answered (Karn and Partridge, 1987).
+    /// - Returns: the RTT if only one hello was sent. After a retransmission the sample is
+    ///   ambiguous (Karn and Partridge, 1987).
     mutating func finish(_ address: SocketAddress, at now: BootInstant) -> Duration? {
         guard let target = targets.removeValue(forKey: address), let began = target.firstHello
         else { return nil }
-        // A member that was away answers late, too: only the first few hellos tell of slowness.
+        // A member that was offline also responds late, so only the first few hellos measure
+        // latency.
         if target.hellos <= 4 {
             welcomeTime = min(max(now - began, welcomeTime * 3 / 4), Self.slowestWelcome)
         }

@@ -1,20 +1,21 @@
 import Cryptography
 import MeshBase
 
-/// Seals and opens the messages between members (docs/development/protocols/envelope.md), and tells fresh ones
-/// from recordings.
+/// Encrypts and decrypts member messages, and rejects replays
+/// (docs/development/protocols/envelope.md).
 ///
-/// A member that started anew and a recording of what it said before look the same. So a message of
-/// another boot than the present one of a member changes nothing. It causes a challenge: a ping whose
-/// answer only the member can seal. The boot that answers is the present one from then on.
+/// A message from a restarted member looks the same as a replay from an earlier run. So a message
+/// with a different boot nonce changes no state and triggers a challenge: a ping that only the live
+/// member can respond to. The boot that responds becomes the current one.
 struct MemberMessages {
     private struct Peer {
         let staticKey: StaticPublicKey
-        /// Agreed at the first message, since most members of a large mesh never exchange one.
+        /// Derived on first use, since most pairs of members in a large mesh never exchange a
+        /// message.
         var key: SecretBytes?
         var replay = MemberReplayFilter()
         var challenge: Challenge?
-        /// It sealed a message under its tunnel key; a certificate alone does not say that it has it.
+        /// The peer proved possession of its tunnel key, which a certificate alone does not.
         var provesKey = false
     }
 
@@ -22,12 +23,11 @@ struct MemberMessages {
         let id: UInt64
         let sentAt: BootInstant
 
-        /// A flood of recordings from many addresses causes no new challenge while the answer to the
-        /// first is under way.
+        /// While a challenge is pending, a flood of replays from many addresses creates no new one.
         static let lifetime = Duration.seconds(10)
     }
 
-    /// An authentic message that may be a recording.
+    /// An authenticated message that may still be a replay.
     struct Opened {
         let sender: NodeID
         let body: [UInt8]
@@ -36,7 +36,7 @@ struct MemberMessages {
     }
 
     private var peers: [NodeID: Peer] = [:]
-    /// By the first bytes of the id, which a message carries.
+    /// Keyed by the node ID prefix that each message carries.
     private var hints: [UInt64: NodeID] = [:]
     private(set) var counter: UInt64 = 0
 
@@ -54,7 +54,7 @@ struct MemberMessages {
 
     func provesKey(_ node: NodeID) -> Bool { peers[node]?.provesKey == true }
 
-    /// Whether messages can be sealed for the member: a certificate may hold a bad key.
+    /// Whether a pair key can be derived. A certificate may contain an invalid public key.
     mutating func hasKey(
         with node: NodeID, _ configuration: PathConfiguration
     ) -> Bool {
@@ -73,7 +73,7 @@ struct MemberMessages {
 
     // MARK: - Sealing and opening
 
-    /// The datagram with `body`; `nil` for a member with a bad key.
+    /// Encrypts `body` into a datagram. Returns `nil` if the member's key is invalid.
     mutating func seal(
         _ body: [UInt8], for node: NodeID, _ configuration: PathConfiguration,
         random: inout SeededGenerator
@@ -102,38 +102,38 @@ struct MemberMessages {
             sender: sender, body: reader.readRest(), bootNonce: bootNonce, counter: counter)
     }
 
-    // MARK: - Freshness
+    // MARK: - Replay protection
 
-    /// Whether the message comes from the present boot of its sender, or from the first that is heard.
+    /// Whether the message is from the sender's current boot, or is its first message.
     func isFromPresentBoot(_ message: Opened) -> Bool {
         peers[message.sender]?.replay.isPresent(message.bootNonce) == true
     }
 
-    /// Whether this is the present boot of the member.
+    /// Whether this is the member's current boot.
     func isPresent(_ bootNonce: UInt64, of node: NodeID) -> Bool {
         peers[node]?.replay.isPresent(bootNonce) == true
     }
 
-    /// Whether this boot of the member was the present one until another one replaced it.
+    /// Whether this boot of the member was current until another one replaced it.
     func wasReplaced(_ bootNonce: UInt64, of node: NodeID) -> Bool {
         peers[node]?.replay.replaced.contains(bootNonce) == true
     }
 
-    /// Whether this boot of the member is the present one, or was lately.
+    /// Whether this boot of the member is current or was recently.
     func hasAccepted(_ bootNonce: UInt64, of node: NodeID) -> Bool {
         peers[node]?.replay.bootNonce == bootNonce || wasReplaced(bootNonce, of: node)
     }
 
-    /// Makes this boot of the member the present one: it answered something fresh.
+    /// Makes this boot of the member current, after it responded to a fresh request.
     mutating func acceptBoot(_ bootNonce: UInt64, of node: NodeID) {
         guard peers[node]?.replay.bootNonce != bootNonce else { return }
         peers[node]?.replay.begin(bootNonce: bootNonce)
     }
 
-    /// Accepts a message once. One of another boot makes that the present one: the caller has seen that
-    /// it answers something fresh.
+    /// Accepts a message at most once. A message from another boot makes that boot current, so the
+    /// caller must have checked that it responds to a fresh request.
     ///
-    /// - Returns: whether it is the newest of its sender so far, and whether it is the first that proves
+    /// - Returns: whether it is the sender's newest message, and whether it is the first proof of
     ///   the sender's key.
     mutating func accept(
         _ message: Opened
@@ -150,7 +150,7 @@ struct MemberMessages {
         return (isNewest, !peer.provesKey)
     }
 
-    /// The id of a ping that only the living member can answer: the one under way, or a new one.
+    /// Returns the ping ID of the pending challenge, or of a new one.
     mutating func challenge(
         _ node: NodeID, at now: BootInstant, random: inout SeededGenerator
     ) -> UInt64 {
@@ -176,13 +176,13 @@ struct MemberMessages {
     }
 }
 
-/// Refuses messages that were seen before: a 64-message window of one boot of the sender.
+/// A 64-message sliding replay window for one boot of the sender.
 private struct MemberReplayFilter {
     /// 0 before the first message.
     private(set) var bootNonce: UInt64 = 0
     private(set) var highest: UInt64 = 0
     private var window: UInt64 = 0
-    /// The last boots before the present one: enough to notice four twins that take turns.
+    /// The most recent previous boots: enough to detect four twins that alternate.
     private(set) var replaced: [UInt64] = []
 
     func isPresent(_ nonce: UInt64) -> Bool { bootNonce == 0 || nonce == bootNonce }

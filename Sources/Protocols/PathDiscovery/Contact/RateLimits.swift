@@ -1,20 +1,20 @@
 import MeshBase
 import NetAddress
 
-/// How much may go to, or be done for, each address: a burst, and a rate.
+/// A token bucket rate limiter per address.
 ///
-/// Addresses share a fixed number of buckets, so naming many of them fills no table and takes the
-/// share of few others.
+/// Addresses are hashed into a fixed number of buckets, so memory is bounded and each address
+/// affects few others.
 struct AddressRateLimiter {
     private let burst: Double
     private let perSecond: Double
-    /// Those that are not full.
+    /// The buckets that have been used.
     private var buckets: [UInt16: TokenBucket] = [:]
-    /// Nobody outside can choose who shares a bucket with whom.
+    /// A secret hash seed, so that an attacker cannot choose collisions.
     private var seed: UInt64 = 0
 
-    /// At the 5,000 first contacts a second that packet threads let through, a flood from everywhere
-    /// takes five of each.
+    /// The packet threads pass 5,000 first contacts per second, so a distributed flood takes five
+    /// tokens per second from each bucket.
     private static let bucketCount: UInt64 = 1_024
 
     init(burst: Double, perSecond: Double) {
@@ -24,7 +24,7 @@ struct AddressRateLimiter {
 
     /// Spends one token of the address.
     ///
-    /// - Returns: false when there was none.
+    /// - Returns: `false` if there is none left.
     mutating func spend(
         for address: SocketAddress, at now: BootInstant, random: inout SeededGenerator
     ) -> Bool {
@@ -38,21 +38,21 @@ struct AddressRateLimiter {
     }
 }
 
-/// Lets a burst through and then a rate.
+/// A token bucket with a burst size and a refill rate.
 struct TokenBucket {
     private let burst: Double
     private let perSecond: Double
     private var tokens: Double
     private var updated = BootInstant.zero
 
-    /// A full bucket.
+    /// Creates a full bucket.
     init(burst: Double, perSecond: Double) {
         self.burst = burst
         self.perSecond = perSecond
         tokens = burst
     }
 
-    /// - Returns: false when there was no token left.
+    /// - Returns: `false` if no token is left.
     mutating func spend(at now: BootInstant) -> Bool {
         tokens = min(burst, tokens + (now - updated).inSeconds * perSecond)
         updated = now
@@ -62,16 +62,18 @@ struct TokenBucket {
     }
 }
 
-/// How many envelopes strangers may send by TCP before the node has answered them. All streams share
-/// what the node takes from this machine's loopback interface, some 2,000 a second.
+/// Limits the envelopes that unauthenticated TCP clients may send before the node responds. All
+/// streams share the node's loopback budget of about 2,000 per second.
 package struct StrangerRateLimiter {
-    /// A hello is repeated four times before a connection ends, and a site has eight at once.
+    /// A hello is retransmitted four times per connection, and a site opens eight connections at
+    /// once.
     private var addresses = AddressRateLimiter(burst: 64, perSecond: 16)
     private var all = TokenBucket(burst: 256, perSecond: 500)
 
     package init() {}
 
-    /// Whether one more of `remote` goes on; others are lost like any datagram.
+    /// Whether to accept another envelope from `remote`. Rejected ones are dropped like lost
+    /// datagrams.
     package mutating func admits(
         _ remote: SocketAddress, at now: BootInstant, random: inout SeededGenerator
     ) -> Bool {
@@ -79,12 +81,12 @@ package struct StrangerRateLimiter {
     }
 }
 
-/// What datagrams can cause that are authentic and may be recordings: each is answered once, and so
-/// many of one address.
+/// Limits the effect of authenticated datagrams that may be replays: each gets one response,
+/// subject to a per-address rate limit.
 struct ReplayLimits {
     private var answered = AnsweredDatagrams()
     private var hellos = AddressRateLimiter(burst: 20, perSecond: 20)
-    /// A site that starts anew brings several members, and messages for each.
+    /// When a site restarts, several members behind one address send messages at once.
     private var messages = AddressRateLimiter(burst: 100, perSecond: 100)
 
     mutating func admitHello(
@@ -104,18 +106,18 @@ struct ReplayLimits {
     }
 }
 
-/// The nonces of the last datagrams that were answered.
+/// The nonces of the most recent datagrams that got a response.
 private struct AnsweredDatagrams {
     private var recent: Set<UInt64> = []
     private var earlier: Set<UInt64> = []
 
-    /// Of each half. A replay is answered again after so many others, and no faster than the limit of
-    /// its source allows.
+    /// The size of each of the two sets. A replay gets another response only after this many other
+    /// datagrams, within the rate limit of its source.
     private static let limit = 2_048
 
-    /// - Returns: whether the datagram, an authentic envelope, is a new one.
+    /// - Returns: whether the datagram, which must be an authenticated envelope, is new.
     mutating func insert(_ datagram: [UInt8]) -> Bool {
-        // 24 random bytes, of which eight tell so few apart.
+        // Eight of the 24 random bytes are enough to distinguish this few datagrams.
         let nonce = datagram[4..<12].reduce(0) { $0 << 8 | UInt64($1) }
         guard !earlier.contains(nonce), recent.insert(nonce).inserted else { return false }
         if recent.count >= Self.limit { (earlier, recent) = (recent, []) }
@@ -124,8 +126,8 @@ private struct AnsweredDatagrams {
 }
 
 extension SocketAddress {
-    /// Who is behind the address: a host of IPv4, a /64 of IPv6. Virtual addresses of streams, extra
-    /// sockets and relays count each for itself, as they share one address of this machine.
+    /// The rate limit key: an IPv4 host or an IPv6 /64. Each virtual address of a stream, extra
+    /// socket or relay counts separately, because they share one local address.
     fileprivate var subscriber: UInt64 {
         switch ip {
         case .v4(let number): isVirtual ? UInt64(number) << 16 | UInt64(port) : UInt64(number)

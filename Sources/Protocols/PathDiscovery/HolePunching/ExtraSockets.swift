@@ -1,55 +1,56 @@
 import MeshBase
 import NetAddress
 
-/// Further UDP sockets of this node, each opened for one peer.
+/// Additional UDP sockets for hole punching, each dedicated to one peer.
 ///
-/// A router that accepts what comes to itself keeps an entry of a probe that came too early. The own
-/// flow to where the probe came from then clashes with that entry and is given another port, and every
-/// further probe keeps the entry alive. After an address changed, the packets under way are such probes.
-/// A port that was never used has no such entry anywhere.
+/// A router that accepts input creates a conntrack entry for a probe that arrives too early. The
+/// outbound flow to the probe's source then collides with that entry and gets a different port, and
+/// each further probe keeps the entry alive. After an address change, packets in flight have the
+/// same effect. A fresh port has no such entry on any router.
 struct ExtraSockets {
-    /// The socket through which holes are punched to one peer.
+    /// The socket used for hole punching to one peer.
     private struct Socket {
         let id: UInt32
         let openedAt: BootInstant
-        /// `nil` until it is open.
+        /// `nil` until the socket is open.
         var port: UInt16?
-        /// Where others see it.
+        /// The socket's external address, as reported by other members.
         var observed: SocketAddress?
-        /// Whether somebody was asked how it is seen.
+        /// Whether any member was queried for the external address.
         var hasObservers = false
-        /// Probes from it without an answer, oldest first.
+        /// The IDs of outstanding probes, oldest first.
         var probes: [UInt64] = []
     }
 
-    /// What goes between a socket and one address.
+    /// The traffic between a socket and one remote address.
     private struct Flow {
         let socket: UInt32
         let remote: SocketAddress
     }
 
     private var sockets: [NodeID: Socket] = [:]
-    /// For which peer each socket is there, those of port guessing too.
+    /// The peer of each socket, including port guessing sockets.
     private var owners: [UInt32: NodeID] = [:]
-    /// By their virtual addresses.
+    /// Keyed by virtual address.
     private var flows: [SocketAddress: Flow] = [:]
 
-    /// One for each peer that moved lately.
+    /// One socket for each peer that recently changed its address.
     private static let limit = 32
-    /// The interpreter has its own bounds, well below.
+    /// The runtime that executes the socket commands has its own, much lower limits.
     private static let flowLimit = 1_024
     /// Two rounds of probes at every address of a peer.
     private static let probeLimit = 96
-    /// A member that is asked how it sees the socket has answered by then.
+    /// How long to wait for an observer to report the external address.
     private static let observationTime = Duration.milliseconds(400)
 
     // MARK: - Opening and closing
 
     func hasSocket(for node: NodeID) -> Bool { sockets[node] != nil }
 
-    /// Opens a socket for a peer, unless there is one.
+    /// Opens a socket for a peer, unless one exists.
     ///
-    /// - Returns: whether the peer can be told where others see the socket, or nobody will say.
+    /// - Returns: whether punching can start, because the external address is known or will not be
+    ///   reported.
     mutating func prepare(
         for node: NodeID, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
@@ -65,7 +66,7 @@ struct ExtraSockets {
         return false
     }
 
-    /// Draws the id of a new socket; `nil` if another one has it.
+    /// Generates a random ID for a new socket. Returns `nil` on a collision.
     mutating func reserve(for node: NodeID, random: inout SeededGenerator) -> UInt32? {
         let id = UInt32(truncatingIfNeeded: random.next())
         guard owners[id] == nil else { return nil }
@@ -75,14 +76,14 @@ struct ExtraSockets {
 
     /// Records that a socket is open.
     ///
-    /// - Returns: its peer; `nil` if nobody needs it any more.
+    /// - Returns: the socket's peer, or `nil` if the socket is no longer needed.
     mutating func recordOpen(_ id: UInt32, port: UInt16) -> NodeID? {
         guard let owner = owners[id], sockets[owner]?.id == id else { return nil }
         sockets[owner]?.port = port
         return owner
     }
 
-    /// Chooses two members on the Internet who shall say how they see the socket of a peer.
+    /// Chooses two members with public addresses to report the external address of a peer's socket.
     mutating func chooseObservers(
         for node: NodeID, among peers: PeerTable<PeerPaths>, at now: BootInstant
     ) -> [(node: NodeID, address: SocketAddress)] {
@@ -96,7 +97,7 @@ struct ExtraSockets {
         return Array(observers)
     }
 
-    /// Uses a socket of port guessing for the peer from now on, instead of the one that it had.
+    /// Replaces the peer's socket with a port guessing socket.
     mutating func adopt(
         _ id: UInt32, for node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
@@ -114,7 +115,7 @@ struct ExtraSockets {
         actions.append(.socket(.closeSocket(id)))
     }
 
-    /// Whether the socket of a peer is older than any attempt to punch.
+    /// Whether a peer's socket has outlived the longest possible hole punching attempt.
     func isLeftOver(of node: NodeID, at now: BootInstant) -> Bool {
         sockets[node].map { now - $0.openedAt > HolePunching.longestAttempt } ?? false
     }
@@ -126,8 +127,8 @@ struct ExtraSockets {
         sockets[node].flatMap { $0.port == nil ? nil : $0.id }
     }
 
-    /// Whether holes may be punched from the socket. Before it is known how others see it, the peer would
-    /// not have opened for it, and a probe would spoil it.
+    /// Whether the socket can be used for punching. Until its external address is known, the peer
+    /// has not opened its NAT for it, and a probe would create a conflicting entry there.
     func isReady(for node: NodeID) -> Bool {
         sockets[node].map { $0.observed != nil || !$0.hasObservers } ?? false
     }
@@ -139,9 +140,9 @@ struct ExtraSockets {
         }
     }
 
-    /// Records the answer to a probe.
+    /// Records the response to a probe.
     ///
-    /// - Returns: the peer of the socket from which the probe went; `nil` if it was none of them.
+    /// - Returns: the peer whose socket sent the probe, or `nil` if no extra socket did.
     mutating func recordAnswer(to id: UInt64) -> NodeID? {
         guard let owner = sockets.first(where: { $0.value.probes.contains(id) })?.key else {
             return nil
@@ -150,9 +151,9 @@ struct ExtraSockets {
         return owner
     }
 
-    /// Records where others see the socket of a peer.
+    /// Records the external address of a peer's socket.
     ///
-    /// - Returns: whether that is news.
+    /// - Returns: whether the address changed.
     mutating func recordObserved(_ address: SocketAddress, of node: NodeID) -> Bool {
         guard address.isUsableCandidate, !address.ip.isPrivate,
             sockets[node]?.observed != address
@@ -161,7 +162,8 @@ struct ExtraSockets {
         return true
     }
 
-    /// Where a peer may find its socket: where others see it, or where a NAT that keeps ports shows it.
+    /// Returns the external address of a peer's socket: the observed one, or the one that a
+    /// port-preserving NAT would assign.
     func candidates(for node: NodeID, own: IPAddress?) -> [SocketAddress] {
         guard let socket = sockets[node], let port = socket.port else { return [] }
         if let observed = socket.observed { return [observed] }
@@ -177,21 +179,20 @@ struct ExtraSockets {
         flows[address] = Flow(socket: id, remote: remote)
     }
 
-    /// - Returns: false if there was none.
+    /// - Returns: `false` if there was no such flow.
     mutating func removeFlow(_ address: SocketAddress) -> Bool {
         flows.removeValue(forKey: address) != nil
     }
 
     func remote(of address: SocketAddress) -> SocketAddress? { flows[address]?.remote }
 
-    /// To which flows lead.
+    /// The remote IP addresses of all flows.
     var remoteHosts: Set<IPAddress> { Set(flows.values.map(\.remote.ip)) }
 
     /// The socket to which a virtual address belongs.
     func socket(of address: SocketAddress) -> UInt32? { flows[address]?.socket }
 
-    /// Whether a datagram from `address` may become a path to `node`: what comes to a socket that is
-    /// there for another peer does not.
+    /// Whether `address` may become a path to `node`. A flow on another peer's socket may not.
     func accepts(_ node: NodeID, from address: SocketAddress) -> Bool {
         guard address.isExtraSocket else { return true }
         return flows[address].map { owners[$0.socket] == node } ?? false

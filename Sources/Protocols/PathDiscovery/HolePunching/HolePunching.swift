@@ -1,37 +1,37 @@
 import MeshBase
 import NetAddress
 
-/// What ``HolePunching`` wants done with a peer, in order.
+/// An action that ``HolePunching`` requests for a peer, in order.
 enum PunchAction {
-    /// Send the peer this node's addresses.
+    /// Send this node's addresses to the peer.
     ///
-    /// `isAnswer`: no answer is wanted. `hasOpened`: this node has the peer's addresses, and has opened
-    /// its NAT for them.
+    /// `isAnswer`: no response is expected. `hasOpened`: this node has the peer's addresses and has
+    /// opened its NAT for them.
     case request(isAnswer: Bool, hasOpened: Bool, over: SocketAddress)
-    /// Probe an address; with `hops`, only to open the own NAT.
+    /// Probe an address. With a `hops` limit, the probe only opens the local NAT.
     case probe(SocketAddress, hops: UInt8?)
-    /// The attempt failed: ``HolePunching/backOff(from:at:random:)``.
+    /// The attempt failed; call ``HolePunching/backOff(from:at:random:)``.
     case giveUp
 }
 
-/// Hole punching: both ends send to each other at the same time, since a NAT lets in what looks like an
-/// answer.
+/// UDP hole punching: both nodes send at the same time, so that each NAT treats the incoming
+/// packets as replies.
 ///
-/// 1. Opening: one end sends a punch request over whatever path there is; the other one answers with its
-///    own. Each sends datagrams that die on the way (``openerHops``) to the addresses that it was told,
-///    which opens its own NAT for them.
-/// 2. Probing: an end that knows that the other one has opened probes those addresses.
+/// 1. Opening: one node sends a punch request over any existing path, and the peer responds with
+///    its own. Each sends low-TTL datagrams (``openerHops``) to the other's addresses, which opens
+///    its own NAT.
+/// 2. Probing: once a node knows that the peer's NAT is open, it probes those addresses.
 ///
-/// Why not probe at once: a datagram that reaches the far NAT before its own end has sent leaves an entry
-/// there. The far end's flow then clashes with it and gets another port (Linux conntrack, where the router
-/// accepts input), and every further probe keeps that entry alive.
+/// Probing immediately would fail. A datagram that reaches the remote NAT before the peer has sent
+/// creates an entry there (Linux conntrack, on a router that accepts input). The peer's flow then
+/// collides with it and gets a different port, and each further probe keeps the entry alive.
 struct HolePunching {
     private struct Attempt {
         let startedAt: BootInstant
         var nextSend: BootInstant
         /// Rounds of probes so far; 0 while opening.
         var round = 0
-        /// The peer sent its addresses, and opens its NAT for this node.
+        /// The peer sent its addresses and is opening its NAT for this node.
         var hasRequest = false
         /// The peer has this node's addresses, and its NAT is open for them.
         var isPeerOpen = false
@@ -39,55 +39,56 @@ struct HolePunching {
 
     private struct Peer: HasDeadline {
         var attempt: Attempt?
-        /// Attempts that failed since something last changed.
+        /// Failed attempts since the last change of addresses or paths.
         var failures = 0
         var nextAttempt = BootInstant.zero
-        /// By how much its NAT counts ports up from flow to flow.
+        /// The port increment of the peer's NAT between flows.
         var portStep: Int8 = 0
-        /// An attempt from the node's own port failed, or a direct path broke.
+        /// An attempt from the main port failed, or a direct path broke.
         var needsExtraSocket = false
-        /// For probes to where it says that it is.
+        /// Limits probes to the addresses that the peer advertises.
         var budget = TokenBucket(burst: probeBurst, perSecond: probeRate)
 
         var deadline: BootInstant? { mutating get { attempt?.nextSend } }
     }
 
     private var peers = PeerTable<Peer>()
-    /// Probes to where members say that they are: for as many of one site as try at once.
+    /// Limits probes per destination, sized for the most concurrent attempts to one site.
     private var targets = AddressRateLimiter(
         burst: probeBurst * Double(attemptLimit), perSecond: probeRate * 4)
 
-    /// Enough to leave a home and its provider, too few to arrive.
+    /// A TTL that gets past the home router and the ISP's NAT, but expires before the peer's NAT.
     static let openerHops: UInt8 = 4
-    /// For an opener to be out before what is sent next.
+    /// The time for a low-TTL probe to pass the NAT before the next packet is sent.
     static let openerTime = Duration.milliseconds(60)
-    /// From request to request: a round trip through a relay of another continent.
+    /// The retransmission interval of requests: one RTT through a relay on another continent.
     private static let requestInterval = Duration.milliseconds(250)
-    /// A peer that has not answered a dozen requests does not know them, or the only path to it is gone:
-    /// probes may still help.
+    /// A peer that ignores a dozen requests does not support them, or the only path is down.
+    /// Probing may still succeed.
     private static let openingTime = Duration.seconds(3)
-    /// From each round of probes to the next; the last one ends the attempt. About eight seconds in all.
+    /// The intervals between probe rounds, about eight seconds in total. The last one ends the
+    /// attempt.
     private static let probeIntervals: [Duration] =
         Array(repeating: .milliseconds(100), count: 10)
         + Array(repeating: .milliseconds(250), count: 8)
         + Array(repeating: .seconds(1), count: 5)
     static let longestAttempt = probeIntervals.reduce(openingTime + .seconds(1), +)
-    /// At once through an extra socket; then longer than routers keep an entry without an answer (30 s),
-    /// and ever rarer.
+    /// The first retry is immediate, from an extra socket. Later ones back off, starting above the
+    /// 30 s for which routers keep an unreplied entry.
     private static let retryIntervals: [Duration] = [
         .seconds(1), .seconds(40), .seconds(60), .seconds(300), .seconds(1_800),
     ]
-    /// At once and by this node's own wish: an attempt fills the tables of home routers.
+    /// Concurrent locally initiated attempts. Each one fills the connection table of a home router.
     private static let attemptLimit = 4
 
-    /// From this round on, as when opening, also ports that a NAT may have given next. The opener leaves
-    /// before what the peer sends from there can spoil the entry.
+    /// From this round on, predicted ports are probed too. The opening phase always includes them,
+    /// so that the mapping exists before the peer sends from such a port.
     private static let predictionRound = 4
     private static let predictedPorts = 8
-    /// The NAT may also have given the port before those that others saw, or between them.
+    /// The NAT may also have assigned a port below or between the observed ones.
     private static let neighbourPorts = 4
 
-    /// For one peer, with room for two attempts: 35 rounds at its addresses and the ports around.
+    /// Per peer, enough for two attempts: 35 rounds to its addresses and the nearby ports.
     private static let probeBurst = 2_000.0
     /// Later attempts are minutes apart.
     private static let probeRate = 20.0
@@ -116,7 +117,7 @@ struct HolePunching {
         return advance(node, paths, at: now)
     }
 
-    /// Takes the next step of the attempt with a peer.
+    /// Runs the next step of the attempt with a peer.
     mutating func advance(
         _ node: NodeID, _ paths: PeerPaths, at now: BootInstant
     ) -> [PunchAction] {
@@ -132,7 +133,7 @@ struct HolePunching {
                 actions.append(
                     .request(isAnswer: false, hasOpened: attempt.hasRequest, over: address))
             }
-            // Where no path leads to the peer there is nobody to wait for.
+            // Without a path to the peer, there is no response to wait for.
             if isReachable || attempt.hasRequest, now - attempt.startedAt < Self.openingTime {
                 peers[node]?.attempt?.nextSend = now + Self.requestInterval
                 return actions + openers(for: node, paths)
@@ -147,11 +148,11 @@ struct HolePunching {
             ).map { .probe($0, hops: nil) }
     }
 
-    /// Handles the punch request of a peer.
+    /// Handles a peer's punch request.
     ///
     /// - Parameters:
-    ///   - source: the path by which it came.
-    ///   - hasNewAddress: whether the peer names an address for which the own NAT is not open.
+    ///   - source: the path on which the request arrived.
+    ///   - hasNewAddress: whether the request lists an address for which the local NAT is not open.
     mutating func handle(
         _ request: PathMessage.PunchRequest, from node: NodeID, over source: SocketAddress,
         hasNewAddress: Bool, _ paths: PeerPaths, at now: BootInstant
@@ -159,14 +160,14 @@ struct HolePunching {
         peers[node, default: Peer()].portStep = request.portStep
         let former = peers[node]?.attempt
         guard !paths.hasUsableDirectPath(at: now) else {
-            // What works here may be broken for the other end.
+            // The path may be broken from the peer's side.
             guard !request.isAnswer else { return [] }
             return openers(for: node, paths) + [
                 .request(isAnswer: true, hasOpened: former?.hasRequest ?? true, over: source)
             ]
         }
         var attempt = former ?? Attempt(startedAt: now, nextSend: now)
-        // This node has probed without a request, or the peer begins anew.
+        // Restart if this node probed without a request, or if the peer has started a new attempt.
         let isOutdated =
             !attempt.hasRequest
             || !request.isAnswer && !request.hasOpened
@@ -188,7 +189,7 @@ struct HolePunching {
         return actions
     }
 
-    /// Ends an attempt that failed; the next one comes after a pause, from an extra socket.
+    /// Ends a failed attempt and schedules the next one, which uses an extra socket.
     mutating func backOff(
         from node: NodeID, at now: BootInstant, random: inout SeededGenerator
     ) {
@@ -201,12 +202,12 @@ struct HolePunching {
         peers[node] = peer
     }
 
-    // MARK: - Where to
+    // MARK: - Probe targets
 
-    /// Probes that open the own NAT for a peer.
+    /// Returns the probes that open the local NAT for a peer.
     private func openers(for node: NodeID, _ paths: PeerPaths) -> [PunchAction] {
         addresses(of: node, paths, isPredicting: true).map { address in
-            // Nothing of a private network is behind a NAT of ours.
+            // The local NAT is not on the path to a private address.
             .probe(address, hops: address.ip.isPrivate ? nil : Self.openerHops)
         }
     }
@@ -220,7 +221,7 @@ struct HolePunching {
         }
         guard isPredicting else { return result }
         let offsets = Self.portOffsets(step: peers[node]?.portStep ?? 0)
-        // The paths that there are keep some room.
+        // Leave room for existing paths.
         let limit = PeerPaths.pathLimit - 8
         for base in paths.candidates where base.ip.isIPv4 && !base.ip.isPrivate {
             for offset in offsets where result.count < limit {
@@ -233,7 +234,7 @@ struct HolePunching {
         return Array(result.prefix(limit))
     }
 
-    /// By how much predicted ports differ from one that others saw.
+    /// Returns the offsets of predicted ports from an observed port.
     private static func portOffsets(step: Int8) -> [Int] {
         let stride = step == 0 ? 1 : Int(step)
         let ahead = (1...predictedPorts).map { $0 * stride }
@@ -241,9 +242,9 @@ struct HolePunching {
         return ahead + around.filter { !ahead.contains($0) }
     }
 
-    /// Spends a probe to an address that a peer named; it may be somebody else's.
+    /// Rate-limits a probe to an address that a peer advertised, which may belong to a third party.
     ///
-    /// - Returns: false when there is none left.
+    /// - Returns: `false` if the budget is exhausted.
     mutating func spendProbe(
         to target: SocketAddress, of node: NodeID, at now: BootInstant,
         random: inout SeededGenerator
@@ -252,7 +253,7 @@ struct HolePunching {
             && targets.spend(for: target, at: now, random: &random)
     }
 
-    // MARK: - What others find out
+    // MARK: - State and external events
 
     func needsExtraSocket(for node: NodeID) -> Bool { peers[node]?.needsExtraSocket == true }
 
@@ -260,20 +261,20 @@ struct HolePunching {
 
     func hasFailed(with node: NodeID) -> Bool { peers[node].map { $0.failures > 0 } ?? false }
 
-    /// A direct path answers.
+    /// Records that a direct path works.
     mutating func succeed(with node: NodeID) {
         peers[node]?.attempt = nil
         peers[node]?.failures = 0
         peers[node]?.needsExtraSocket = false
     }
 
-    /// A direct path broke: one of the ends moved, or a router forgot the flow.
+    /// Records that a direct path broke, because an address changed or a NAT mapping expired.
     mutating func pathBroke(to node: NodeID) {
         forgetFailures(with: node)
         peers[node, default: Peer()].needsExtraSocket = true
     }
 
-    /// What failed before says nothing about the next attempt, which may begin at once.
+    /// Resets the backoff, so that the next attempt can start immediately.
     mutating func forgetFailures(with node: NodeID) {
         peers[node]?.failures = 0
         allowAttempt(with: node)
@@ -289,7 +290,7 @@ struct HolePunching {
         return attempt.round > 0
     }
 
-    /// Begins an attempt under way anew: the peer has to learn of another address, and open for it.
+    /// Restarts a running attempt, so that the peer learns a new address and opens its NAT for it.
     mutating func restart(_ node: NodeID, at now: BootInstant) {
         guard let attempt = peers[node]?.attempt else { return }
         peers[node]?.attempt = Attempt(

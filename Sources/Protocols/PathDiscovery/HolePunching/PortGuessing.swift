@@ -1,37 +1,38 @@
 import MeshBase
 import NetAddress
 
-/// What ``PortGuessing`` wants done, in order.
+/// An action that ``PortGuessing`` requests.
 enum GuessAction {
-    /// Send the peer this step and this node's address.
+    /// Send this handshake step and this node's address to the peer.
     case send(PathMessage.PortGuessingStep, SocketAddress)
-    /// Probe ``PortGuessing/nextGuess(random:)`` so many times.
+    /// Send this many probes, each to ``PortGuessing/nextGuess(random:)``.
     case guess(count: Int)
-    /// ``PortGuessing/end(at:)``.
+    /// Call ``PortGuessing/end(at:)``.
     case end
 }
 
-/// Finds a port of a NAT that gives every flow another one, by the birthday paradox.
+/// Traverses a symmetric NAT by guessing ports, using the birthday paradox.
 ///
-/// The end behind such a NAT opens 256 sockets, each with an entry in its NAT for the other end's address.
-/// The other end, whose NAT shows it at one address, probes 512 ports at random. Of 64,512 ports one is
-/// hit in 87 of 100 attempts, of two attempts in 98. In order:
-/// 1. opener -> guesser: an offer, over the relay that forwards for them
-/// 2. guesser -> opener: accepted, with its address; the opener opens its sockets, and sends a datagram
-///    from each that dies on the way
-/// 3. opener -> guesser: ready; the guesser probes port after port
-/// 4. what is answered is a path; all other sockets are closed
+/// The node behind the symmetric NAT (the opener) opens 256 sockets, each with a NAT mapping to the
+/// peer. The peer (the guesser), whose mapping is stable, probes 512 of the 64,512 ports at random.
+/// One attempt succeeds 87% of the time, and two attempts 98%.
 ///
-/// That is much for the tables of two home routers. So both ends must have been told to, a node does it
-/// for one peer at a time, once a minute at most, and after two attempts with one peer not for half an
-/// hour, unless its network changes.
+/// 1. The opener sends an offer through their relay.
+/// 2. The guesser accepts, with its address. The opener opens its sockets and sends a low-TTL
+///    datagram from each.
+/// 3. The opener reports that it is ready, and the guesser probes the ports.
+/// 4. A port that responds becomes a path, and all other sockets are closed.
+///
+/// This strains the connection tables of home routers, so both nodes must enable it. A node runs
+/// one attempt at a time and at most one per minute. After two attempts with a peer it waits 30
+/// minutes, unless its network changes.
 struct PortGuessing {
     private enum Step: Hashable {
-        // The opener's.
+        // Opener states.
         case offering(sent: Int)
         case opening
         case announcing(sent: Int)
-        // The guesser's.
+        // Guesser states.
         case accepted
         case guessing
         case finishing
@@ -41,11 +42,11 @@ struct PortGuessing {
         let peer: NodeID
         var step: Step
         var nextStep: BootInstant
-        /// Where the peer is.
+        /// The peer's address.
         var target: SocketAddress?
         var sockets: Set<UInt32> = []
         var openSockets = 0
-        /// The guesser's probes without an answer.
+        /// The IDs of the guesser's outstanding probes.
         var probes: Set<UInt64> = []
         var triedPorts: Set<UInt16> = []
     }
@@ -56,31 +57,31 @@ struct PortGuessing {
     }
 
     private var attempt: Attempt?
-    /// With any peer.
+    /// The earliest start of the next attempt with any peer.
     private var nextAttempt = BootInstant.zero
-    /// With each peer, since the network changed.
+    /// The attempts per peer since the last network change.
     private var history: [NodeID: History] = [:]
 
-    /// As many as the 87 % need. A router holds some thousand flows.
+    /// Enough for the 87% success rate. A router holds a few thousand flows.
     static let socketCount = 256
     private static let guesses = 512
     private static let ports: ClosedRange<UInt64> = 1_024...65_535
-    /// 300 a second.
+    /// 300 probes per second.
     private static let guessesPerRound = 6
     private static let round = Duration.milliseconds(20)
 
     private static let offers = 4
     private static let announcements = 3
     private static let sendInterval = Duration.milliseconds(500)
-    /// For the sockets to be open.
+    /// The time allowed for opening the sockets.
     private static let openingTime = Duration.seconds(2)
-    /// For the guesses and the answer to the last one.
+    /// The time allowed for the guesses and the response to the last one.
     private static let answerTime = Duration.seconds(3)
     private static let attemptInterval = Duration.seconds(60)
-    /// After the first attempt with a peer and after later ones.
+    /// The delay after the first attempt with a peer, and after later ones.
     private static let retryIntervals: [Duration] = [.seconds(60), .seconds(1_800)]
 
-    /// The peer of the attempt under way.
+    /// The peer of the current attempt.
     var peer: NodeID? { attempt?.peer }
 
     var deadline: BootInstant? { attempt?.nextStep }
@@ -91,15 +92,15 @@ struct PortGuessing {
         attempt == nil && nextAttempt <= now && history[node]?.nextAttempt ?? .zero <= now
     }
 
-    /// Offers to open sockets.
+    /// Starts an attempt as the opener.
     mutating func begin(with node: NodeID, at now: BootInstant) {
         attempt = Attempt(peer: node, step: .offering(sent: 0), nextStep: now)
     }
 
-    /// Takes the next step of the attempt, if it is due.
+    /// Runs the next step of the attempt, if it is due.
     ///
     /// - Parameters:
-    ///   - own: where others see this node on the Internet.
+    ///   - own: this node's public address.
     ///   - isNeeded: whether a relay is still the only path to the peer.
     mutating func advance(
         own: SocketAddress?, isNeeded: Bool, at now: BootInstant
@@ -158,7 +159,7 @@ struct PortGuessing {
         return attempt.sockets.sorted()
     }
 
-    /// Allows an attempt with everybody at once: the network changed.
+    /// Resets all backoff after a network change.
     mutating func forgetHistory() {
         history = [:]
         nextAttempt = .zero
@@ -168,7 +169,7 @@ struct PortGuessing {
 
     // MARK: - The opener
 
-    /// Handles that the peer accepted the offer.
+    /// Handles the peer's acceptance of the offer.
     ///
     /// - Returns: whether to open sockets; see ``addSocket(_:)``.
     mutating func handleAcceptance(
@@ -184,8 +185,8 @@ struct PortGuessing {
 
     /// Records that a socket is open.
     ///
-    /// - Returns: the peer, and where to send a datagram that opens the own NAT; `nil` if the socket is
-    ///   none of this attempt.
+    /// - Returns: the peer and the destination of the datagram that opens the local NAT, or `nil`
+    ///   if the socket is not part of this attempt.
     mutating func recordOpen(
         _ id: UInt32, at now: BootInstant
     ) -> (peer: NodeID, target: SocketAddress)? {
@@ -199,14 +200,14 @@ struct PortGuessing {
         return (attempt.peer, target)
     }
 
-    /// Keeps a socket from being closed with the attempt.
+    /// Keeps a socket open beyond the end of the attempt.
     ///
-    /// - Returns: false if it is none of this attempt.
+    /// - Returns: `false` if the socket is not part of this attempt.
     mutating func releaseSocket(_ id: UInt32) -> Bool { attempt?.sockets.remove(id) != nil }
 
     // MARK: - The guesser
 
-    /// Whether an offer of the peer repeats one that was accepted.
+    /// Whether the peer's offer was already accepted, so that another one is a retransmission.
     func hasAccepted(_ node: NodeID) -> Bool {
         attempt.map { $0.peer == node && $0.step == .accepted } ?? false
     }
@@ -216,7 +217,7 @@ struct PortGuessing {
             peer: node, step: .accepted, nextStep: now + Self.openingTime + Self.answerTime)
     }
 
-    /// Handles that the sockets of the peer are open.
+    /// Starts guessing, now that the peer's sockets are open.
     mutating func handleReadiness(
         of node: NodeID, at address: SocketAddress, _ now: BootInstant
     ) {
@@ -225,7 +226,7 @@ struct PortGuessing {
         proceed(to: .guessing, at: now)
     }
 
-    /// Draws a port that was not tried yet, and the id of its probe.
+    /// Picks a random untried port and an ID for its probe.
     mutating func nextGuess(
         random: inout SeededGenerator
     ) -> (target: SocketAddress, id: UInt64)? {
@@ -239,7 +240,7 @@ struct PortGuessing {
         return (SocketAddress(ip: ip, port: port), id)
     }
 
-    /// Records the answer to a guess; false if it was none.
+    /// Records the response to a guess. Returns `false` if `id` matches no guess.
     mutating func recordAnswer(to id: UInt64, by node: NodeID) -> Bool {
         guard attempt?.peer == node else { return false }
         return attempt?.probes.remove(id) != nil

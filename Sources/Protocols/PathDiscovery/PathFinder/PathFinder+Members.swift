@@ -1,19 +1,19 @@
 import MeshBase
 import NetAddress
 
-/// Who is known, and where somebody may be.
+/// Known members and candidate addresses.
 extension PathFinder {
-    /// The node admits members in the same step in which they show their certificate. It refuses those for
-    /// whom it has no room and those that lie, and then nobody needs them.
+    /// The node admits a member in the step that presents its certificate. Any that remain here
+    /// were rejected, for lack of room or for false claims, and can be evicted.
     private static let newcomerLimit = 64
 
-    /// Adds a member whose certificate the node keeps.
+    /// Adds a member that the node has admitted.
     package mutating func admit(_ credential: PeerCredential) {
         newcomers.removeAll { $0 == credential.node }
         addPeer(credential)
     }
 
-    /// Adds somebody who showed a certificate, until others come or the node admits it.
+    /// Tentatively adds a peer that presented a certificate, until it is admitted or evicted.
     mutating func addNewcomer(
         _ credential: PeerCredential, into actions: inout [PathAction]
     ) throws(PathDropReason) {
@@ -26,7 +26,7 @@ extension PathFinder {
         guard messages.hasKey(with: credential.node, configuration) else { throw .unauthenticated }
     }
 
-    /// - Returns: whether it was not known.
+    /// - Returns: whether the peer is new.
     @discardableResult
     private mutating func addPeer(_ credential: PeerCredential) -> Bool {
         guard credential.node != localNode, peers[credential.node] == nil else { return false }
@@ -35,7 +35,7 @@ extension PathFinder {
         return true
     }
 
-    /// Forgets a member, and closes what is there for it.
+    /// Removes a member and closes its sockets and channels.
     package mutating func remove(_ node: NodeID, into actions: inout [PathAction]) {
         extraSockets.close(of: node, into: &actions)
         newcomers.removeAll { $0 == node }
@@ -46,8 +46,8 @@ extension PathFinder {
         endChannels(relayClient.remove(node), into: &actions)
     }
 
-    /// Verifies certificates with `verify` from now on, for example after one was revoked, and forgets a
-    /// member that it refuses: its messages are a stranger's.
+    /// Replaces the certificate verifier, for example after a revocation, and removes a member that
+    /// it rejects. That member's messages no longer authenticate.
     package mutating func forget(
         _ node: NodeID, verifyingWith verify: @escaping @Sendable ([UInt8]) -> PeerCredential?,
         into actions: inout [PathAction]
@@ -56,17 +56,17 @@ extension PathFinder {
         remove(node, into: &actions)
     }
 
-    /// Introduces this node with another certificate from now on.
+    /// Replaces the certificate that this node presents.
     package mutating func setCredential(_ credential: [UInt8]) {
         configuration.credential = credential
     }
 
-    /// Whether the member has shown that it has the tunnel key in its certificate.
+    /// Whether the member has proved possession of the tunnel key in its certificate.
     package func provesKey(_ node: NodeID) -> Bool { messages.provesKey(node) }
 
     // MARK: - First contact
 
-    /// Adds an address where a member may be; it gets a hello at once.
+    /// Adds a candidate address and schedules an immediate hello.
     package mutating func addCandidate(
         _ address: SocketAddress, source: CandidateSource, at now: BootInstant
     ) {
@@ -77,12 +77,13 @@ extension PathFinder {
         addTarget(address, source: source, at: now)
     }
 
-    /// The same for any address, also a virtual one, which nobody outside may name.
+    /// Adds a hello target. Unlike a candidate from outside this module, it may be a virtual
+    /// address.
     mutating func addTarget(
         _ address: SocketAddress, source: CandidateSource, at now: BootInstant
     ) {
-        // What the local network or the user says is worth a hello even where a member answered before: the
-        // machine behind the address may have a new identity.
+        // A LAN or configured address gets a hello even if a known member uses it, because that
+        // machine may have a new identity.
         let isWorthIt =
             source >= .lan || !peers.values.contains { $0.selected == address }
             || firstContact.contains(address)
@@ -92,7 +93,7 @@ extension PathFinder {
         if !address.isVirtual { checkStreamsIfIdle(at: now) }
     }
 
-    /// Sends hellos to an address at which a member was.
+    /// Sends hellos to a member's previous address.
     mutating func retryHello(to address: SocketAddress, at now: BootInstant) {
         guard !leadsThroughMesh(address) else { return }
         _ = firstContact.add(address, source: .member, at: now)
@@ -110,7 +111,7 @@ extension PathFinder {
 
     // MARK: - Own addresses
 
-    /// Records how a member sees this node.
+    /// Records the address that a member reports for this node.
     mutating func recordObserved(
         _ address: SocketAddress, by node: NodeID, at place: SocketAddress, now: BootInstant,
         into actions: inout [PathAction]
@@ -120,7 +121,7 @@ extension PathFinder {
         }
     }
 
-    /// Handles that a gateway sends what comes to `address` to this machine from now on; `nil`: none does.
+    /// Sets the external address of the gateway's port mapping; `nil` if there is none.
     package mutating func setMapped(
         _ address: SocketAddress?, at now: BootInstant, into actions: inout [PathAction]
     ) {
@@ -129,22 +130,23 @@ extension PathFinder {
         if address != nil { repeatPunchRequests(at: now, into: &actions) }
     }
 
-    /// This node has another address: members without a direct path to it open their NATs for the wrong one.
+    /// Restarts hole punching after an address change, since peers are opening their NATs for the
+    /// old address.
     private mutating func repeatPunchRequests(
         at now: BootInstant, into actions: inout [PathAction]
     ) {
         for node in peers.keys.sorted() {
             guard let peer = peers[node], peer.keepAliveUntil > now else { continue }
-            // What was probed meanwhile has spoiled the extra socket, too.
+            // The probes already sent have left conflicting NAT entries for the extra socket, too.
             if punching.cancel(node) { extraSockets.close(of: node, into: &actions) }
             punching.allowAttempt(with: node)
             peers[node]?.check(by: now)
         }
     }
 
-    /// Where others see this node, the newest first.
+    /// This node's addresses as observed by peers, newest first.
     package var observedAddresses: [SocketAddress] { ownAddresses.observed }
 
-    /// How the NAT in front of this machine behaves, from what others see.
+    /// The behavior of the local NAT, inferred from the observed addresses.
     package var natBehaviour: NATBehaviour { ownAddresses.natBehaviour }
 }

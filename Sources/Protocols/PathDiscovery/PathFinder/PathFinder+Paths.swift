@@ -1,16 +1,16 @@
 import MeshBase
 import NetAddress
 
-// The paths to a member that is needed are looked at every second, and ten times a second while an answer
-// is awaited:
-//   1. probes without an answer count as lost; a path that broke concerns other parts, too
-//   2. the best path is selected
-//   3. the paths are probed that are due
-//   4. without a usable path a relay is asked, without a direct one holes are punched
+// The paths to a needed member are checked every second, or ten times per second while a response
+// is pending:
+// 1. Timed-out probes count as lost, and other components are notified of broken paths.
+// 2. The best path is selected.
+// 3. Probes that are due are sent.
+// 4. A relay is requested if no path is usable, and hole punching starts if no direct path is.
 extension PathFinder {
-    /// While an answer is awaited.
+    /// The check interval while a response is pending.
     static let eagerInterval = Duration.milliseconds(100)
-    /// While only the peer uses the extra socket that is open for it.
+    /// The check interval while only the peer is using its extra socket.
     private static let socketInterval = Duration.seconds(30)
 
     mutating func maintainPaths(
@@ -40,7 +40,7 @@ extension PathFinder {
         peers[node]?.scheduleCheck(at: now, eagerInterval: Self.eagerInterval)
     }
 
-    /// Ends what is there for a member that nobody needs any more.
+    /// Stops path maintenance for a member that is no longer needed.
     private mutating func rest(
         _ node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
@@ -54,7 +54,7 @@ extension PathFinder {
         peers[node]?.nextCheck = now + Self.socketInterval
     }
 
-    /// Closes the extra socket of a member after an attempt to punch holes that failed.
+    /// Closes a member's extra socket after a failed hole punching attempt.
     private mutating func closeLeftOverSocket(
         of node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
@@ -68,19 +68,19 @@ extension PathFinder {
         guard let peer = peers[node] else { return }
         for address in peer.paths.keys {
             guard peers[node]?.paths[address]?.expireProbes(at: now) == true, address.isDirect,
-                // In doubt a relay may be selected already.
+                // A relay may have been selected already when the path began to lose probes.
                 address == peer.selected || peer.selected?.isDirect == false
             else { continue }
             punching.pathBroke(to: node)
             relayClient.hurry(for: node)
-            // The peer may have started anew and not remember this node.
+            // The peer may have restarted and no longer know this node.
             if !address.isVirtual { retryHello(to: address, at: now) }
         }
     }
 
-    /// Sends one ping; the answer makes the path live.
+    /// Sends one ping. The response makes the path live.
     ///
-    /// - Parameter hops: how far the ping may go; anywhere if `nil`.
+    /// - Parameter hops: the TTL; `nil` for the default.
     mutating func probe(
         _ node: NodeID, at address: SocketAddress, hops: UInt8? = nil, now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
@@ -92,7 +92,7 @@ extension PathFinder {
         send(.ping(id: id), to: node, at: address, hops: hops, random: &random, into: &actions)
     }
 
-    /// Makes a path live that answered something else than its own probes.
+    /// Makes a path live after a response to something other than its own probes.
     mutating func validatePath(
         to node: NodeID, at address: SocketAddress, roundTrip: Duration? = nil, now: BootInstant,
         into actions: inout [PathAction]
@@ -123,9 +123,9 @@ extension PathFinder {
         if relayServer.serves(node) || relayClient.uses(node) { actions.append(.channelsChanged) }
     }
 
-    // MARK: - What packets say about paths
+    // MARK: - Received packets
 
-    /// Handles that an authenticated packet of the member came from `address`.
+    /// Handles an authenticated packet from the member at `address`.
     package mutating func recordPacket(
         of node: NodeID, from address: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
@@ -148,8 +148,8 @@ extension PathFinder {
         }
     }
 
-    /// Records when tunnel data last went to and came from a member; it decides how often paths are
-    /// probed.
+    /// Records when tunnel data was last sent to and received from a member, which sets the probe
+    /// rate.
     package mutating func recordTraffic(
         with node: NodeID, sent: BootInstant?, received: BootInstant?
     ) {
@@ -157,15 +157,15 @@ extension PathFinder {
         peers[node]?.lastReceived = received
     }
 
-    // MARK: - Who needs a member
+    // MARK: - Keepalive
 
-    /// As long as the other end probes: more than from one probe of an idle path to the next (27 s).
+    /// How long a peer's probe counts as interest: longer than the idle probe interval (27 s).
     private static let peerInterest = Duration.seconds(30)
-    /// For a path to prove itself or break. Two ends that kept each other interested for longer would never
-    /// come to rest.
+    /// Long enough for a path to validate or break. With more, two nodes would keep each other
+    /// probing forever.
     private static let briefInterest = Duration.seconds(5)
 
-    /// Keeps the paths to a member alive for a while, and names addresses where it may be.
+    /// Keeps the paths to a member alive for `span`, and adds candidate addresses.
     package mutating func keepAlive(
         _ node: NodeID, candidates: [SocketAddress], for span: Duration = .seconds(60),
         at now: BootInstant
@@ -181,10 +181,12 @@ extension PathFinder {
         peers[node] = peer
     }
 
-    /// Handles that a member keeps its path to this node alive, which proves nothing here. On one link this
-    /// end validates it again when it is stale, which takes one exchange in a minute. Elsewhere a NAT or
-    /// firewall of either end may forget the flow, and then only members whose flows were kept could help to
-    /// punch a new hole: both ends keep such a path alive.
+    /// Handles a member's keepalive, which does not validate the path in this direction.
+    ///
+    /// On the same link, this node revalidates the path only when it is stale, which costs one
+    /// exchange per minute. Otherwise both nodes send keepalives, because a NAT or firewall on
+    /// either side may expire the flow, and only members with live flows could help to punch a new
+    /// hole.
     mutating func handleKeepalive(
         of node: NodeID, at address: SocketAddress, now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
@@ -200,10 +202,11 @@ extension PathFinder {
         probe(node, at: address, now: now, random: &random, into: &actions)
     }
 
-    /// Has a member looked for at these addresses. Where a path is usable it is probed, which costs a tenth
-    /// of a hello.
+    /// Searches for a member at these addresses. A usable path is probed instead, at a tenth of the
+    /// cost of a hello.
     ///
-    /// - Parameter isForced: sends hellos there, too, to hear what the member says of itself.
+    /// - Parameter isForced: always sends hellos, to get the member's current certificate and
+    ///   capabilities.
     package mutating func search(
         for node: NodeID, at addresses: [SocketAddress], isForced: Bool, at now: BootInstant
     ) {
@@ -214,7 +217,7 @@ extension PathFinder {
         }
     }
 
-    /// Whether the selected path answered a moment ago, and everything since.
+    /// Whether the selected path responded in the last five seconds and has lost no probe since.
     package func isConfirmed(_ node: NodeID, at now: BootInstant) -> Bool {
         guard let peer = peers[node], let path = peer.selected.flatMap({ peer.paths[$0] }),
             let answered = path.lastAnswer
@@ -225,9 +228,9 @@ extension PathFinder {
     /// The address of the selected path to a member.
     package func address(of node: NodeID) -> SocketAddress? { peers[node]?.selected }
 
-    // MARK: - Changes of the network
+    // MARK: - Network changes
 
-    /// Handles other addresses of this machine's own networks.
+    /// Handles a change of this machine's local addresses.
     package mutating func networkChanged(
         local: [SocketAddress], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
@@ -237,7 +240,7 @@ extension PathFinder {
         defaultRouteChanged(at: now, random: &random, into: &actions)
     }
 
-    /// Handles that packets leave this machine elsewhere, so that others see it elsewhere.
+    /// Handles a change of the default route, which invalidates the observed addresses.
     package mutating func defaultRouteChanged(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
@@ -245,7 +248,7 @@ extension PathFinder {
         revalidateAllPaths(at: now, random: &random, into: &actions)
     }
 
-    /// Probes every usable path to a member that is needed, and begins anew whatever had failed.
+    /// Probes every usable path to each needed member, and retries everything that had failed.
     mutating func revalidateAllPaths(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {

@@ -1,9 +1,9 @@
 import MeshBase
 import NetAddress
 
-// Holes are punched from the node's own port first. When that failed, or a direct path broke, an extra
-// socket is opened; two members say how they see it, and the peer is told. Where that fails, too, ports
-// are guessed.
+// Hole punching uses the main port first. If that fails or a direct path breaks, the node opens an
+// extra socket, learns its external address from two members, and sends that to the peer. Port
+// guessing is the last resort.
 extension PathFinder {
     // MARK: - Punching
 
@@ -25,7 +25,7 @@ extension PathFinder {
         execute(steps, with: node, at: now, random: &random, into: &actions)
     }
 
-    /// Until an extra socket can be used.
+    /// The poll interval until an extra socket is usable.
     private static let socketCheckInterval = Duration.milliseconds(50)
 
     mutating func continuePunching(
@@ -86,7 +86,8 @@ extension PathFinder {
 
     // MARK: - Extra sockets
 
-    /// Handles that an extra socket is open: opens the own NAT, or asks two members how they see it.
+    /// Handles a newly opened extra socket: opens the local NAT for it, or queries two members for
+    /// its external address.
     mutating func handleOpenSocket(
         _ id: UInt32, port: UInt16, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
@@ -104,13 +105,13 @@ extension PathFinder {
         }
         for (node, address) in extraSockets.chooseObservers(for: owner, among: peers, at: now) {
             probe(node, at: address, fromSocketFor: owner, random: &random, into: &actions)
-            // What broke the path may have changed how the node's own port is seen, too.
+            // Whatever broke the path may have changed the main port's mapping, too.
             probe(node, at: address, now: now, random: &random, into: &actions)
         }
         peers[owner]?.nextCheck = now + Self.socketCheckInterval
     }
 
-    /// Sends one ping from the extra socket that is there for `owner`.
+    /// Sends one ping from the extra socket for `owner`.
     private mutating func probe(
         _ node: NodeID, at address: SocketAddress, fromSocketFor owner: NodeID,
         hops: UInt8? = nil, random: inout SeededGenerator, into actions: inout [PathAction]
@@ -123,8 +124,8 @@ extension PathFinder {
         actions.append(.socket(.send(datagram, socket: socket, to: address, hops: hops)))
     }
 
-    /// Records how a member sees the extra socket that is there for `owner`. The owner has to hear of it,
-    /// and to open its NAT, before anything comes from there.
+    /// Records the external address of the extra socket for `owner`, who must learn it and open its
+    /// NAT before probes are sent from it.
     mutating func recordObserved(
         _ address: SocketAddress, ofSocketFor owner: NodeID, at now: BootInstant
     ) {
@@ -134,7 +135,7 @@ extension PathFinder {
 
     // MARK: - Port guessing
 
-    /// Whether both ends may guess ports, as far as this node knows, and only a relay is left.
+    /// Whether both nodes allow port guessing and only an indirect path works.
     private func mayGuess(with node: NodeID, at now: BootInstant) -> Bool {
         guard let peer = peers[node] else { return false }
         return configuration.capabilities & peer.capabilities & PathCapability.guessesPorts != 0
@@ -182,7 +183,8 @@ extension PathFinder {
         else { return }
         switch step {
         case .offer:
-            // Ports that count up are found by prediction, and two that move never meet.
+            // Sequential ports are found by prediction, and two symmetric NATs cannot connect this
+            // way.
             guard let own = ownAddresses.publicIPv4, ownAddresses.natBehaviour != .symmetric,
                 guessing.hasAccepted(node) || mayGuess(with: node, at: now)
             else { return }
@@ -200,7 +202,7 @@ extension PathFinder {
         }
     }
 
-    /// Ends port guessing when a direct path to the peer answers. The socket behind which it is stays.
+    /// Ends port guessing when a direct path responds, keeping the socket that the path uses.
     mutating func finishGuessing(
         with node: NodeID, through address: SocketAddress, at now: BootInstant,
         into actions: inout [PathAction]

@@ -1,11 +1,12 @@
 import MeshBase
 import NetAddress
 
-// What a datagram goes through:
-//   1. it is opened: strangers get no answer
-//   2. what may be a recording is answered once, and changes nothing that matters
-//   3. hellos and welcomes introduce members; messages prove that a member is where they came from
-//   4. a message about paths goes to the part that asked for it, any other one to the node
+// Processing of a received datagram:
+// 1. It is decrypted. Non-members get no response.
+// 2. A possible replay gets one response and changes no important state.
+// 3. Hellos and welcomes introduce members. Messages prove that a member is at their source
+//    address.
+// 4. A path message goes to the component that expects it, and any other message to the node.
 extension PathFinder {
     /// Handles one datagram that starts with the envelope's magic bytes.
     package mutating func receive(
@@ -59,15 +60,14 @@ extension PathFinder {
             throw .ownMessage
         }
         try replayLimits.admitHello(datagram, from: source, at: now, random: &random)
-        // With this node's key it is a replay from an earlier life, or another machine with a copy of its
-        // identity, which learns from the welcome that it is one.
+        // A hello with this node's key is a replay from a previous run, or comes from a machine
+        // with a copy of its identity. The welcome lets that machine detect the duplicate.
         guard node != localNode else {
             sendContact(.welcome, hello.transaction, to: source, random: &random, into: &actions)
             return
         }
         guard !defersContact(from: source, at: now) else { return }
-        // A hello may be a replay, so its source address proves nothing: the path to a member stays
-        // where it is.
+        // A hello may be a replay, so its source address never changes an existing path.
         let isFirstPath =
             peers[node]?.selected == nil && extraSockets.accepts(node, from: source)
         if isFirstPath {
@@ -78,8 +78,8 @@ extension PathFinder {
         }
         sendContact(.welcome, hello.transaction, to: source, random: &random, into: &actions)
         introduce(credential, hello, at: source, isProven: false, into: &actions)
-        // If the member really moved or started anew, its answer proves it. Not where both is known, or two
-        // members with several addresses would never stop.
+        // A challenge confirms that the member moved or restarted. Skip it if the boot and the
+        // address are known, or two multihomed members would challenge each other forever.
         if !isFirstPath, let peer = peers[node], extraSockets.accepts(node, from: source),
             !messages.isPresent(hello.bootNonce, of: node)
                 || peer.selected != source && !peer.isUsable(source, at: now)
@@ -96,7 +96,7 @@ extension PathFinder {
         let node = credential.node
         guard let target = firstContact.target(of: welcome.transaction) else { throw .unexpected }
         guard node != localNode else {
-            // The transaction is of this life, so this is no replay, and a node drops its own hellos.
+            // This is a twin: the transaction is from this run, and a node drops its own hellos.
             firstContact.remove(target)
             handleTwin(welcome, from: source, at: now)
             return
@@ -126,7 +126,7 @@ extension PathFinder {
                     roundTrip: roundTrip)))
     }
 
-    // MARK: - Messages of members
+    // MARK: - Member messages
 
     private mutating func receiveMessage(
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
@@ -142,7 +142,7 @@ extension PathFinder {
         }
         guard messages.isFromPresentBoot(opened) || isFreshAnswer(message, of: node, at: source)
         else {
-            // Whoever sealed it may have started anew, or it is a recording.
+            // Either the sender restarted or this is a replay.
             guard extraSockets.accepts(node, from: source) else { throw .replayed }
             try replayLimits.admitMessage(datagram, from: source, at: now, random: &random)
             if case .ping(let id)? = message {
@@ -154,8 +154,8 @@ extension PathFinder {
         requestClaimsIfReplaced(
             opened.bootNonce, of: node, at: source, random: &random, into: &actions)
         let (isNewest, isFirstProof) = try messages.accept(opened)
-        // A message about a path that is known to work says nothing about others. Were it followed by
-        // probes, two slow ends with two paths each would never stop.
+        // A path message on a working path must not trigger probes, or two slow nodes with two
+        // paths each would probe forever.
         let isRoutine = message != nil && peers[node]?.isUsable(source, at: now) == true
         if isNewest, !isRoutine, extraSockets.accepts(node, from: source) {
             recordPacket(of: node, from: source, at: now, random: &random, into: &actions)
@@ -177,8 +177,8 @@ extension PathFinder {
             into: &actions)
     }
 
-    /// Asks a member that seems to have moved or started anew whether it is there. That costs a tenth
-    /// of a hello.
+    /// Challenges a member that appears to have moved or restarted, at a tenth of the cost of a
+    /// hello.
     private mutating func challenge(
         _ node: NodeID, at address: SocketAddress, now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
@@ -187,7 +187,7 @@ extension PathFinder {
         send(.ping(id: id), to: node, at: address, random: &random, into: &actions)
     }
 
-    /// Whether the message answers what this node sent a moment ago, so that it is no recording.
+    /// Whether the message responds to a recent ping, which rules out a replay.
     private func isFreshAnswer(
         _ message: PathMessage?, of node: NodeID, at source: SocketAddress
     ) -> Bool {
@@ -216,20 +216,20 @@ extension PathFinder {
             addRelay(
                 node, channel: channel, to: other, at: now, random: &random, into: &actions)
         case .relayRefused:
-            // The next ones have their turn soon anyway.
+            // The next relays are tried soon anyway.
             break
         case .portGuessing(let step, let address):
             handle(step, of: node, at: address, now: now, random: &random, into: &actions)
         }
     }
 
-    /// Handles an answer: the part that sent the ping knows its id.
+    /// Dispatches a pong to the component that sent the ping with this ID.
     private mutating func handlePong(
         _ id: UInt64, _ observed: SocketAddress, of node: NodeID, from source: SocketAddress,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         if peers[node]?.paths[source]?.recordAnswer(to: id, at: now) == true {
-            // The path was probed.
+            // The response to a regular path probe.
         } else if source.isExtraSocket, let owner = extraSockets.recordAnswer(to: id) {
             if owner == node {
                 validatePath(to: node, at: source, now: now, into: &actions)
@@ -242,7 +242,7 @@ extension PathFinder {
             probe(node, at: source, now: now, random: &random, into: &actions)
         } else if messages.isChallenge(id, of: node), extraSockets.accepts(node, from: source) {
             messages.endChallenge(of: node)
-            // A member that moved or started anew may have more to say of itself.
+            // Send a hello, since a member that moved or restarted may have new details.
             if peers[node]?.isUsable(source, at: now) != true, !source.isExtraSocket {
                 addTarget(source, source: .member, at: now)
             }

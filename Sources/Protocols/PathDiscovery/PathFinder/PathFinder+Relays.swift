@@ -1,13 +1,13 @@
 import MeshBase
 import NetAddress
 
-// Through a relay, from end A over relay R to end B:
-//   1. A asks R for a channel to B; R checks that it reaches B directly
-//   2. R tells both ends the channel, a random number
-//   3. A and B treat it as one more path, with a virtual address, and probe it
-//   4. R forwards what comes on the channel from one end's address to the other's
+// Relaying from A through R to B:
+// 1. A requests a channel to B from R, which checks that it can reach B directly.
+// 2. R sends a random channel number to both.
+// 3. A and B treat the channel as another path, with a virtual address, and probe it.
+// 4. R forwards the channel's packets between their addresses.
 extension PathFinder {
-    // MARK: - An end
+    // MARK: - Relay client
 
     mutating func requestRelays(
         to node: NodeID, at now: BootInstant, random: inout SeededGenerator,
@@ -18,7 +18,7 @@ extension PathFinder {
         }
     }
 
-    /// Adds a channel to a member that a relay says is open.
+    /// Adds a channel to a member after a relay has confirmed it.
     mutating func addRelay(
         _ relay: NodeID, channel number: UInt32, to node: NodeID, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
@@ -34,13 +34,13 @@ extension PathFinder {
         keepAlive(node, candidates: [], at: now)
         guard let peer = peers[node], isNew || !peer.isUsable(address, at: now) else { return }
         if isNew { actions.append(.channelsChanged) }
-        // The other end may not know this node yet.
+        // The peer may not know this node yet.
         if !peer.hasAnsweredLately(at: now) { addTarget(address, source: .member, at: now) }
         probe(node, at: address, now: now, random: &random, into: &actions)
         peers[node]?.nextCheck = now + Self.eagerInterval
     }
 
-    /// Forgets what channels meant that ended.
+    /// Removes the paths and hello targets of closed channels.
     mutating func endChannels(
         _ channels: [SocketAddress: RelayClient.Channel], into actions: inout [PathAction]
     ) {
@@ -52,11 +52,11 @@ extension PathFinder {
         actions.append(.channelsChanged)
     }
 
-    // MARK: - The relay
+    // MARK: - Relay server
 
-    /// Opens a channel between two members, or renews it.
+    /// Opens or renews a channel between two members.
     ///
-    /// - Parameter address: where the member is that asks.
+    /// - Parameter address: the address of the requesting member.
     mutating func openRelay(
         for node: NodeID, at address: SocketAddress, to other: NodeID, now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
@@ -70,7 +70,7 @@ extension PathFinder {
             return
         }
         actions.append(.channelsChanged)
-        // The other end first: it should know the channel before anything comes on it.
+        // Notify the target first, so that it knows the channel before packets arrive.
         send(
             .relayOpened(to: node, channel: channel), to: other, at: otherAddress,
             random: &random, into: &actions)
@@ -79,12 +79,12 @@ extension PathFinder {
             into: &actions)
     }
 
-    /// The selected path to a member, unless it leads through a relay.
+    /// Returns the selected path to a member, unless it is relayed.
     private func unrelayedAddress(of node: NodeID) -> SocketAddress? {
         peers[node]?.selected.flatMap { $0.isRelayed ? nil : $0 }
     }
 
-    // MARK: - For whoever moves datagrams
+    // MARK: - Data plane
 
     /// The channels on which this node forwards, sorted.
     package var forwardedChannels: [ForwardedChannel] {
@@ -106,8 +106,8 @@ extension PathFinder {
         }
     }
 
-    /// Where a datagram to an address has to go first, and as what: one for a relayed address goes to the
-    /// relay. `nil` if that is gone.
+    /// Returns the datagram to send and its next hop. A datagram for a relayed address is
+    /// encapsulated for the relay. Returns `nil` if the relay is gone.
     package func route(_ datagram: [UInt8], to address: SocketAddress)
         -> (datagram: [UInt8], address: SocketAddress)?
     {
@@ -118,7 +118,8 @@ extension PathFinder {
         return (RelayFrame.encapsulate(datagram, channel: channel.number), relay)
     }
 
-    /// What a relayed datagram from `source` means here; `nil` if its channel is unknown.
+    /// Determines whether to forward or deliver a relay frame. Returns `nil` if its channel is
+    /// unknown.
     package func decapsulate(
         _ datagram: [UInt8], from source: SocketAddress
     ) -> RelayedDatagram? {

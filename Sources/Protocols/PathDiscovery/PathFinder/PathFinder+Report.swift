@@ -1,18 +1,18 @@
 import MeshBase
 import NetAddress
 
-/// How a member is reached, for people.
+/// A summary of the paths to a member, for status output.
 package struct PathReport: Hashable, Sendable {
-    /// Where the other end is, or the virtual address of the channel through a relay.
+    /// The peer's address, or the virtual address of a relay channel.
     package let address: SocketAddress?
     package let relay: NodeID?
-    /// Set when packets go by TCP.
+    /// Set if the path uses TCP.
     package let stream: StreamKind?
     package let reason: PathReason
     package let paths: [PathView]
-    /// Where the member may be, as others and itself say, and does not answer.
+    /// Advertised addresses of the member that do not respond.
     package let candidates: [SocketAddress]
-    /// Whether many ports are tried now.
+    /// Whether port guessing is in progress.
     package let isGuessing: Bool
 }
 
@@ -32,7 +32,7 @@ extension PathFinder {
             isGuessing: guessing.peer == node)
     }
 
-    /// The path that packets to a member take; `nil` before there is one.
+    /// Returns the selected path to a member, or `nil` if there is none yet.
     package func selectedView(of node: NodeID, at now: BootInstant) -> PathView? {
         guard let peer = peers[node], let selected = peer.selected else { return nil }
         return peer.views(at: now).first { $0.address == selected }

@@ -1,14 +1,14 @@
 import MeshBase
 import NetAddress
 
-/// Streams and extra sockets, and the addresses that may not be used at all.
+/// Streams, extra sockets and routing loop prevention.
 extension PathFinder {
-    /// Says, before anything else, whether somebody executes ``SocketCommand``.
+    /// Sets whether the caller executes each ``SocketCommand``. Call this before anything else.
     package mutating func setCanOpenSockets(_ canOpen: Bool) {
         configuration.canOpenSockets = canOpen
     }
 
-    /// Handles what became of streams and extra sockets.
+    /// Handles an event from a stream or an extra socket.
     package mutating func handle(
         _ event: SocketEvent, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
@@ -17,7 +17,7 @@ extension PathFinder {
         case .connected(let address, let remote, let kind):
             streams.endAttempt(at: remote, kind)
             guard !leadsThroughMesh(remote), streams.add(address, kind, to: remote) else { return }
-            // Whoever is there has to show a certificate like everybody else.
+            // The remote side of a stream must still present a certificate.
             addTarget(address, source: .lan, at: now)
             streams.checkSoon(at: now)
         case .failed(let remote, let kind):
@@ -54,7 +54,7 @@ extension PathFinder {
 
     // MARK: - Streams
 
-    /// Somebody is searched for: streams may be needed, but not before members had time to answer by UDP.
+    /// Schedules the TCP fallback during a search, leaving members time to respond over UDP first.
     mutating func checkStreamsIfIdle(at now: BootInstant) {
         if configuration.canOpenSockets { streams.checkIfIdle(at: now) }
     }
@@ -75,22 +75,22 @@ extension PathFinder {
         actions += commands.map { .socket($0) }
     }
 
-    /// Where the other end of a path is, for people: virtual addresses mean nothing to them.
+    /// Resolves a virtual address to the real remote address, for display.
     package func remote(of address: SocketAddress) -> SocketAddress {
         streams.remote(of: address) ?? extraSockets.remote(of: address) ?? address
     }
 
-    // MARK: - The mesh's own addresses
+    // MARK: - Routing loop prevention
 
-    /// Whether packets to the address would leave by the mesh itself, such as those to the pod network of
-    /// a cluster on it. A path there would carry itself. Virtual addresses are judged by where they lead.
+    /// Whether the address is routed through the mesh itself, like the pod network of a cluster on
+    /// it. A path to it would loop. Virtual addresses are resolved first.
     package func leadsThroughMesh(_ address: SocketAddress) -> Bool {
         guard !address.isRelayed else { return false }
         let target = remote(of: address)
         return !target.ip.isLoopback && overlay.contains(target)
     }
 
-    /// Handles that the mesh carries other addresses from now on, and gives up every path that leads there.
+    /// Sets the destinations routed through the mesh, and removes every path to them.
     package mutating func setOverlay(
         _ destinations: OverlayDestinations, at now: BootInstant, into actions: inout [PathAction]
     ) {

@@ -1,23 +1,24 @@
 import MeshBase
 import NetAddress
 
-// How two running nodes with one key find each other and settle which one keeps it:
-//   1. a node sends signed claims: at its start, to an address whose hello has its own key, and to
-//      a member that requests one because two runs of the node take turns
-//   2. a member forwards each claim to the other addresses at which it has seen that node
-//   3. a twin responds with its own claim, which echoes the stamp of the first
-//   4. the node with the lower rank concedes
-// Only the node's own key signs a claim and only a fresh echo counts, so neither another member nor
-// a replay can make a node concede.
+// How two running nodes with the same key (twins) detect each other and decide which one keeps it:
+// 1. A node sends signed claims at startup, to an address whose hello has its own key, and to a
+//    member that requests one because two runs of the node alternate.
+// 2. A member forwards each claim to the other addresses at which it has seen that node.
+// 3. A twin responds with its own claim, which echoes the stamp of the first.
+// 4. The node with the lower rank concedes.
+//
+// A claim must be signed with the node's own key and carry a fresh echo, so neither another member
+// nor a replay can make a node concede.
 extension PathFinder {
     /// How long a node that may be a copy contacts no member: three claims and their responses.
     package static let quietTime = Duration.seconds(1)
-    /// A node that meets no member in this time was isolated during its search.
+    /// A node that reaches no member in this time was isolated during its search.
     private static let firstContactTime = Duration.milliseconds(1_500)
     /// A claim that echoes an older stamp may come from a twin that has stopped since.
     private static let echoLifetime = Duration.seconds(5)
 
-    // MARK: - For the node
+    // MARK: - Node interface
 
     /// Sends claims to `addresses`, to all candidates, and to those that are added until `end`.
     package mutating func searchForTwins(
@@ -41,7 +42,7 @@ extension PathFinder {
 
     package var hasTwinEvents: Bool { !twins.events.isEmpty }
 
-    /// Returns what was established since the last call.
+    /// Returns the events since the last call.
     package mutating func takeTwinEvents() -> [TwinEvent] {
         defer { twins.events = [] }
         return twins.events
@@ -185,7 +186,7 @@ extension PathFinder {
 
     // MARK: - Twins of members
 
-    /// Passes a member's claim on to wherever else that member has been seen.
+    /// Forwards a member's claim to the other addresses at which that member has been seen.
     private mutating func forward(
         _ claim: IdentityClaim, _ datagram: [UInt8], from source: SocketAddress,
         into actions: inout [PathAction]

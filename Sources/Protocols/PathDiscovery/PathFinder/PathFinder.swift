@@ -2,25 +2,25 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Finds out which path reaches each member, and carries sealed messages outside of tunnels.
+/// Discovers and selects a path to each member, and carries encrypted messages outside tunnels.
 ///
-/// An input goes to the part that owns its table. What follows for other parts is a list of steps here,
-/// one after the other.
+/// Each input goes to the component that owns the relevant state. This type then applies the
+/// effects on other components, in order.
 ///
-///     somebody may be at an address   ``FirstContact``     hellos, until a welcome comes
-///     a member is known               ``PeerPaths``        probes, and the path that packets take
-///     nothing answers directly        ``RelayClient``      another member forwards
-///                                     ``HolePunching``     both ends open their NATs for each other
-///                                     ``ExtraSockets``     from a port that no router remembers
-///                                     ``PortGuessing``     where a NAT gives every flow another port
-///     nothing answers by UDP          ``StreamFallback``   TCP and TLS
-///     others need a relay             ``RelayServer``      this node forwards
-///     another node has this key       ``TwinTable``        claims, until one of the two concedes
+///     a candidate address        ``FirstContact``: sends hellos until a welcome arrives
+///     a known member             ``PeerPaths``: probes paths and selects one
+///     no direct path             ``RelayClient``: forwards through another member
+///                                ``HolePunching``: opens the NATs on both sides
+///                                ``ExtraSockets``: punches from a fresh port
+///                                ``PortGuessing``: traverses a symmetric NAT
+///     no UDP path                ``StreamFallback``: uses TCP or TLS
+///     other nodes need a relay   ``RelayServer``: forwards for them
+///     a duplicate node key       ``TwinTable``: sends claims until one node concedes
 package struct PathFinder {
     var configuration: PathConfiguration
-    /// Everybody who showed a certificate.
+    /// All peers that presented a certificate.
     var peers = PeerTable<PeerPaths>()
-    /// Those of ``peers`` whom the node has not admitted, oldest first.
+    /// The ``peers`` that the node has not admitted, oldest first.
     var newcomers: [NodeID] = []
     var messages = MemberMessages()
     var replayLimits = ReplayLimits()
@@ -32,16 +32,17 @@ package struct PathFinder {
     var relayClient = RelayClient()
     var relayServer = RelayServer()
     var streams = StreamFallback()
-    /// What the mesh itself carries.
+    /// The destinations routed through the mesh.
     var overlay = OverlayDestinations()
     var twins = TwinTable()
-    /// Decides against a twin which node keeps the identity.
+    /// Ranks this node against a twin to decide which keeps the identity.
     package var seniority = Seniority()
     private var lastTimeout: BootInstant?
-    /// Bytes of the datagrams made since the start, by what they say.
+    /// Bytes sent since startup, by message type.
     package internal(set) var sentBytes: [String: UInt64] = [:]
 
-    /// The body of a member message: the envelope's maximum less header, hint, counters and tag.
+    /// The maximum body of a member message: the envelope limit minus header, hint, counters and
+    /// tag.
     package static let messageLimit = 1_100
 
     package init(configuration: PathConfiguration) {
@@ -50,14 +51,14 @@ package struct PathFinder {
 
     package var localNode: NodeID { configuration.node }
 
-    // MARK: - Time
+    // MARK: - Timers
 
-    /// When ``timeout(at:random:into:)`` wants to run next.
+    /// When to call ``timeout(at:random:into:)`` next.
     package var deadline: BootInstant? {
         guard twins.quietUntil == nil else { return twins.deadline }
         var first = earlier(firstContact.deadline, peers.deadline)
         first = earlier(first, punching.deadline)
-        // Whether streams are needed matters only while somebody is searched for.
+        // The TCP fallback only matters while a search is running.
         if first != nil || streams.hasStreams || extraSockets.hasFlows {
             first = earlier(first, streams.deadline)
         }
@@ -65,7 +66,7 @@ package struct PathFinder {
         return earlier(first, earlier(relayClient.deadline, relayServer.deadline))
     }
 
-    /// The members about which ``timeout(at:random:into:)`` would decide now, sorted.
+    /// Returns the members that ``timeout(at:random:into:)`` would process now, sorted.
     package func membersDue(at now: BootInstant) -> [NodeID] {
         Set(peers.due(at: now)).union(punching.due(at: now)).sorted()
     }
@@ -94,7 +95,7 @@ package struct PathFinder {
         if relayServer.expire(at: now) { actions.append(.channelsChanged) }
     }
 
-    /// Whether this machine was asleep: it is much later than the timers wanted to run.
+    /// Whether this machine was suspended, inferred from timers that are long overdue.
     private func wasSuspended(at now: BootInstant) -> Bool {
         guard let lastTimeout, now - lastTimeout > .seconds(8), let deadline else { return false }
         return now - deadline > .seconds(5)
@@ -102,7 +103,7 @@ package struct PathFinder {
 
     // MARK: - Sending
 
-    /// Seals `body` for a member whose path is known; silently nothing otherwise.
+    /// Encrypts and sends `body` to a member. Does nothing if no path is known.
     ///
     /// - Parameter body: at most ``messageLimit`` bytes.
     package mutating func send(
@@ -118,7 +119,7 @@ package struct PathFinder {
 
     /// Sends a message to a member, by default over the selected path.
     ///
-    /// - Parameter hops: how far it may go; anywhere if `nil`.
+    /// - Parameter hops: the TTL; `nil` for the default.
     mutating func send(
         _ message: PathMessage, to node: NodeID, at address: SocketAddress? = nil,
         hops: UInt8? = nil, random: inout SeededGenerator, into actions: inout [PathAction]
@@ -133,7 +134,7 @@ package struct PathFinder {
         }
     }
 
-    /// The datagram with `body`; `nil` for a member with a bad key.
+    /// Encrypts `body` into a datagram. Returns `nil` if the member's key is invalid.
     mutating func seal(
         _ body: [UInt8], for node: NodeID, random: inout SeededGenerator
     ) -> [UInt8]? {

@@ -1,19 +1,19 @@
 import MeshBase
 
-/// What is known of a path; docs/development/protocols/paths.md has the events that lead from one state to the next.
+/// The state of a path. See docs/development/protocols/paths.md for the transitions.
 package enum PathState: Hashable, Sendable {
-    /// No probe was ever answered.
+    /// No probe has had a response yet.
     case unvalidated
-    /// Answered when it was probed last.
+    /// The last probe got a response.
     case live
-    /// Answered before, and lost the last probes, too few to give it up.
+    /// The last probes were lost, but too few to declare the path broken.
     case doubtful
-    /// Last answered more than 65 s ago: a NAT may have forgotten the flow.
+    /// The last response is more than 65 s old, so a NAT mapping may have expired.
     case stale
     /// Lost too many probes in a row.
     case broken
 
-    /// Whether packets may take the path.
+    /// Whether the path can carry traffic.
     var isUsable: Bool {
         switch self {
         case .live, .doubtful: true
@@ -22,35 +22,35 @@ package enum PathState: Hashable, Sendable {
     }
 }
 
-/// One path to a peer: an address of the peer, and how probes that went there were answered.
+/// One path to a peer: a remote address and its probe history.
 struct Path {
-    /// A probe without an answer.
+    /// A probe that awaits a response.
     private struct Probe {
         let id: UInt64
         let sentAt: BootInstant
     }
 
-    /// Smoothed over about eight answers; `nil` before the first one.
+    /// The RTT, smoothed over about eight samples; `nil` before the first response.
     private(set) var roundTrip: Duration?
     private(set) var lastAnswer: BootInstant?
     private(set) var lastProbe: BootInstant?
-    /// Whether an authenticated packet of the peer ever came by this path.
+    /// Whether an authenticated packet from the peer has arrived on this path.
     private(set) var hasReceived = false
-    /// Probes lost since the last answer.
+    /// Probes lost since the last response.
     private(set) var lostInARow = 0
-    /// The last probes, one bit each, the newest lowest; set means lost.
+    /// One bit per recent probe, with the newest in the lowest bit. A set bit means lost.
     private var history: UInt16 = 0
     /// How many probes ``history`` holds.
     private(set) var probed = 0
-    /// Their answers may come in time. Oldest first.
+    /// Probes that have not timed out yet, oldest first.
     private var outstanding: [Probe] = []
-    /// They count as lost, and their answers may still come. Oldest first.
+    /// Probes that timed out but may still get a late response, oldest first.
     private var late: [Probe] = []
 
-    /// Later answers say nothing about now.
+    /// Responses later than this are ignored.
     private static let lateLimit = Duration.seconds(10)
     private static let probeLimit = 8
-    /// Two probes of an idle path may be lost.
+    /// Allows for two lost probes on an idle path.
     static let validity = Duration.seconds(65)
 
     // MARK: - State
@@ -64,14 +64,14 @@ struct Path {
 
     func isUsable(at now: BootInstant) -> Bool { state(at: now).isUsable }
 
-    /// Probes lost in a row that break the path: three where it loses none otherwise. Where a third of
-    /// all answers is lost, three in a row are lost every minute, and the path is not gone.
+    /// The number of consecutive losses that breaks the path: three, or more on a lossy path. At
+    /// 33% loss, a working path loses three in a row every minute.
     private var lossLimit: Int { 3 + (history >> lostInARow).nonzeroBitCount / 2 }
 
     /// Whether the next loss breaks the path.
     var isAboutToBreak: Bool { lostInARow >= lossLimit - 1 }
 
-    /// Of the last ``probed`` probes.
+    /// The number of losses among the last ``probed`` probes.
     var lost: Int { history.nonzeroBitCount }
 
     // MARK: - Events
@@ -84,12 +84,12 @@ struct Path {
         lastProbe = now
     }
 
-    /// Has the path probed at the next opportunity, however short ago the last probe is.
+    /// Makes a probe due immediately, regardless of when the last one was sent.
     mutating func requestProbe() { lastProbe = nil }
 
-    /// Counts probes as lost whose answers are overdue.
+    /// Counts timed-out probes as lost.
     ///
-    /// - Returns: whether that broke the path.
+    /// - Returns: whether the path broke as a result.
     mutating func expireProbes(at now: BootInstant) -> Bool {
         let wasIntact = lastAnswer != nil && lostInARow < lossLimit
         late.removeAll { now - $0.sentAt >= Self.lateLimit }
@@ -103,23 +103,23 @@ struct Path {
         return wasIntact && lostInARow >= lossLimit
     }
 
-    /// Whether an answer to this probe would still count.
+    /// Whether a response to this probe would still be accepted.
     func awaits(_ id: UInt64) -> Bool {
         outstanding.contains { $0.id == id } || late.contains { $0.id == id }
     }
 
-    /// Records the answer to a probe, which makes the path live.
+    /// Records the response to a probe, which makes the path live.
     ///
-    /// - Returns: false when no such probe was sent, or too long ago.
+    /// - Returns: `false` if the probe is unknown or too old.
     mutating func recordAnswer(to id: UInt64, at now: BootInstant) -> Bool {
         if let index = late.firstIndex(where: { $0.id == id }) {
-            // The path became slower than its answers were ever waited for. Without learning that, each
-            // answer would count as lost and cause more probes, which make a busy machine slower.
+            // The RTT has grown beyond the timeout. Without this update, every response would count
+            // as lost and cause more probes, slowing a busy machine further.
             let sample = now - late[index].sentAt
             guard sample < Self.lateLimit else { return false }
             roundTrip = max(roundTrip ?? .zero, sample)
             late.removeFirst(index + 1)
-            // It was not lost, and nor is what was sent after it as yet.
+            // Undo the most recent loss, since this probe was only late.
             history &= history &- 1
             validate(at: now)
             return true
@@ -128,7 +128,8 @@ struct Path {
         let sample = now - outstanding[index].sentAt
         roundTrip =
             roundTrip.map { usual in
-                // The estimate comes down quickly after a slow time, since it delays the notice of loss.
+                // Converge quickly after a latency spike, since a high estimate delays loss
+                // detection.
                 sample * 2 < usual ? (usual + sample * 3) / 4 : (usual * 7 + sample) / 8
             } ?? sample
         outstanding.removeFirst(index + 1)
@@ -137,11 +138,11 @@ struct Path {
         return true
     }
 
-    /// Makes the path live: something else than a probe of its own proved that the peer is there.
+    /// Makes the path live on any proof that the peer is reachable on it.
     ///
-    /// - Parameter measured: the round trip, if it is known; used until the first answer to a probe.
+    /// - Parameter measured: the RTT, if known. It is used until the first probe response.
     mutating func validate(at now: BootInstant, roundTrip measured: Duration? = nil) {
-        // What was lost before it answered, or while it was broken, says nothing about how much it loses.
+        // Losses from before validation or during an outage do not reflect the loss rate.
         if !isUsable(at: now) {
             history >>= lostInARow
             probed = max(probed - lostInARow, 0)
@@ -161,13 +162,14 @@ struct Path {
 
     private var estimate: Duration { roundTrip ?? .milliseconds(300) }
 
-    /// A probe without an answer for so long counts as lost.
+    /// The time after which a probe without a response counts as lost.
     var answerTimeout: Duration { min(max(estimate * 3, .milliseconds(200)), .seconds(2)) }
 
-    /// From a lost probe to the next one: soon, but not while half of the answers may be under way.
+    /// The delay after a lost probe: short, but not while half of the responses may be in flight.
     var retryInterval: Duration { max(.milliseconds(150), answerTimeout / 2) }
 
-    /// From probe to probe of the selected path after it broke: the rarer the longer that is ago.
+    /// Returns the probe interval of a broken selected path, which grows with the length of the
+    /// outage.
     func recheckInterval(at now: BootInstant) -> Duration {
         min(max((now - (lastAnswer ?? now)) / 10, .seconds(2)), PeerPaths.idleInterval)
     }
@@ -175,7 +177,7 @@ struct Path {
     /// When the first outstanding probe was sent.
     var oldestProbe: BootInstant? { outstanding.first?.sentAt }
 
-    /// Whether the oldest outstanding probe waits for longer than answers usually take.
+    /// Whether the oldest outstanding probe has waited well beyond the usual RTT.
     func isAnswerLate(at now: BootInstant) -> Bool {
         guard let oldestProbe else { return false }
         return now - oldestProbe >= estimate * 3 / 2 + .milliseconds(50)

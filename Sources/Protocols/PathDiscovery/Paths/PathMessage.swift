@@ -1,21 +1,21 @@
 import MeshBase
 import NetAddress
 
-/// What members say to each other about paths; the body of a sealed member message.
+/// A path discovery message, carried in the body of an encrypted member message.
 ///
 ///     size  field
 ///     1     kind, 0x80 or above: lower ones belong to the liveness protocol
 ///     ...   by kind:
-///     0x80  ping           8 id
-///     0x81  pong           8 id of the ping, 7 or 19 where the ping came from
-///     0x82  punch request  1 flags (1 = an answer, 2 = has opened), 1 port step, 1 count, addresses
-///     0x83  open a relay   32 node id of the other end
-///     0x84  relay opened   32 node id of the other end, 4 channel
-///     0x85  relay refused  32 node id of the other end
+///     0x80  ping           8 ID
+///     0x81  pong           8 ID of the ping, 7 or 19 source address of the ping
+///     0x82  punch request  1 flags (1 = response, 2 = NAT open), 1 port step, 1 count, addresses
+///     0x83  open a relay   32 node ID of the peer
+///     0x84  relay opened   32 node ID of the peer, 4 channel
+///     0x85  relay refused  32 node ID of the peer
 ///     0x86  port guessing  1 step (0 offer, 1 accept, 2 ready), 7 address of the sender
 ///
-/// A pong is at most 18 bytes longer than its ping, and goes only to a member that proved its key with a
-/// message that is no replay.
+/// A pong is at most 18 bytes larger than its ping, and goes only to a member that proved its key
+/// with a message that was not a replay.
 package enum PathMessage: Hashable {
     case ping(id: UInt64)
     case pong(id: UInt64, observed: SocketAddress)
@@ -30,18 +30,18 @@ package enum PathMessage: Hashable {
         case pong, punchRequest, openRelay, relayOpened, relayRefused, portGuessing
     }
 
-    /// What the two ends of ``PortGuessing`` say to each other.
+    /// The handshake steps of ``PortGuessing``.
     package enum PortGuessingStep: UInt8, Hashable, Sendable, CaseIterable {
         case offer, accept, ready
     }
 
-    /// Where the sender may be reached, for both ends to punch holes at once.
+    /// The sender's candidate addresses, for simultaneous hole punching.
     package struct PunchRequest: Hashable {
-        /// No answer is wanted.
+        /// No response is expected.
         package var isAnswer: Bool
-        /// The sender has a request of the receiver, and has opened its own NAT for it.
+        /// The sender has the receiver's request and has opened its NAT for it.
         package var hasOpened: Bool
-        /// By how much the sender's NAT counts ports up from flow to flow; 0 if it is not known to.
+        /// The port increment of the sender's NAT between flows; 0 if unknown.
         package var portStep: Int8
         package var candidates: [SocketAddress]
 
@@ -54,7 +54,7 @@ package enum PathMessage: Hashable {
             self.candidates = candidates
         }
 
-        /// A machine with more addresses names its likeliest ones.
+        /// A machine with more addresses sends the likeliest ones.
         static let candidateLimit = 16
     }
 
@@ -62,7 +62,7 @@ package enum PathMessage: Hashable {
         body.first.map { $0 >= 0x80 } ?? false
     }
 
-    /// Under which name the bytes of a member message are counted in the metrics.
+    /// Returns the metrics label for the bytes of a member message.
     static func name(of body: [UInt8]) -> String {
         switch body.first.flatMap(Kind.init) {
         case .ping: "path probe"
@@ -108,7 +108,7 @@ package enum PathMessage: Hashable {
         return writer.bytes
     }
 
-    /// Flags and fields of later releases are skipped.
+    /// Ignores flags and fields added by later releases.
     package init(decoding body: [UInt8]) throws(DecodingFailure) {
         var reader = ByteReader(body)
         switch Kind(rawValue: try reader.readByte()) {

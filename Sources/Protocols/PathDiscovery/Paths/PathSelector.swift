@@ -1,18 +1,18 @@
 import NetAddress
 
-/// One path to a peer, as the selection sees it.
+/// A snapshot of one path, as input to path selection.
 package struct PathView: Hashable, Sendable {
     package var address: SocketAddress
     package var state: PathState
     /// Whether another path seems to have taken over; see ``PeerPaths``.
     package var isSuperseded: Bool
-    /// Smoothed; `nil` before the first answer.
+    /// The smoothed RTT; `nil` before the first response.
     package var roundTrip: Duration?
-    /// Of the last ``probed`` probes.
+    /// The number of losses among the last ``probed`` probes.
     package var lost: Int
-    /// At most sixteen.
+    /// The number of recent probes, at most 16.
     package var probed: Int
-    /// Whether an authenticated packet of the peer ever came by this path.
+    /// Whether an authenticated packet from the peer has arrived on this path.
     package var hasReceived: Bool
 
     package init(
@@ -28,11 +28,11 @@ package struct PathView: Hashable, Sendable {
         self.hasReceived = hasReceived
     }
 
-    /// Whether packets may take it.
+    /// Whether the path can carry traffic.
     package var isUsable: Bool { state.isUsable && !isSuperseded }
 }
 
-/// Why a path was selected, for people.
+/// The reason that a path was selected, for status output.
 package enum PathReason: String, Hashable, Sendable {
     case onlyUsable = "only working path"
     case direct = "direct is preferred to relay and TCP"
@@ -42,13 +42,13 @@ package enum PathReason: String, Hashable, Sendable {
     case unvalidated = "no path has responded yet"
 }
 
-/// Selects among the paths to one peer. A pure function: the same paths give the same choice.
+/// Selects among the paths to one peer, as a pure function.
 ///
-/// 1. A usable path beats others.
-/// 2. A direct path beats relays and streams, unless it loses more than a fifth and they at most half as
-///    much. A relay loses on two legs what a direct path loses on one.
-/// 3. The shorter round trip wins, with 3 ms for a private network and 2 ms for IPv6, but only by 5 ms
-///    and a tenth over the selected path: paths that flap cost more than they gain.
+/// 1. A usable path beats an unusable one.
+/// 2. A direct path beats relays and streams, unless its loss exceeds 20% and theirs is at most
+///    half as high. A relay accumulates loss over two legs.
+/// 3. The lowest RTT wins, with a bonus of 3 ms for a private address and 2 ms for IPv6. To prevent
+///    flapping, it must beat the selected path by more than 5 ms and 10%.
 package enum PathSelector {
     package static func choose(_ paths: [PathView], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
@@ -79,7 +79,8 @@ package enum PathSelector {
         return (best.address, reason)
     }
 
-    /// Where nothing answers, the selected path stays; at first, one by which packets came is best.
+    /// Keeps the selected path if no path is usable. Without one, prefers a path that has received
+    /// packets.
     private static func chooseUnusable(among paths: [PathView], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
     {
@@ -91,12 +92,12 @@ package enum PathSelector {
         return best.map { ($0.address, .unvalidated) }
     }
 
-    /// A relay of which little is known is no better.
+    /// Whether the relay has at most half the loss of `path`. Requires at least eight probes.
     private static func losesHalf(_ relay: PathView, of path: PathView) -> Bool {
         relay.probed >= 8 && relay.lost * path.probed * 2 <= path.lost * relay.probed
     }
 
-    /// The round trip with its bonuses; unknown counts as slow.
+    /// Returns the RTT minus bonuses. An unknown RTT counts as slow.
     private static func cost(_ path: PathView) -> Duration {
         var cost = path.roundTrip ?? .seconds(1)
         if path.address.ip.isPrivate { cost -= .milliseconds(3) }
@@ -110,7 +111,7 @@ package enum PathSelector {
 }
 
 extension IPAddress {
-    /// What Internet providers give to their customers' routers (RFC 6598).
+    /// Whether this is a carrier-grade NAT address (RFC 6598).
     package var isShared: Bool {
         guard case .v4(let bits) = self else { return false }
         return bits >> 22 == 0x6440_0000 >> 22

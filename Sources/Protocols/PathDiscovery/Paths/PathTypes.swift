@@ -2,27 +2,27 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What a ``PathFinder`` knows from the start.
+/// The startup configuration of a ``PathFinder``.
 package struct PathConfiguration: Sendable {
-    /// 16 bytes that name the mesh; part of every signature.
+    /// The 16-byte mesh ID, covered by every signature.
     package var meshID: [UInt8]
     package var keys: ContactKeys
     package var admissionSecret: SecretBytes
     package var node: NodeID
     package var signingKey: SigningKey
     package var staticKey: StaticPrivateKey
-    /// The own membership certificate, encoded.
+    /// This node's encoded membership certificate.
     package var credential: [UInt8]
-    /// One bit per packet suite that this node speaks.
+    /// One bit per packet suite that this node supports.
     package var suites: UInt8
     package var capabilities: UInt32
-    /// Drawn at start: tells restarts apart in replay windows.
+    /// Generated at startup, so that replay windows can distinguish restarts.
     package var bootNonce: UInt64
     /// Sent to a twin in identity claims.
     package var hostname = ""
-    /// Whether somebody executes ``SocketCommand``.
+    /// Whether the caller executes each ``SocketCommand``.
     package var canOpenSockets = false
-    /// Checks an encoded certificate to the mesh root; pure.
+    /// Verifies an encoded certificate against the admin key. Must be a pure function.
     package var verifyCredential: @Sendable ([UInt8]) -> PeerCredential?
 
     package init(
@@ -44,7 +44,8 @@ package struct PathConfiguration: Sendable {
         self.verifyCredential = verifyCredential
     }
 
-    /// The key of member messages with `peer`: the static-static secret and the admission secret.
+    /// Derives the key for member messages with `peer` from the static-static secret and the
+    /// admission secret.
     func pairKey(with peer: StaticPublicKey) -> SecretBytes? {
         guard let shared = staticKey.sharedSecret(with: peer) else { return nil }
         var context = shared.exposedCopy()
@@ -55,11 +56,12 @@ package struct PathConfiguration: Sendable {
     }
 }
 
-/// Where a candidate address came from, weakest first; it decides how many hellos go there.
+/// The origin of a candidate address, lowest priority first. It determines how many hellos are
+/// sent.
 package enum CandidateSource: Int, Comparable, Sendable {
-    /// Another member named it.
+    /// Reported by another member.
     case member
-    /// Remembered from an earlier run.
+    /// Cached from a previous run.
     case cache
     /// Announced on the local network.
     case lan
@@ -70,7 +72,7 @@ package enum CandidateSource: Int, Comparable, Sendable {
         lhs.rawValue < rhs.rawValue
     }
 
-    /// Hellos until the address is forgotten; `nil` means never.
+    /// The number of hellos before the address is dropped; `nil` means unlimited.
     var helloLimit: Int? {
         switch self {
         case .member, .lan: 8
@@ -85,22 +87,22 @@ package enum CandidateSource: Int, Comparable, Sendable {
     }
 }
 
-/// What a ``PathFinder`` wants done, in order.
+/// An action that the caller of a ``PathFinder`` must perform, in order.
 package enum PathAction: Sendable {
-    /// To an address of a network, or to a virtual one (``SocketAddress/isVirtual``).
+    /// Send to a real or virtual address (``SocketAddress/isVirtual``).
     case send([UInt8], to: SocketAddress)
-    /// Never beyond so many hops: it opens the own NAT and does not reach the other one.
+    /// Send with a low TTL, to open the local NAT without reaching the remote one.
     case sendShort([UInt8], to: SocketAddress, hops: UInt8)
     case socket(SocketCommand)
-    /// Packets to a member take this path from now on.
+    /// The selected path to a member changed.
     case selected(NodeID, SocketAddress)
-    /// The path to a member led through the mesh itself, and no other one is known yet.
+    /// The path to a member looped through the mesh, and no other is known yet.
     case pathLost(NodeID)
     /// ``PathFinder/forwardedChannels`` or ``PathFinder/relayedChannels`` changed.
     case channelsChanged
-    /// A member showed its certificate.
+    /// A member presented its certificate.
     case introduced(PeerIntroduction)
-    /// Somebody who showed a certificate sealed a message under the tunnel key in it, for the first time.
+    /// A peer proved possession of the tunnel key in its certificate for the first time.
     case keyProven(NodeID)
     /// A member's sealed message, authenticated and not a replay.
     case message(from: NodeID, [UInt8])
@@ -114,7 +116,7 @@ package struct PeerIntroduction: Sendable {
     package let suites: UInt8
     package let capabilities: UInt32
     package let address: SocketAddress
-    /// Whether the address answered something fresh; a hello alone may be a replay.
+    /// Whether the address responded to a fresh request. A hello alone may be a replay.
     package let isProven: Bool
     package let roundTrip: Duration?
 }

@@ -1,20 +1,20 @@
 import MeshBase
 import NetAddress
 
-/// What follows from an authenticated packet for the paths to its sender.
+/// The effect of an authenticated packet on the paths to its sender.
 enum PacketAction {
     case select(PathReason)
-    /// The selected path was not usable and carries again: probe it.
+    /// Probe the selected path, which was unusable but is receiving packets again.
     case probe
-    /// The peer may have moved: probe these paths, and select what answers.
+    /// The peer may have moved: probe these paths and select one that responds.
     case revalidate([SocketAddress])
 }
 
 extension PeerPaths {
-    /// Records that an authenticated packet of the peer came from `address`.
+    /// Records an authenticated packet from the peer at `address`.
     ///
-    /// - Parameter isFollower: whether this end selects what the other one does where paths are as good. One
-    ///   of two ends is, so that they agree.
+    /// - Parameter isFollower: whether this node adopts the peer's choice among equally good paths.
+    ///   Exactly one of the two nodes does, so that they converge.
     mutating func recordPacket(
         from address: SocketAddress, isFollower: Bool, at now: BootInstant
     ) -> PacketAction? {
@@ -23,7 +23,7 @@ extension PeerPaths {
         guard let selected else { return .select(.unvalidated) }
         guard address != selected else { return hasReturned(at: now) ? .probe : nil }
         if isFollower, isAsGood(address, at: now) { return .select(.kept) }
-        // Where both are live the difference costs nothing.
+        // If both paths are live, asymmetry is harmless.
         let interval: Duration = isActive(at: now) ? .milliseconds(300) : .seconds(10)
         if isLive(address, at: now), isLive(selected, at: now),
             sinceProbe(of: selected, at: now) < interval
@@ -37,7 +37,8 @@ extension PeerPaths {
         return .revalidate(doubtful)
     }
 
-    /// Whether the selected path is not usable though packets come by it, for example after the peer slept.
+    /// Whether the selected path is unusable although packets arrive on it, for example after the
+    /// peer resumed from suspend.
     private func hasReturned(at now: BootInstant) -> Bool {
         guard let selected, let path = paths[selected] else { return false }
         return path.lastAnswer != nil && !path.isUsable(at: now)

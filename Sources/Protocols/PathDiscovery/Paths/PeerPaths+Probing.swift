@@ -1,32 +1,30 @@
 import MeshBase
 import NetAddress
 
-// Which path is probed when: often where data goes out, so that a loss is noticed, and otherwise just often
-// enough to keep NATs from forgetting the flow (``idleInterval``).
+// The probe schedule. Paths that carry data are probed often, to detect loss. Others are probed
+// just often enough to keep NAT mappings alive (``idleInterval``).
 extension PeerPaths {
-    /// From one probe of an idle path to the next: the shortest time in which NATs are seen to forget a
-    /// flow is 30 s.
+    /// The probe interval of an idle path. The shortest NAT mapping timeout observed is 30 s.
     static let idleInterval = Duration.seconds(27)
-    /// From one probe of the selected path to the next while data goes out.
+    /// The probe interval of the selected path while data is being sent.
     private static let activeInterval = Duration.seconds(3)
-    /// While data goes out and nothing comes back.
+    /// The probe interval while data is being sent and nothing is received.
     private static let silentInterval = Duration.seconds(1)
-    /// Of another path that lost its last probe.
+    /// The probe interval of an alternate path that lost its last probe.
     private static let lossInterval = Duration.seconds(1)
-    /// Of a direct path while a relay or stream is selected: it is better as soon as it answers. At first, and
-    /// after ``outage``.
+    /// The probe intervals of a direct path while a relay or stream is selected: initially, and
+    /// after ``outage``. The direct path is preferred as soon as it responds.
     private static let returnInterval = Duration.seconds(3)
     private static let lateReturnInterval = Duration.seconds(6)
-    /// Most outages are over by then, and NATs remember what was answered for longer than from one probe to
-    /// the next.
+    /// Most outages are over by then, and NATs keep a replied flow for longer than the probe
+    /// interval.
     private static let outage = Duration.seconds(600)
 
-    /// The paths to probe now, sorted.
+    /// Returns the paths to probe now, sorted.
     ///
     /// - Parameters:
-    ///   - hasExtraSocket: whether one is open for this peer.
-    ///   - isOnLink: whether an address is of a network that this machine is part of. Nothing forgets a
-    ///     flow there.
+    ///   - hasExtraSocket: whether an extra socket is open for this peer.
+    ///   - isOnLink: whether an address is on a local link, where no NAT mapping can expire.
     func dueProbes(
         at now: BootInstant, hasExtraSocket: Bool, isOnLink: (SocketAddress) -> Bool
     ) -> [SocketAddress] {
@@ -40,18 +38,18 @@ extension PeerPaths {
         }.keys.sorted()
     }
 
-    /// How packets reach the peer now.
+    /// The current traffic and selected path, as they affect the probe schedule.
     private struct Use {
         let isActive: Bool
         let isSilent: Bool
-        /// Data goes out, and the selected path lost its last probe.
+        /// Data is being sent, and the selected path lost its last probe.
         let isInDoubt: Bool
         /// The selected path is direct and live.
         let isDirect: Bool
-        /// The selected path is a relay's or a stream.
+        /// The selected path is a relay or a stream.
         let isDetour: Bool
-        /// The direct path that answered last. It leads there again when what broke it is over, as long
-        /// as the NATs of both ends remember it; punching a new hole has long pauses.
+        /// The direct path that responded last. It recovers after an outage if both NATs still have
+        /// its mappings, which avoids the long backoff of hole punching.
         let formerDirect: SocketAddress?
 
         init(of peer: PeerPaths, hasExtraSocket: Bool, at now: BootInstant) {
@@ -74,7 +72,8 @@ extension PeerPaths {
         }?.key
     }
 
-    /// Whether a direct path may rest until the selected one is in doubt or data goes out.
+    /// Whether a direct backup path can go unprobed until the selected one loses a probe or data is
+    /// sent.
     private func isSpare(
         _ path: Path, at address: SocketAddress, _ use: Use, _ now: BootInstant
     ) -> Bool {
@@ -88,13 +87,13 @@ extension PeerPaths {
         }
     }
 
-    /// From the last probe of a path to the next one; `nil` for one that is left alone.
+    /// Returns the probe interval of a path, or `nil` if it is not probed.
     private func probeInterval(
         of path: Path, at address: SocketAddress, _ use: Use, _ now: BootInstant
     ) -> Duration? {
         switch path.state(at: now) {
         case .stale where address == selected || address.isDirect:
-            // It is needed again, and probably works.
+            // The path is needed again and probably still works.
             if path.lostInARow > 0 { return path.retryInterval }
             return path.oldestProbe == nil ? .zero : nil
         case .live where address == selected:
@@ -117,7 +116,7 @@ extension PeerPaths {
     private func alternativeInterval(
         of path: Path, at address: SocketAddress, _ use: Use
     ) -> Duration? {
-        // Relays cost an idle mesh more than its direct paths; the next doubt asks for new ones.
+        // Relays cost an idle mesh more than direct paths. New ones are requested on the next loss.
         if address.isRelayed, !use.isActive, use.isDirect { return nil }
         let isBetter = use.isDetour && address.isDirect
         let hasLost = path.lostInARow > 0
@@ -126,7 +125,7 @@ extension PeerPaths {
         return isBetter ? Self.returnInterval : Self.idleInterval
     }
 
-    /// Whether a stale direct path was just probed and may answer: so long, relays would only cost.
+    /// Whether a probe of a stale direct path is pending. Relays are not requested in the meantime.
     func isProbingStalePath(at now: BootInstant) -> Bool {
         paths.contains { address, path in
             address.isDirect && path.state(at: now) == .stale && path.lostInARow == 0

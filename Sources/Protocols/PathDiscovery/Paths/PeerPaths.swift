@@ -2,44 +2,44 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// The paths to one peer, and the one that packets take.
+/// The paths to one peer, and the selected one.
 struct PeerPaths {
-    /// By the address of the peer, or the virtual one that stands for it.
+    /// Keyed by the peer's real or virtual address.
     var paths: [SocketAddress: Path] = [:]
-    /// The path that packets take.
+    /// The path that carries traffic.
     var selected: SocketAddress?
     var reason = PathReason.unvalidated
-    /// Where the peer may be, as it said itself or others did; oldest first.
+    /// Candidate addresses from the peer or from other members, oldest first.
     private(set) var candidates: [SocketAddress] = []
-    /// What the peer signed that it does for others; see ``PathCapability``.
+    /// The peer's signed capabilities; see ``PathCapability``.
     var capabilities: UInt32 = 0
-    /// Until then this node keeps the paths alive.
+    /// This node keeps the paths alive until this time.
     private(set) var keepAliveUntil = BootInstant.zero
-    /// Until then the peer is expected to keep its path to this node alive.
+    /// The peer is expected to keep its path to this node alive until this time.
     private(set) var probedUntil = BootInstant.zero
-    /// When the paths are looked at next; `nil` while nobody needs them.
+    /// When to check the paths next; `nil` while they are not needed.
     var nextCheck: BootInstant?
-    /// The newest tunnel data in each direction.
+    /// When tunnel data was last sent and received.
     var lastSent: BootInstant?
     var lastReceived: BootInstant?
 
-    /// The candidates of one punch request twice, and what others told.
+    /// Enough for two punch requests, plus addresses from other members.
     private static let candidateLimit = 40
     static let pathLimit = 48
 
-    // MARK: - Who needs the paths
+    // MARK: - Keepalive and scheduling
 
     mutating func keepAlive(until time: BootInstant) { keepAliveUntil = max(keepAliveUntil, time) }
 
     mutating func expectProbes(until time: BootInstant) { probedUntil = time }
 
-    /// Whether one of the two ends keeps the paths alive.
+    /// Whether either node is keeping the paths alive.
     func isNeeded(at now: BootInstant) -> Bool { max(keepAliveUntil, probedUntil) > now }
 
-    /// Has the paths looked at no later than `time`.
+    /// Schedules a check no later than `time`.
     mutating func check(by time: BootInstant) { nextCheck = earlier(nextCheck, time) }
 
-    /// Schedules the next check after one at `now`, unless that one has asked for it sooner.
+    /// Schedules the check that follows the one at `now`, unless an earlier one is already set.
     mutating func scheduleCheck(at now: BootInstant, eagerInterval: Duration) {
         let isAwaiting = paths.values.contains { $0.oldestProbe != nil }
         let due =
@@ -49,9 +49,9 @@ struct PeerPaths {
         nextCheck = earlier(nextCheck.flatMap { $0 > now ? $0 : nil }, due)
     }
 
-    /// Has a path probed at once, unless it was a moment ago.
+    /// Requests an immediate probe of a path, unless one was just sent.
     ///
-    /// - Returns: false if it is not usable.
+    /// - Returns: `false` if the path is not usable.
     mutating func requestProbe(of address: SocketAddress, at now: BootInstant) -> Bool {
         guard let path = paths[address], path.isUsable(at: now) else { return false }
         if sinceProbe(of: address, at: now) > path.answerTimeout {
@@ -77,13 +77,13 @@ struct PeerPaths {
         return isNew
     }
 
-    /// Forgets candidates and paths.
+    /// Removes the matching candidates and paths.
     mutating func removeAddresses(where isGone: (SocketAddress) -> Bool) {
         candidates.removeAll(where: isGone)
         for address in paths.keys where isGone(address) { paths[address] = nil }
     }
 
-    /// Adds an unvalidated path, if need be in the place of one that is not usable.
+    /// Adds an unvalidated path, evicting an unusable one if the table is full.
     mutating func addPath(_ address: SocketAddress, at now: BootInstant) {
         guard paths[address] == nil else { return }
         if paths.count >= Self.pathLimit {
@@ -94,7 +94,7 @@ struct PeerPaths {
         paths[address] = Path()
     }
 
-    /// Where authenticated packets came from by UDP, sorted.
+    /// The UDP addresses from which authenticated packets have arrived, sorted.
     var provenAddresses: [SocketAddress] {
         paths.filter { !$0.key.isVirtual && $0.value.hasReceived }.keys.sorted()
     }
@@ -122,22 +122,23 @@ struct PeerPaths {
         paths.contains { $0.key.isExtraSocket && $0.value.isUsable(at: now) }
     }
 
-    /// Whether a path answered within ``Path/validity``, even if it lost probes since.
+    /// Whether any path responded within ``Path/validity``, even if it has lost probes since.
     func hasAnsweredLately(at now: BootInstant) -> Bool {
         paths.values.contains { path in
             path.lastAnswer.map { now - $0 < Path.validity } ?? false
         }
     }
 
-    /// How long ago a path was last probed; since the machine's boot if it never was.
+    /// Returns the time since a path was last probed, or since boot if it never was.
     func sinceProbe(of address: SocketAddress, at now: BootInstant) -> Duration {
         now - (paths[address]?.lastProbe ?? .zero)
     }
 
-    /// Data goes out. What idle members say to each other now and then is over after that time.
+    /// Whether data is being sent. The occasional exchanges of idle members finish within this
+    /// window.
     func isActive(at now: BootInstant) -> Bool { now - (lastSent ?? .zero) < .seconds(3) }
 
-    /// Data goes out, and nothing comes back.
+    /// Whether data is being sent and nothing is received.
     func isSilent(at now: BootInstant) -> Bool {
         guard let sent = lastSent, now - sent < .seconds(2) else { return false }
         let present = selected.flatMap { paths[$0] }
@@ -147,7 +148,7 @@ struct PeerPaths {
 
     // MARK: - Selection
 
-    /// The best path now; `nil` when there is none at all.
+    /// Returns the best path, or `nil` if there are no paths.
     func bestPath(at now: BootInstant) -> (address: SocketAddress, reason: PathReason)? {
         PathSelector.choose(views(at: now), current: selected)
     }
@@ -161,9 +162,9 @@ struct PeerPaths {
         }.sorted { $0.address < $1.address }
     }
 
-    /// Whether the peer seems to have moved away from a usable path: others answer, and this one lost
-    /// all probes but one that it may lose, or a single one that was sent before a path of the same
-    /// kind answered.
+    /// Whether the peer appears to have moved away from a usable path. That is the case if another
+    /// path is live and this one is about to break, or missed a probe while a path of the same kind
+    /// responded.
     private func isSuperseded(_ path: Path, at address: SocketAddress, _ now: BootInstant) -> Bool {
         guard path.lostInARow > 0 || path.isAnswerLate(at: now) else { return false }
         return paths.contains { other, rival in
@@ -192,11 +193,11 @@ extension PeerPaths: HasDeadline {
     var deadline: BootInstant? { mutating get { nextCheck } }
 }
 
-/// What a member's signed capability bits mean.
+/// The signed capability bits of a member.
 package enum PathCapability {
     /// Forwards datagrams between other members.
     package static let relays: UInt32 = 1 << 1
-    /// Was told to guess ports where two NATs leave nothing else.
+    /// Port guessing is enabled, as the last resort between two NATs.
     package static let guessesPorts: UInt32 = 1 << 2
     /// Exchanges identity claims with a twin, and concedes if it is outranked.
     package static let sendsClaims: UInt32 = 1 << 6

@@ -1,16 +1,16 @@
 import MeshBase
 
-/// An entry of a table that has to be handled at a certain time.
+/// A table entry with a timer.
 protocol HasDeadline: Sendable {
-    /// Mutating, so that a look into a table copies nothing.
+    /// Mutating, so that reading it from a table does not copy the entry.
     var deadline: BootInstant? { mutating get }
 }
 
-/// A table with an entry for each of many peers, and the earliest deadline among them: that is read with
-/// every datagram, and there may be a thousand peers.
+/// A per-peer table that caches the earliest deadline, which is read for every datagram even with a
+/// thousand peers.
 struct PeerTable<Entry: HasDeadline> {
     private var entries: [NodeID: Entry] = [:]
-    /// Of the entries that have one.
+    /// The deadlines of the entries that have one.
     private var deadlines: [NodeID: BootInstant] = [:]
     private(set) var deadline: BootInstant?
 
@@ -19,14 +19,14 @@ struct PeerTable<Entry: HasDeadline> {
 
     subscript(node: NodeID) -> Entry? {
         get { entries[node] }
-        // In place: with `set` every change would copy the entry.
+        // Modify in place: `set` would copy the entry on every change.
         _modify {
             defer { updateDeadline(of: node) }
             yield &entries[node]
         }
     }
 
-    /// In place, too; an entry that is missing is made.
+    /// Accesses an entry in place, creating it if it is missing.
     subscript(node: NodeID, default fallback: @autoclosure () -> Entry) -> Entry {
         get { entries[node] ?? fallback() }
         _modify {
@@ -39,7 +39,7 @@ struct PeerTable<Entry: HasDeadline> {
         deadlines[node].map { $0 <= now } ?? false
     }
 
-    /// The peers whose deadline has come, sorted.
+    /// Returns the peers whose deadline has passed, sorted.
     func due(at now: BootInstant) -> [NodeID] {
         guard let deadline, deadline <= now else { return [] }
         return deadlines.filter { $0.value <= now }.keys.sorted()

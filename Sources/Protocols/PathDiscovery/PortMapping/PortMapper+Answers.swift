@@ -1,9 +1,9 @@
 import MeshBase
 import NetAddress
 
-/// What a gateway says.
+/// Handling of gateway responses.
 extension PortMapper {
-    /// Handles a datagram that came to the mapper's port or to the announcements' group.
+    /// Handles a datagram received on the mapper's port or the announcement multicast group.
     package mutating func receive(
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PortMappingAction]
@@ -67,18 +67,19 @@ extension PortMapper {
         }
     }
 
-    /// Asks anew when the gateway's clock started anew, since its tables are lost then.
+    /// Renews the mapping if the epoch shows that the gateway restarted and lost its state.
     ///
-    /// RFC 6887 section 8.5 compares how much time went by for both. That overlooks a gateway that restarts
-    /// within seconds of its answer; but tables that began after the mapping was made do not hold it.
+    /// RFC 6887 section 8.5 compares the elapsed time on both sides, which misses a restart within
+    /// seconds of a response. So the mapping is also renewed if the epoch started after it was
+    /// created.
     private mutating func compareEpoch(
         _ value: UInt32, at now: BootInstant, into actions: inout [PortMappingAction]
     ) {
-        // While something is asked, its answer brings the clock.
+        // The response to a pending request will carry the epoch.
         guard let former = epoch, attempts == 0 else { return }
         epoch = Epoch(value: value, receivedAt: now, method: former.method)
         guard let mapping else {
-            // It mapped before, was away, and is back.
+            // A gateway that used to map ports is back after an outage.
             restart(at: now, into: &actions)
             return
         }
@@ -91,7 +92,7 @@ extension PortMapper {
         renew(at: now, into: &actions)
     }
 
-    /// Handles what came back in a TCP connection; `nil` when nothing did.
+    /// Handles the response of an HTTP exchange; `nil` if there was none.
     package mutating func exchanged(
         _ identifier: UInt32, answer: [UInt8]?, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PortMappingAction]
@@ -122,9 +123,9 @@ extension PortMapper {
         }
     }
 
-    /// A port to which nobody has sent. When UPnP is asked, members know for seconds how the NAT shows our
-    /// own port, and a Linux router that took their probes for its own goes on doing so although the port
-    /// is mapped now.
+    /// An external port that no peer has probed. By the time UPnP is tried, members have been
+    /// probing the usual port for seconds, and a Linux router keeps delivering those flows to
+    /// itself even after that port is mapped.
     private var unusedPort: UInt16 {
         let other = internalPort ^ 0x8000
         return other < 1_024 ? other + 1_024 : other

@@ -1,15 +1,15 @@
 import MeshBase
 import NetAddress
 
-/// Asks the gateway to forward a port of its own to this machine's UDP port.
+/// Maps an external port on the gateway to this machine's UDP port.
 ///
-///     1. a gateway is known: PCP, and what does not answer is asked by NAT-PMP, then by UPnP
-///     2. it answers: the mapping is renewed at half its lifetime, by the protocol that made it
-///     3. PCP and NAT-PMP tell the gateway's clock (its epoch): it is asked for now and then, and announced
-///        when the gateway starts; by UPnP the gateway is asked whether the mapping exists
-///     4. the clock started anew, or the mapping is gone: it is renewed at once; renewals fail: from the
-///        beginning
-///     5. the node leaves: the mapping is removed
+/// 1. It tries PCP, then NAT-PMP, then UPnP.
+/// 2. It renews the mapping at half its lifetime, with the protocol that created it.
+/// 3. With PCP and NAT-PMP it polls the gateway's epoch, which the gateway also announces at
+///    startup. With UPnP it polls the mapping itself.
+/// 4. If the epoch resets or the mapping is gone, it renews immediately. If that fails, it starts
+///    over.
+/// 5. It deletes the mapping when the node stops.
 package struct PortMapper {
     struct Mapping: Hashable {
         let method: PortMappingMethod
@@ -20,7 +20,7 @@ package struct PortMapper {
         var renewsAt: BootInstant { madeAt + (expiresAt - madeAt) / 2 }
     }
 
-    /// The gateway's clock, which counts from the beginning of its tables.
+    /// The gateway's epoch: the seconds since its mapping table was initialized.
     struct Epoch {
         let value: UInt32
         let receivedAt: BootInstant
@@ -28,44 +28,45 @@ package struct PortMapper {
     }
 
     let internalPort: UInt16
-    /// Names our mapping to a PCP server; kept as long as the node runs.
+    /// Identifies the mapping to a PCP server. It is constant while the node runs.
     let nonce: [UInt8]
     private(set) var gateway: IPAddress?
     private(set) var client: IPAddress?
-    /// The mapping that exists.
+    /// The current mapping.
     private(set) var mapping: Mapping?
     var epoch: Epoch?
-    /// What NAT-PMP says before it maps a port.
+    /// The external address that NAT-PMP reports before a port is mapped.
     var externalAddress: IPAddress?
     var upnp = UPnPClient()
     /// The protocol in use.
     private(set) var method = PortMappingMethod.pcp
-    /// Requests by it that are not answered; 0 while nothing is asked.
+    /// Requests without a response in the current protocol; 0 while none is pending.
     private(set) var attempts = 0
-    /// Whether they renew the mapping.
+    /// Whether the pending request renews the mapping.
     private var isRenewing = false
     private var nextStep: BootInstant?
-    /// When the gateway is next asked for its epoch, or whether the mapping exists.
+    /// When to poll the gateway's epoch or the mapping next.
     private var nextCheck: BootInstant?
     private var nextExchange: UInt32 = 1
-    /// Whether this gateway ever mapped a port: then it is away, not unwilling.
+    /// Whether this gateway has ever mapped a port. If so, a failure is probably temporary.
     private var hasMapped = false
 
-    /// RFC 6887 section 11.2.1 leaves it to the client; what others ask for, too.
+    /// RFC 6887 section 11.2.1 leaves the lifetime to the client. Other clients request this value
+    /// too.
     static let lifetime: UInt32 = 7_200
-    /// A gateway of this link answers in milliseconds; three losses are borne.
+    /// An on-link gateway responds in milliseconds. A protocol is abandoned after three losses.
     private static let answerTimeouts: [Duration] = [
         .milliseconds(250), .milliseconds(500), .seconds(1),
     ]
-    /// UPnP devices answer a search within the second that it grants them, and slowly.
+    /// UPnP devices may delay a search response by the one second that MX allows, and are slow.
     private static let searchTimeouts: [Duration] = [.seconds(1), .seconds(2), .seconds(3)]
     private static let exchangeTimeout = Duration.seconds(10)
-    /// Many gateways announce nothing when they start; 24 bytes on the own link are a small price for
-    /// hours without a port.
+    /// Many gateways do not announce a restart. A 24-byte poll on the local link is cheap compared
+    /// with hours without a mapping.
     private static let epochInterval = Duration.seconds(15)
-    /// By UPnP, which takes a TCP connection each time.
+    /// The UPnP poll interval, which is longer because each poll needs a TCP connection.
     private static let verificationInterval = Duration.seconds(60)
-    /// Between two attempts at a gateway that maps nothing, and at one that did.
+    /// The retry intervals for a gateway that has never mapped a port, and for one that has.
     private static let retryInterval = Duration.seconds(600)
     private static let returnInterval = Duration.seconds(60)
 
@@ -74,7 +75,7 @@ package struct PortMapper {
         nonce = random.bytes(PCP.nonceCount)
     }
 
-    /// Where the gateway listens for this node.
+    /// The external address of the mapping.
     package var mapped: SocketAddress? { mapping?.external }
     package var mappedBy: PortMappingMethod? { mapping?.method }
 
@@ -84,7 +85,7 @@ package struct PortMapper {
 
     // MARK: - Inputs
 
-    /// Handles that the default route leads to another gateway, or is known for the first time.
+    /// Sets the default gateway and starts over if it changed.
     package mutating func setGateway(
         _ gateway: IPAddress?, client: IPAddress?, at now: BootInstant,
         into actions: inout [PortMappingAction]
@@ -126,7 +127,7 @@ package struct PortMapper {
         }
     }
 
-    /// Removes the mapping, before the node leaves.
+    /// Deletes the mapping before the node stops.
     package mutating func leave(into actions: inout [PortMappingAction]) {
         nextStep = nil
         nextCheck = nil
@@ -164,13 +165,13 @@ package struct PortMapper {
         sendRequest(at: now, into: &actions)
     }
 
-    /// Renews the mapping by the protocol that made it.
+    /// Renews the mapping with the protocol that created it.
     mutating func renew(at now: BootInstant, into actions: inout [PortMappingAction]) {
         isRenewing = true
         begin(method, at: now, into: &actions)
     }
 
-    /// Asks for a mapping, from the beginning.
+    /// Requests a mapping, starting with the first protocol.
     mutating func restart(at now: BootInstant, into actions: inout [PortMappingAction]) {
         begin(.pcp, at: now, into: &actions)
     }
@@ -220,7 +221,7 @@ package struct PortMapper {
         nextStep = now + Self.exchangeTimeout
     }
 
-    /// Asks the gateway for its epoch, in the protocol in which it told it, or by UPnP whether the mapping
+    /// Polls the epoch with the protocol that reported it, or checks with UPnP that the mapping
     /// exists.
     private mutating func checkGateway(
         at now: BootInstant, into actions: inout [PortMappingAction]
@@ -242,9 +243,9 @@ package struct PortMapper {
         send(request, at: now, into: &actions)
     }
 
-    // MARK: - Outcomes
+    // MARK: - Results
 
-    /// Records what the gateway says its clock shows.
+    /// Records the epoch that the gateway reported.
     mutating func recordEpoch(
         _ value: UInt32, _ method: PortMappingMethod, at now: BootInstant
     ) {
@@ -260,7 +261,7 @@ package struct PortMapper {
             giveUp(at: now, into: &actions)
             return
         }
-        // Not so short that it is all that happens, and not so long that a lost one is not noticed.
+        // Clamp the lifetime, to avoid constant renewals and to detect a lost mapping eventually.
         let span = Duration.seconds(Int64(min(max(lifetime, 120), 86_400)))
         let isNew = mapping?.external != external
         let mapping = Mapping(
@@ -272,18 +273,18 @@ package struct PortMapper {
         if isNew { actions.append(.changed) }
     }
 
-    /// The mapping exists, until it is due.
+    /// Treats the mapping as valid and schedules its renewal.
     mutating func keepMapping() {
         isRenewing = false
         attempts = 0
         nextStep = mapping?.renewsAt
     }
 
-    /// This protocol leads nowhere: the next one, or a pause.
+    /// Abandons the current protocol, and tries the next one or backs off.
     mutating func giveUp(at now: BootInstant, into actions: inout [PortMappingAction]) {
         upnp.exchange = nil
         if isRenewing {
-            // A gateway that was restarted answers anew.
+            // The gateway may have restarted, so start over.
             forgetMapping(into: &actions)
             begin(.pcp, at: now, into: &actions)
         } else if let next = method.next {

@@ -1,11 +1,12 @@
 import MeshBase
 import NetAddress
 
-/// What a gateway says about a mapping.
+/// A gateway's response to a mapping request.
 struct GatewayAnswer: Hashable {
-    /// 0 for success; the protocol's own number otherwise.
+    /// The protocol's result code; 0 for success.
     var result: UInt16
-    /// Seconds since the gateway's tables began; `nil` where the protocol has none.
+    /// Seconds since the gateway's mapping table was initialized; `nil` if the response has no
+    /// epoch.
     var epoch: UInt32?
     var internalPort: UInt16?
     var external: SocketAddress?
@@ -43,18 +44,18 @@ enum PCP {
         writer.write(raw: [udp, 0, 0, 0])
         writer.write(internalPort)
         writer.write(suggested?.port ?? internalPort)
-        // Section 11.1: without a wish, the all-zeros address of the family.
+        // Without a preference, send the all-zeros address of the family (section 11.1).
         writer.write(raw: (suggested?.ip ?? .v4(0)).mappedBytes)
         return writer.bytes
     }
 
-    /// Section 14.1: nothing but the header, to learn the epoch.
+    /// Returns a header-only ANNOUNCE request, which polls the epoch (section 14.1).
     static func announceRequest(client: IPAddress) -> [UInt8] {
         [version, 0, 0, 0, 0, 0, 0, 0] + client.mappedBytes
     }
 
-    /// `nil` for what is no answer to a request with this nonce. An answer in NAT-PMP's form says
-    /// that the gateway does not know this version.
+    /// Parses a response, or returns `nil` if it does not match `nonce`. A response in NAT-PMP
+    /// format means that the gateway does not support this version.
     static func answer(_ datagram: [UInt8], nonce: [UInt8]) -> GatewayAnswer? {
         guard datagram.count >= 4 else { return nil }
         if datagram[0] == NATPMP.version, datagram[1] & 0x80 != 0 {
@@ -77,7 +78,7 @@ enum PCP {
             lifetime: number(datagram, 4))
     }
 
-    /// The epoch of an announcement (section 14.1): an answer with opcode 0.
+    /// Returns the epoch of an announcement, which is a response with opcode 0 (section 14.1).
     static func announcedEpoch(_ datagram: [UInt8]) -> UInt32? {
         guard datagram.count >= 24, datagram[0] == version, datagram[1] == 0x80, datagram[3] == 0
         else { return nil }
@@ -85,12 +86,13 @@ enum PCP {
     }
 }
 
-/// The NAT Port Mapping Protocol (RFC 6886 section 3).
+/// The NAT Port Mapping Protocol (RFC 6886 section 3). Requests are above their responses.
 ///
-///     which address am I seen at              map a UDP port
+///     get the external address                map a UDP port
 ///     0  version 0, opcode 0                  0  version 0, opcode 1, 2 reserved
 ///                                             4  internal port, suggested port
 ///                                             8  lifetime in seconds
+///
 ///     0  version 0, opcode 128, result        0  version 0, opcode 129, result
 ///     4  epoch                                4  epoch
 ///     8  address, 4                           8  internal port, external port

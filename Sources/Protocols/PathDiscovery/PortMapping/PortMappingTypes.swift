@@ -1,17 +1,17 @@
 import NetAddress
 
-/// What a ``PortMapper`` wants done, in order.
+/// An action that the caller of a ``PortMapper`` must perform, in order.
 package enum PortMappingAction: Hashable, Sendable {
-    /// A datagram from the mapper's own port: to the gateway, or to a group on the gateway's link.
+    /// Send a datagram from the mapper's port to the gateway or to a multicast group on its link.
     case send([UInt8], to: SocketAddress)
-    /// One TCP connection: send these bytes, read until the other end closes. Answered by
+    /// Open a TCP connection, send these bytes and read until EOF. Pass the result to
     /// ``PortMapper/exchanged(_:answer:at:random:into:)``.
     case exchange(UInt32, [UInt8], with: SocketAddress)
     /// ``PortMapper/mapped`` changed.
     case changed
 }
 
-/// How a gateway is asked.
+/// A port mapping protocol.
 package enum PortMappingMethod: String, Hashable, Sendable, CaseIterable {
     case pcp = "PCP"
     case natPMP = "NAT-PMP"

@@ -1,14 +1,15 @@
 import MeshBase
 import NetAddress
 
-/// The texts of an Internet gateway device (UPnP Device Architecture 1.1; WANIPConnection:1 and :2).
+/// The messages of an Internet Gateway Device (UPnP Device Architecture 1.1; WANIPConnection:1 and
+/// :2).
 ///
-///     1. M-SEARCH, a datagram, is answered with the URL of a description
-///     2. the description, XML, names the URL of a service's control
-///     3. AddPortMapping, GetExternalIPAddress, GetSpecificPortMappingEntry and DeletePortMapping are
-///        SOAP calls there
+/// 1. The response to an M-SEARCH datagram contains the URL of the device description.
+/// 2. The XML description contains a service's control URL.
+/// 3. AddPortMapping, GetExternalIPAddress, GetSpecificPortMappingEntry and DeletePortMapping are
+///    SOAP calls to that URL.
 ///
-/// Gateways' texts are read only as far as needed: the values of a few elements, wherever they are.
+/// Parsing is minimal: it extracts a few elements, wherever they appear.
 enum UPnP {
     static let searchPort: UInt16 = 1_900
     static let group = IPAddress.v4(0xEFFF_FFFA)
@@ -17,7 +18,7 @@ enum UPnP {
         "urn:schemas-upnp-org:service:WANIPConnection:1",
         "urn:schemas-upnp-org:service:WANPPPConnection:1",
     ]
-    /// More than any description; the end of it is not read.
+    /// Larger than any real description. The rest is not read.
     static let textLimit = 65_536
 
     static func search(_ target: String) -> [UInt8] {
@@ -33,7 +34,7 @@ enum UPnP {
             """.utf8)
     }
 
-    /// Always with an address, since a gateway that needs names is none.
+    /// An HTTP URL with an IPv4 address as its host. Hostnames are not supported.
     struct URL: Hashable {
         var address: SocketAddress
         var path: String
@@ -57,7 +58,7 @@ enum UPnP {
         }
     }
 
-    /// The URL of the description in the answer to a search.
+    /// Returns the description URL from a search response.
     static func location(_ datagram: [UInt8]) -> URL? {
         guard datagram.count <= 2_048 else { return nil }
         let lines = String(decoding: datagram, as: UTF8.self).split(whereSeparator: \.isNewline)
@@ -81,14 +82,14 @@ enum UPnP {
             """.utf8)
     }
 
-    /// The service of a description that maps ports, with the URL of its control.
+    /// Returns the port mapping service of a description and its control URL.
     static func control(in body: String, from url: URL) -> (service: String, url: URL)? {
         for service in serviceTypes {
             for block in elements("service", in: body) where block.contains(service) {
                 guard let path = elements("controlURL", in: block).first.map({ trimmed($0[...]) })
                 else { continue }
                 if let there = URL(path) {
-                    // A description that leads elsewhere is not followed.
+                    // Never follow a control URL to another host.
                     guard there.address.ip == url.address.ip else { continue }
                     return (service, there)
                 }
@@ -134,19 +135,19 @@ enum UPnP {
         ]
     }
 
-    /// Names one mapping.
+    /// Returns the arguments that identify one mapping.
     static func entry(_ port: UInt16) -> [(String, String)] {
         [("NewRemoteHost", ""), ("NewExternalPort", "\(port)"), ("NewProtocol", "UDP")]
     }
 
-    /// Whether a gateway's answer about a mapping says that it leads to `client`.
+    /// Whether a gateway's response shows that the mapping points to `client`.
     static func names(_ client: IPAddress, in reply: (status: Int, body: String)) -> Bool {
         reply.status == 200
             && elements("NewInternalClient", in: reply.body).first.map { trimmed($0[...]) }
                 == "\(client)"
     }
 
-    /// An HTTP answer: its status, and its body without chunks.
+    /// Parses an HTTP response into its status and dechunked body.
     static func answer(_ bytes: [UInt8]) -> (status: Int, body: String)? {
         let end: [UInt8] = [13, 10, 13, 10]
         guard let split = bytes.indices.first(where: { bytes[$0...].starts(with: end) }) else {
@@ -167,7 +168,7 @@ enum UPnP {
         return (status, String(decoding: body, as: UTF8.self))
     }
 
-    /// RFC 9112 section 7.1, as far as it came.
+    /// Decodes a chunked body (RFC 9112 section 7.1), tolerating truncation.
     private static func unchunked(_ body: [UInt8]) -> [UInt8] {
         var result: [UInt8] = []
         var rest = body[...]
@@ -183,7 +184,7 @@ enum UPnP {
         return result
     }
 
-    /// The contents of all elements of a name, without namespaces.
+    /// Returns the contents of all elements with this name. Namespaces are not supported.
     static func elements(_ name: String, in text: String) -> [String] {
         var result: [String] = []
         let bytes = Array(text.utf8)

@@ -1,12 +1,12 @@
 import MeshBase
 import NetAddress
 
-/// The HTTP requests to a UPnP gateway, and where they stand.
+/// The state of the HTTP requests to a UPnP gateway.
 struct UPnPClient {
     var description: UPnP.URL?
-    /// The exchange whose answer is awaited.
+    /// The ID of the pending exchange.
     var exchange: UInt32?
-    /// Whether that answer tells if a mapping exists.
+    /// Whether the pending exchange checks that a mapping exists.
     var isVerifying = false
     private var externalAddress: IPAddress?
     private var control: (service: String, url: UPnP.URL)?
@@ -19,10 +19,10 @@ struct UPnPClient {
         "urn:schemas-upnp-org:device:InternetGatewayDevice:2",
         "urn:schemas-upnp-org:device:InternetGatewayDevice:1",
     ]
-    /// Other machines have taken so many ports that ours were: somebody plays with us.
+    /// More port conflicts than this are unlikely to be a coincidence.
     private static let conflictLimit = 4
 
-    /// One request and its answer take one TCP connection.
+    /// An HTTP request. Each uses its own TCP connection.
     struct Request {
         let bytes: [UInt8]
         let server: SocketAddress
@@ -55,7 +55,7 @@ struct UPnPClient {
         hash.mix(UInt64(port))
     }
 
-    /// Handles the answer to the last request for a mapping.
+    /// Handles the response to the last request and returns the next step.
     mutating func advance(
         _ reply: (status: Int, body: String), client: IPAddress, internalPort: UInt16,
         suggested: UInt16, random: inout SeededGenerator
@@ -99,17 +99,17 @@ struct UPnPClient {
         return Request("AddPortMapping", arguments, service: service, at: url)
     }
 
-    /// The request that renews a mapping; `nil` if this gateway did not make it.
+    /// Returns the request that renews a mapping, or `nil` if this gateway did not create it.
     func renewal(of port: UInt16, to client: IPAddress, internalPort: UInt16) -> Request? {
         guard let (service, url) = control, self.port == port else { return nil }
         return addition(client, internalPort, service, url)
     }
 
-    /// The request that asks whether a port is mapped.
+    /// Returns the request that checks whether a port is mapped.
     mutating func verification(of port: UInt16) -> Request? {
         guard let (service, url) = control else { return nil }
         isVerifying = true
-        // The same arguments name an entry to look at and one to delete.
+        // Lookup and deletion take the same arguments.
         return Request(
             "GetSpecificPortMappingEntry", UPnP.entry(port), service: service, at: url)
     }

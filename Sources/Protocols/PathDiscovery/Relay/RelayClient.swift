@@ -1,66 +1,69 @@
 import MeshBase
 import NetAddress
 
-/// Finds members that forward datagrams where no direct path answers, and keeps their channels.
+/// Requests relay channels to peers that have no direct path, and keeps track of them.
 ///
-/// 1. ``nextRelays(for:among:at:)``: the nearest relays are asked for a channel to the peer.
-/// 2. The relay tells both ends the channel, a random number: ``add(_:at:among:)``.
-/// 3. Its virtual address (``SocketAddress/init(relay:channel:)``) is one more path to the peer.
+/// 1. ``nextRelays(for:among:at:)`` picks the closest relays to request a channel from.
+/// 2. The relay sends a random channel number to both nodes: ``add(_:at:among:)``.
+/// 3. The channel's virtual address (``SocketAddress/init(relay:channel:)``) becomes another path
+///    to the peer.
 ///
-/// Relays also open channels that the other end asked for, so a member may name any number. Those on
-/// which nobody answers end soon, and where there are too many, the relay that named most loses one.
+/// Relays also announce channels that the peer requested, so a member can announce arbitrarily
+/// many. Channels that receive nothing expire quickly, and when the table is full, the relay with
+/// the most loses one.
 struct RelayClient {
     /// A channel on which a relay forwards between this node and a peer.
     struct Channel: Hashable {
         let relay: NodeID
         let peer: NodeID
         let number: UInt32
-        /// The relay says so again whenever one of the ends renews the channel.
+        /// Updated by the relay's notification whenever either node renews the channel.
         let openedAt: BootInstant
     }
 
-    /// What was asked for one peer.
+    /// The request schedule for one peer.
     private struct Requests {
         var next = BootInstant.zero
         var last = BootInstant.zero
-        /// Since a channel was last usable.
+        /// Requests since a channel was last usable.
         var count = 0
     }
 
-    /// By their virtual addresses.
+    /// Keyed by virtual address.
     private(set) var channels: [SocketAddress: Channel] = [:]
     private var requests: [NodeID: Requests] = [:]
-    /// No later than the first channel ends.
+    /// A lower bound for the first channel expiry.
     private(set) var deadline: BootInstant?
 
     private static let channelLimit = 1_024
-    /// For the other end to be heard: it introduces itself at once, and again.
+    /// How long to wait for the peer's first packet. It sends a hello immediately and retransmits
+    /// it.
     private static let silentLifetime = Duration.seconds(15)
 
     private static let renewalInterval = Duration.seconds(20)
-    /// While no relay is usable, and after ``eagerRequests``.
+    /// The request intervals while no relay is usable: initially, and after ``eagerRequests``.
     private static let requestInterval = Duration.milliseconds(400)
     private static let lateRequestInterval = Duration.seconds(5)
-    /// While the only relay in use may have stopped.
+    /// The request interval while the only relay in use is losing probes.
     private static let doubtfulInterval = Duration.seconds(1)
-    /// To 64 relays; where the nearest of them do not lead there, hardly any other will.
+    /// Covers the closest 64 relays. If none of them reaches the peer, others are unlikely to.
     private static let eagerRequests = 32
 
     // MARK: - Requests
 
-    /// The members that forward datagrams and that this node reaches directly, the nearest first.
+    /// Returns the relays that this node reaches without another relay, lowest RTT first.
     static func relays(among peers: PeerTable<PeerPaths>, at now: BootInstant) -> [NodeID] {
         peers.compactMap { node, peer -> (Duration, NodeID)? in
             guard peer.capabilities & PathCapability.relays != 0 else { return nil }
-            // A stream reaches its member directly, too.
+            // A stream counts as direct here.
             let trips = peer.paths.filter { !$0.key.isRelayed && $0.value.isUsable(at: now) }
                 .map { $0.value.roundTrip ?? .seconds(1) }
             return trips.min().map { ($0, node) }
         }.sorted { $0.0 == $1.0 ? $0.1 < $1.1 : $0.0 < $1.0 }.map(\.1)
     }
 
-    /// The relays to ask now for a channel to a peer: two while nothing answers directly, and those in
-    /// use to renew their channels.
+    /// Returns the relays to request a channel from now: two while no direct path responds,
+    /// including those in use, whose channels need renewal.
     mutating func nextRelays(
         for node: NodeID, among peers: PeerTable<PeerPaths>, at now: BootInstant
     ) -> [NodeID] {
@@ -73,7 +76,7 @@ struct RelayClient {
         let chosen = choose(among: nearest, for: node, peer, requests: former.count, at: now)
         guard !chosen.isEmpty else { return [] }
         let hasUsable = peer.paths.contains { $0.key.isRelayed && $0.value.isUsable(at: now) }
-        // Each relay has its turn before the pauses become long.
+        // Try every relay before backing off.
         let turns = (nearest.count + 1) / 2
         let isEager = former.count < min(max(5, turns), Self.eagerRequests)
         let interval =
@@ -84,8 +87,8 @@ struct RelayClient {
         return chosen
     }
 
-    /// Relays whose channels work, then the nearest. While none works, two others each time: not every
-    /// relay reaches every member.
+    /// Picks relays with working channels first, then the closest. While none works, rotates
+    /// through them in pairs, because not every relay reaches every member.
     private func choose(
         among relays: [NodeID], for node: NodeID, _ peer: PeerPaths, requests count: Int,
         at now: BootInstant
@@ -102,7 +105,7 @@ struct RelayClient {
             (nearest.filter(used.contains) + nearest.filter { !used.contains($0) }).prefix(2))
     }
 
-    /// Allows the next request for a peer at once: a path of it broke.
+    /// Allows an immediate request for a peer after one of its paths broke.
     mutating func hurry(for node: NodeID) { requests[node]?.next = .zero }
 
     // MARK: - Channels
@@ -110,18 +113,18 @@ struct RelayClient {
     /// Whether a relay forwards for this node.
     func uses(_ relay: NodeID) -> Bool { channels.values.contains { $0.relay == relay } }
 
-    /// Adds or renews a channel that a relay says is open.
+    /// Adds or renews a channel that a relay has announced.
     ///
-    /// - Returns: whether it is new, and the channels that ended for it; `nil` if there is no room.
+    /// - Returns: whether it is new, and the channels that it displaced; `nil` if there is no room.
     mutating func add(
         _ channel: Channel, at address: SocketAddress, among peers: PeerTable<PeerPaths>
     ) -> (isNew: Bool, ended: [SocketAddress: Channel])? {
         let former = channels[address]
-        // The address holds a part of the relay's id only.
+        // The address contains only a prefix of the relay's ID, so it may collide.
         guard former == nil || former?.relay == channel.relay && former?.peer == channel.peer else {
             return nil
         }
-        // What the relay has replaced leads nowhere.
+        // Drop the channels that this one replaces.
         var ended = remove {
             $0.number != channel.number && $0.relay == channel.relay && $0.peer == channel.peer
         }
@@ -134,8 +137,8 @@ struct RelayClient {
         return (former == nil, ended)
     }
 
-    /// The oldest silent channel of the relay that has most of them, or else the oldest of the relay that
-    /// has most, if that is not the one that wants another.
+    /// Picks the oldest silent channel of the relay with the most silent ones. Failing that, picks
+    /// the oldest channel of the relay with the most channels, unless that is `relay` itself.
     private func channelToEnd(
         for relay: NodeID, among peers: PeerTable<PeerPaths>
     ) -> Channel? {
@@ -167,9 +170,9 @@ struct RelayClient {
         peers[channel.peer]?.paths[address]?.hasReceived == true
     }
 
-    /// Ends channels that nobody renewed, and those on which nobody was heard.
+    /// Expires channels that were not renewed or never received a packet.
     ///
-    /// - Returns: the channels that ended.
+    /// - Returns: the expired channels.
     mutating func expire(
         at now: BootInstant, among peers: PeerTable<PeerPaths>
     ) -> [SocketAddress: Channel] {
@@ -189,16 +192,14 @@ struct RelayClient {
         return ended
     }
 
-    /// Ends channels.
-    ///
-    /// - Returns: the channels that ended.
+    /// Removes and returns the matching channels.
     mutating func remove(where isOver: (Channel) -> Bool) -> [SocketAddress: Channel] {
         let ended = channels.filter { isOver($0.value) }
         for address in ended.keys { channels[address] = nil }
         return ended
     }
 
-    /// Ends what a member relays for this node, and the channels to it.
+    /// Removes and returns the channels to or through a member.
     mutating func remove(_ node: NodeID) -> [SocketAddress: Channel] {
         requests[node] = nil
         return remove { $0.peer == node || $0.relay == node }
@@ -217,7 +218,7 @@ extension PeerPaths {
             || !paths.contains { !$0.key.isRelayed && $0.value.isUsable(at: now) }
     }
 
-    /// Whether the selected relay may have stopped, and no other one is known to forward.
+    /// Whether the selected relay is losing probes and no other path is live.
     fileprivate func isOnlyRelayInDoubt(at now: BootInstant) -> Bool {
         guard let selected, selected.isRelayed, let path = paths[selected], path.lostInARow > 0
         else { return false }
@@ -225,11 +226,11 @@ extension PeerPaths {
     }
 }
 
-/// A channel at whose end this node is, for whoever moves datagrams.
+/// A channel that terminates at this node, for the data plane.
 package struct RelayedChannel: Hashable, Sendable {
     package let channel: UInt32
-    /// Where the relay is.
+    /// The relay's address.
     package let relay: SocketAddress
-    /// The virtual address of the member at the other end.
+    /// The peer's virtual address.
     package let address: SocketAddress
 }

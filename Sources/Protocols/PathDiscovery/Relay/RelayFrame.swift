@@ -1,14 +1,14 @@
 import MeshBase
 import NetAddress
 
-/// A datagram that a relay forwards: 8 bytes, then the datagram, opaque to the relay.
+/// A relayed datagram: an 8-byte header followed by a payload that is opaque to the relay.
 ///
 ///     offset  size  field
 ///     0       4     EB 56, version 1, kind 4
 ///     4       4     channel, chosen by the relay at random
 ///
-/// The relay accepts it only from one of the two addresses between which the channel was opened, and
-/// forwards it to the other. What a channel carries is sealed end to end.
+/// The relay accepts a frame only from one of the channel's two addresses and forwards it to the
+/// other. The payload is encrypted end to end.
 package enum RelayFrame {
     static let headerCount = 8
     private static let kind: UInt8 = 4
@@ -23,7 +23,7 @@ package enum RelayFrame {
         return writer.bytes
     }
 
-    /// The channel, if the datagram is a relayed one with something in it.
+    /// Returns the channel number, if the datagram is a relay frame with a payload.
     package static func channel(of datagram: [UInt8]) -> UInt32? {
         guard datagram.count > headerCount, Array(datagram[..<2]) == EnvelopeFormat.magic,
             datagram[2] == EnvelopeFormat.version, datagram[3] == kind
@@ -32,9 +32,9 @@ package enum RelayFrame {
     }
 }
 
-/// What a relayed datagram means at this node.
+/// What to do with a received relay frame.
 package enum RelayedDatagram: Hashable, Sendable {
     case forward(to: SocketAddress)
-    /// The datagram that it carries, and the virtual address of its sender.
+    /// Deliver the payload locally, from the sender's virtual address.
     case arrived([UInt8], from: SocketAddress)
 }

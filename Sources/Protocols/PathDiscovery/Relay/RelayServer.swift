@@ -6,7 +6,7 @@ package struct RelayServer {
     package struct Channel: Hashable {
         package let first: NodeID
         package let second: NodeID
-        /// When one of the ends last asked for it.
+        /// When either member last requested the channel.
         fileprivate var renewedAt: BootInstant
     }
 
@@ -22,18 +22,18 @@ package struct RelayServer {
         }
     }
 
-    /// Ends renew every twenty seconds; four missed renewals end a channel.
+    /// Clients renew every 20 seconds, and a channel expires after four missed renewals.
     static let lifetime = Duration.seconds(90)
-    /// Pairs at once; with the default rate each still gets 10 kbit/s.
+    /// Concurrent channels. At the default rate limit, each still gets 10 kbit/s.
     static let limit = 1_024
-    /// Of one member, so that nobody takes all.
+    /// Keeps one member from using all channels.
     package static let limitPerMember = 64
 
     package init() {}
 
     /// Opens or renews the channel of a pair.
     ///
-    /// - Returns: its number, which is never 0; `nil` when there is no room.
+    /// - Returns: the channel number, which is never 0, or `nil` if a limit is reached.
     package mutating func open(
         _ first: NodeID, _ second: NodeID, at now: BootInstant, random: inout SeededGenerator
     ) -> UInt32? {
@@ -55,9 +55,9 @@ package struct RelayServer {
         return number
     }
 
-    /// Ends the channels that nobody renewed.
+    /// Expires the channels that were not renewed.
     ///
-    /// - Returns: whether there were any.
+    /// - Returns: whether any expired.
     package mutating func expire(at now: BootInstant) -> Bool {
         let old = channels.filter { now - $0.value.renewedAt >= Self.lifetime }
         for (number, channel) in old {
@@ -86,7 +86,7 @@ package struct RelayServer {
     }
 }
 
-/// A channel on which this node forwards, by addresses, for whoever moves datagrams.
+/// A channel that this node forwards, with both addresses, for the data plane.
 package struct ForwardedChannel: Hashable, Sendable {
     package let channel: UInt32
     package let first: SocketAddress

@@ -1,52 +1,52 @@
 import MeshBase
 import NetAddress
 
-/// Reaches members by TCP while nothing from afar answers by UDP.
+/// Falls back to TCP while no member on another network responds over UDP.
 ///
-/// In a network that drops UDP, from start to relay:
-/// 1. hellos stay without an answer for a moment, whatever address they go to
-/// 2. the addresses of members are tried by TCP: at the number of their UDP port, and TLS on 443
-/// 3. a stream gets a virtual address, a hello goes there, a member answers
-/// 4. it is one more path to that member, and that member a relay like any other
-/// 5. when UDP has answered for a minute, the streams are closed
+/// On a network that blocks UDP:
+///
+/// 1. Hellos to all addresses get no response.
+/// 2. The node tries each member over TCP on its UDP port number, and over TLS on port 443.
+/// 3. A stream gets a virtual address, and a member responds to the hello sent there.
+/// 4. The stream is another path to that member, which can then act as a relay.
+/// 5. Once UDP has worked for a minute, the streams are closed.
 struct StreamFallback {
     private struct Stream {
-        /// `nil` for one that the other end opened.
+        /// `nil` for an inbound stream.
         let kind: StreamKind?
-        /// Where the other end is.
         let remote: SocketAddress
     }
 
-    /// An attempt to reach a member by TCP.
+    /// A TCP connection attempt.
     private struct Attempt: Hashable {
         let address: SocketAddress
         let kind: StreamKind
     }
 
-    /// By their virtual addresses.
+    /// Keyed by virtual address.
     private var streams: [SocketAddress: Stream] = [:]
-    /// Attempts under way, and when they began.
+    /// Pending attempts and their start times.
     private var attempts: [Attempt: BootInstant] = [:]
-    /// Rounds of attempts since a stream last led to a member.
+    /// Rounds of attempts since a stream last reached a member.
     private var rounds = 0
-    /// When it is next asked whether streams are needed.
+    /// When to check next whether streams are needed.
     private(set) var deadline: BootInstant?
-    /// Since when UDP answers, while streams are still open.
+    /// When UDP started to work while streams were still open.
     private var udpAnswersSince: BootInstant?
-    /// When those that answer by TCP were last tried by UDP.
+    /// When the members reached over TCP were last retried over UDP.
     private var lastRetry: BootInstant?
 
-    /// The interpreter has its own bounds, well below.
+    /// The runtime that executes the socket commands has its own, much lower limits.
     private static let streamLimit = 1_024
-    /// Two hellos and their pauses: whoever is there has answered by then.
+    /// Long enough for two hellos and their responses.
     private static let answerTime = Duration.milliseconds(1_500)
-    /// Streams that a node keeps: the second is there when the first breaks.
+    /// One stream, plus a standby.
     private static let wantedStreams = 2
-    /// At once: the plain port and 443 of two members.
+    /// Concurrent attempts: plain TCP and TLS to two members.
     private static let attemptLimit = 4
-    /// Longer than any interpreter tries.
+    /// Longer than the runtime's connect timeout.
     private static let attemptTime = Duration.seconds(10)
-    /// For so long UDP has to answer before streams are given up, and TCP before UDP is tried again.
+    /// How long UDP must work before streams are closed, and how often UDP is retried.
     private static let relapseTime = Duration.seconds(60)
 
     // MARK: - Streams
@@ -60,15 +60,15 @@ struct StreamFallback {
     /// The virtual addresses of all streams, sorted.
     var addresses: [SocketAddress] { streams.keys.sorted() }
 
-    /// Records the outcome of an attempt; the next round is due by itself.
+    /// Records that an attempt finished. The next round is already scheduled.
     mutating func endAttempt(at address: SocketAddress, _ kind: StreamKind) {
         attempts[Attempt(address: address, kind: kind)] = nil
     }
 
     /// Adds a stream.
     ///
-    /// - Parameter kind: `nil` for one that the other end opened.
-    /// - Returns: false if it is none, or there are too many.
+    /// - Parameter kind: `nil` for an inbound stream.
+    /// - Returns: `false` if `address` is not a stream address or the table is full.
     mutating func add(
         _ address: SocketAddress, _ kind: StreamKind?, to remote: SocketAddress
     ) -> Bool {
@@ -77,30 +77,30 @@ struct StreamFallback {
         return true
     }
 
-    /// - Returns: false if there was none.
+    /// - Returns: `false` if there was no such stream.
     mutating func remove(_ address: SocketAddress) -> Bool {
         streams.removeValue(forKey: address) != nil
     }
 
-    /// A path through a stream ended: others are looked for without the pauses of before.
+    /// Resets the backoff after a path over a stream closed.
     mutating func forgetRounds() { rounds = 0 }
 
     // MARK: - Whether streams are needed
 
-    /// Has it checked whether streams are needed, as soon as a member had time to answer by UDP.
+    /// Schedules a check for when members have had time to respond over UDP.
     mutating func checkSoon(at now: BootInstant) { check(by: now + Self.answerTime) }
 
-    /// The same, unless there is a check to come.
+    /// Schedules a check unless one is pending.
     mutating func checkIfIdle(at now: BootInstant) {
         if deadline == nil { checkSoon(at: now) }
     }
 
     private mutating func check(by time: BootInstant) { deadline = earlier(deadline, time) }
 
-    /// Begins a check that is due.
+    /// Starts a check that is due.
     ///
-    /// - Returns: whether some member on another network answers by UDP. If so, ``close(at:)`` is next,
-    ///   otherwise ``retryByUDP(at:)`` and ``connect(to:among:at:)``.
+    /// - Returns: whether a member on another network responds over UDP. If so, call ``close(at:)``
+    ///   next; otherwise call ``retryByUDP(at:)`` and ``connect(to:among:except:at:)``.
     mutating func beginCheck(among peers: PeerTable<PeerPaths>, at now: BootInstant) -> Bool {
         deadline = nil
         attempts = attempts.filter { now - $0.value < Self.attemptTime }
@@ -112,7 +112,7 @@ struct StreamFallback {
         }
     }
 
-    /// The streams to close, now that UDP answers, if it has for long enough.
+    /// Returns commands to close the outbound streams, if UDP has worked for long enough.
     mutating func close(at now: BootInstant) -> [SocketCommand] {
         rounds = 0
         let own = streams.filter { $0.value.kind != nil }.keys
@@ -126,7 +126,7 @@ struct StreamFallback {
         return own.sorted { $0.port < $1.port }.map { .disconnect($0) }
     }
 
-    /// The members reached by TCP that are to be tried by UDP again.
+    /// Returns the addresses reached over TCP that are due for a retry over UDP.
     mutating func retryByUDP(at now: BootInstant) -> [SocketAddress] {
         udpAnswersSince = nil
         guard !plainRemotes.isEmpty, now - (lastRetry ?? .zero) >= Self.relapseTime else {
@@ -136,16 +136,16 @@ struct StreamFallback {
         return plainRemotes.sorted()
     }
 
-    /// Where the streams lead whose port is also the member's UDP port.
+    /// The remote addresses of plain TCP streams, whose port is also the member's UDP port.
     private var plainRemotes: [SocketAddress] {
         streams.values.filter { $0.kind == .plain }.map(\.remote)
     }
 
-    /// The next attempts.
+    /// Returns the next connection attempts.
     ///
     /// - Parameters:
-    ///   - targets: the addresses that get hellos, those that the user named first.
-    ///   - reached: hosts to which other virtual paths lead.
+    ///   - targets: the hello targets, configured ones first.
+    ///   - reached: hosts that other virtual paths already reach.
     mutating func connect(
         to targets: [(address: SocketAddress, source: CandidateSource)],
         among peers: PeerTable<PeerPaths>, except reached: Set<IPAddress>, at now: BootInstant
@@ -168,12 +168,13 @@ struct StreamFallback {
         return commands
     }
 
-    /// Where members may listen.
+    /// Returns the addresses at which members may listen.
     private func addresses(
         of targets: [(address: SocketAddress, source: CandidateSource)],
         among peers: PeerTable<PeerPaths>
     ) -> [SocketAddress] {
-        // Private addresses of another network lead nowhere, unless the user knows better.
+        // Private addresses of another network are unreachable, so skip them unless they are
+        // configured.
         var result = targets.filter { !$0.address.ip.isPrivate || $0.source == .configured }
             .map(\.address)
         for node in peers.keys.sorted() {
@@ -186,7 +187,7 @@ struct StreamFallback {
         return result
     }
 
-    /// By plain TCP and by TLS at each host to which no stream leads.
+    /// Returns a plain TCP and a TLS attempt for each host that has no stream.
     private func possibleAttempts(to addresses: [SocketAddress]) -> [Attempt] {
         let reached = Set(streams.values.map(\.remote.ip))
         var result: [Attempt] = []

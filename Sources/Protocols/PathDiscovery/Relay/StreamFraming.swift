@@ -1,14 +1,16 @@
-/// Datagrams in a stream: two bytes of length, then the datagram (docs/development/protocols/paths.md).
+/// Frames datagrams in a stream with a two-byte length prefix
+/// (docs/development/protocols/paths.md).
 package struct StreamFraming {
     private var input: [UInt8] = []
     /// Where in `input` the next frame begins.
     private var position = 0
-    /// The longest datagram that is taken.
+    /// The maximum accepted datagram size.
     package var limit: Int
 
-    /// What somebody may send before this node has answered: a hello (docs/development/protocols/envelope.md).
+    /// The limit until this node has responded: enough for a hello
+    /// (docs/development/protocols/envelope.md).
     package static let strangerLimit = 1_232
-    /// What UDP carries (RFC 768), so that nothing depends on the way.
+    /// The maximum UDP payload (RFC 768), so that the limit is the same on every transport.
     package static let memberLimit = 65_507
 
     package init(limit: Int) {
@@ -26,7 +28,7 @@ package struct StreamFraming {
     package enum Outcome: Equatable {
         case datagram([UInt8])
         case incomplete
-        /// No frame that a member would send.
+        /// The frame length is invalid.
         case broken
     }
 

@@ -1,16 +1,16 @@
 import NetAddress
 
 extension LinkTopology {
-    /// The networks of this machine's own containers and virtual machines: what is routed to a
-    /// bridge without a port to the outside, or to the machine's end of a container's veth pair.
+    /// Returns the networks of local containers and VMs: those routed to a bridge without an uplink
+    /// port, or to the host end of a container's veth pair.
     ///
-    /// Parts of them that lie behind other devices are denied: a LAN may use addresses of a bridge.
+    /// Subranges routed to other interfaces are denied, because a LAN may overlap a bridge's range.
     package func containerNetworks(among routes: [NetworkRoute]) -> AccessList {
         let (allowed, denied) = partition(routes)
         return AccessList(allowed: allowed.map(\.destination), denied: denied.map(\.destination))
     }
 
-    /// The interfaces that lead to this machine's own containers and virtual machines.
+    /// Returns the interfaces that connect to local containers and VMs.
     package func containerLinks(among routes: [NetworkRoute]) -> Set<UInt32> {
         Set(partition(routes).containers.flatMap { $0.hops.map(\.interface) })
     }
@@ -18,11 +18,11 @@ extension LinkTopology {
     private func partition(
         _ routes: [NetworkRoute]
     ) -> (containers: [NetworkRoute], others: [NetworkRoute]) {
-        // Who leads to half of the world is a gateway, whatever the device is made of.
+        // An interface with a very broad route is a gateway, whatever its type.
         let gateways = Set(
             routes.filter { $0.destination.length < ($0.destination.address.isIPv4 ? 8 : 16) }
                 .flatMap { $0.hops.map(\.interface) })
-        // Link-local addresses are the same on all devices.
+        // All interfaces share the link-local prefix.
         let usable = routes.filter { !$0.destination.address.isLinkLocal && !$0.hops.isEmpty }
         let groups = Dictionary(grouping: usable) { route in
             route.hops.allSatisfy { hop in
@@ -35,8 +35,8 @@ extension LinkTopology {
     private func leadsToContainers(_ hop: NetworkRoute.Hop, of network: IPPrefix) -> Bool {
         guard let link = links[hop.interface] else { return false }
         if let gateway = hop.gateway {
-            // Cilium routes its pods by an address of the machine in their own network, and other
-            // machines' pods by the same one.
+            // Cilium routes local pods via a host address inside their network, and remote pods via
+            // the same address.
             return link.name == "cilium_host" && link.addresses.contains(gateway)
                 && network.contains(gateway)
         }
@@ -50,17 +50,17 @@ extension LinkTopology {
         }
     }
 
-    /// Whether a port of a bridge is this machine's own uplink: a machine that is a container itself may
-    /// have put it there.
+    /// Whether a bridge port is this machine's uplink, which is a veth if the machine is itself a
+    /// container.
     private func isNetworkCard(_ link: NetworkLink) -> Bool {
         link.kind == .veth && link.lower == nil
             && ["eth", "en"].contains { link.name.hasPrefix($0) }
     }
 
-    /// Whether a veth pair with an end of this name leads to a container. Both ends look alike; only those
-    /// who make them for containers say by the name which one is the machine's.
+    /// Whether `name` is the host end of a container's veth pair. Only the naming conventions of
+    /// container runtimes distinguish the two ends.
     private func isMachineEnd(_ name: String) -> Bool {
-        // CNI's ptp; people name their own pairs veth0 and the like.
+        // The CNI ptp plugin. Manually created pairs have names such as veth0.
         let digits = name.dropFirst("veth".count)
         if name.hasPrefix("veth"), digits.count == 8, digits.allSatisfy(\.isHexDigit) {
             return true
@@ -68,8 +68,8 @@ extension LinkTopology {
         return Self.containerPrefixes.contains { name.hasPrefix($0) }
     }
 
-    /// Docker, Podman, CNI, Calico, Cilium and LXC, systemd-nspawn, and the clouds' plugins for
-    /// Kubernetes.
+    /// Docker, Podman, CNI, Calico, Cilium and LXC, systemd-nspawn, and the cloud providers' CNI
+    /// plugins.
     private static let containerPrefixes = [
         "docker", "podman", "cni", "cali", "lxc", "ve-", "vb-", "eni", "azv", "gke",
     ]

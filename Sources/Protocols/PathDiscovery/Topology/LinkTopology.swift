@@ -1,17 +1,19 @@
 import NetAddress
 
-/// A network device of this machine, as far as it tells where packets go that leave by it.
+/// A network interface, with the attributes that determine where its packets go.
 package struct NetworkLink: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
-        /// Hardware, or a device that is stacked on ``NetworkLink/lower``, such as a VLAN.
+        /// Hardware, or an interface stacked on ``NetworkLink/lower``, such as a VLAN.
         case plain
-        /// Read and written by a program: a virtual machine or a VPN.
+        /// A TUN or TAP interface of a virtual machine or a VPN.
         case tun
-        /// One end of a veth pair; the other one is ``NetworkLink/lower`` if it is in this namespace.
+        /// One end of a veth pair. The other end is ``NetworkLink/lower`` if it is in this
+        /// namespace.
         case veth
-        /// Joins its ports: a bridge, a bond or a team.
+        /// A bridge, a bond or a team.
         case bridge
-        /// Wraps packets and sends them on, by ``NetworkLink/lower`` or to ``NetworkLink/endpoints``.
+        /// Encapsulates packets and sends them via ``NetworkLink/lower`` or to
+        /// ``NetworkLink/endpoints``.
         case tunnel
         /// Holds addresses and sends nothing.
         case dummy
@@ -19,14 +21,13 @@ package struct NetworkLink: Hashable, Sendable {
 
     package var index: UInt32
     package var kind: Kind
-    /// The device below in the same namespace.
+    /// The parent interface in the same namespace.
     package var lower: UInt32?
-    /// The bridge that it is a port of.
+    /// The bridge that this interface is a port of.
     package var master: UInt32?
     package var addresses: [IPAddress]
-    /// Both ends of a tunnel, where they are fixed.
+    /// The local and remote addresses of a tunnel, if they are fixed.
     package var endpoints: [IPAddress]
-    /// What the kernel calls it.
     package var name: String
 
     package init(
@@ -57,7 +58,7 @@ package struct NetworkRoute: Hashable, Sendable {
 
     package var destination: IPPrefix
     package var hops: [Hop]
-    /// It came with an address and goes with it.
+    /// The kernel adds and removes this route with an interface address.
     package var isAutomatic: Bool
 
     package init(destination: IPPrefix, hops: [Hop], isAutomatic: Bool = false) {
@@ -67,18 +68,18 @@ package struct NetworkRoute: Hashable, Sendable {
     }
 }
 
-/// Where packets go that leave by a device.
+/// Where the packets sent on an interface go.
 package enum LinkRole: Hashable, Sendable {
     /// To other machines.
     case uplink
-    /// To containers and virtual machines of this one, if anywhere.
+    /// To local containers and VMs, or nowhere.
     case local
-    /// Into the mesh: the device is ours or lies on ours.
+    /// Into the mesh: this is the mesh interface, or one that runs over it.
     case overlay
 }
 
-/// Tells the devices by which members may be reached from those that the mesh itself carries, such
-/// as the pod network of a cluster on it. A path over one of the latter would lead into itself.
+/// Distinguishes underlay interfaces from those that run over the mesh, such as a cluster's pod
+/// network. A path over one of the latter would be a routing loop.
 package struct LinkTopology: Sendable {
     let links: [UInt32: NetworkLink]
     private let ports: [UInt32: [UInt32]]
@@ -88,8 +89,8 @@ package struct LinkTopology: Sendable {
     package private(set) var roles: [UInt32: LinkRole] = [:]
 
     /// - Parameters:
-    ///   - own: the mesh's device; `nil` without one, and then nothing lies on it.
-    ///   - egress: the device by which the kernel sends to an address.
+    ///   - own: the index of the mesh interface; `nil` if there is none.
+    ///   - egress: returns the interface that the kernel uses to reach an address.
     package init(
         links: [NetworkLink], routes: [NetworkRoute], own: UInt32?,
         egress: (IPAddress) -> UInt32?
@@ -112,12 +113,11 @@ package struct LinkTopology: Sendable {
         (ports[bridge] ?? []).compactMap { links[$0] }
     }
 
-    /// What nobody knows is an uplink.
+    /// An unknown interface counts as an uplink.
     package func role(of index: UInt32) -> LinkRole { roles[index] ?? .uplink }
 
-    /// The devices whose addresses other machines may know this one by. A bridge to which only
-    /// containers are plugged counts where there is nothing else: a machine that is a container
-    /// itself may have its uplink in one.
+    /// The interfaces whose addresses are advertised to peers. A container bridge counts only if
+    /// there is no uplink, because a machine that is itself a container may have its uplink in one.
     package var announced: Set<UInt32> {
         let addressed = links.values.filter { $0.addresses.contains { !$0.isLinkLocal } }
         let uplinks = addressed.filter { role(of: $0.index) == .uplink }
@@ -125,8 +125,8 @@ package struct LinkTopology: Sendable {
         return Set(chosen.map(\.index))
     }
 
-    /// The bridges that pods are attached to, and their ports. No peer can be discovered there, and
-    /// workloads have no business receiving the node's announcements.
+    /// Returns the pod bridges and their ports. No peer can be discovered there, and workloads
+    /// should not receive the node's announcements.
     ///
     /// - Parameter networks: this machine's pod networks.
     package func podLinks(_ networks: [IPPrefix]) -> Set<UInt32> {
@@ -143,7 +143,8 @@ package struct LinkTopology: Sendable {
     /// The CNI bridge plugin's default name, which exists before the pod network is known.
     private static let podBridge = "cni0"
 
-    /// - Parameter above: the devices above it, which lead here; a loop of them leads nowhere.
+    /// - Parameter above: the interfaces already visited, for loop detection. A loop counts as
+    ///   local.
     private func role(
         of index: UInt32, above: Set<UInt32>, _ egress: (IPAddress) -> UInt32?
     ) -> LinkRole {
@@ -152,7 +153,7 @@ package struct LinkTopology: Sendable {
         guard let link = links[index] else { return .uplink }
         guard !above.contains(index), above.count < Self.depth else { return .local }
         let here = above.union([index])
-        // Packets that only another program moves on go wherever it likes.
+        // If another program forwards the packets, they may end up anywhere, including the mesh.
         let unknown: LinkRole = own == nil ? .local : .overlay
         switch link.kind {
         case .dummy:
@@ -164,7 +165,7 @@ package struct LinkTopology: Sendable {
             return links[other]?.master.map { role(of: $0, above: here, egress) } ?? unknown
         case .bridge:
             let portRoles = (ports[index] ?? []).map { port in
-                // The other end of a veth pair in a bridge is a container, that of a tap a machine.
+                // A veth port connects to a container, and a TAP port to a VM.
                 [.veth, .tun].contains(links[port]?.kind)
                     ? .local : role(of: port, above: here, egress)
             }
@@ -173,7 +174,7 @@ package struct LinkTopology: Sendable {
             return gateways[index] == nil ? .local : .uplink
         case .tunnel:
             if let lower = link.lower { return role(of: lower, above: here, egress) }
-            // Some have one end only and send to the gateway of each route.
+            // Some tunnels have no fixed remote and send to the gateway of each route.
             let ends = link.endpoints + (gateways[index] ?? [])
             let carriers = ends.compactMap { interfaces[$0] ?? egress($0) }.filter { $0 != index }
             if carriers.isEmpty { return unknown }
@@ -182,15 +183,15 @@ package struct LinkTopology: Sendable {
         }
     }
 
-    /// More devices than anybody stacks.
+    /// Deeper than any real interface stack.
     private static let depth = 16
 
-    /// The devices that the kernel would remove with the mesh's.
+    /// The interfaces that the kernel would delete along with the mesh interface.
     package var dependentLinks: [UInt32] {
         own == nil ? [] : links.values.filter { $0.lower == own }.map(\.index).sorted()
     }
 
-    /// The routes of others that would be lost with the mesh's device.
+    /// Returns the routes of other programs that would be deleted along with the mesh interface.
     package func dependentRoutes(among routes: [NetworkRoute]) -> [IPPrefix] {
         routes.filter { route in
             !route.isAutomatic && route.hops.contains { $0.interface == own }

@@ -1,21 +1,21 @@
 import NetAddress
 
-/// The addresses that this machine reaches through the mesh. No path may lead to one of them.
+/// The destinations that this machine routes through the mesh. No path may use one of them.
 package struct OverlayDestinations: Hashable, Sendable {
-    /// What holds for an address is said by the longest block that contains it.
+    /// Whether each prefix is routed through the mesh. The longest match applies.
     private var blocks: [IPPrefix: Bool] = [:]
-    /// Of the blocks, the longest first.
+    /// The prefix lengths in use, longest first.
     private var lengths: [Int] = []
-    /// The devices whose links are part of the mesh; link-local addresses are told apart by them.
+    /// The interfaces that run over the mesh, used to classify link-local addresses by scope.
     private var devices: Set<UInt32> = []
 
-    /// Nothing.
+    /// Creates an empty set.
     package init() {}
 
     /// - Parameters:
-    ///   - routes: of all tables.
-    ///   - egress: the device by which the kernel sends to an address. It knows the policy rules that
-    ///     choose between tables, so it is asked once for every block that may lead into the mesh.
+    ///   - routes: the routes of all tables.
+    ///   - egress: returns the interface that the kernel uses to reach an address. It applies the
+    ///     policy routing rules, so it is called once for each prefix that may route into the mesh.
     package init(
         routes: [NetworkRoute], topology: LinkTopology, egress: (IPAddress) -> UInt32?
     ) {
@@ -38,7 +38,7 @@ package struct OverlayDestinations: Hashable, Sendable {
         lengths = Set(blocks.keys.map(\.length)).sorted(by: >)
     }
 
-    /// A cluster of four thousand machines has as many pod networks.
+    /// A cluster of 4,000 machines has 4,000 pod networks.
     private static let limit = 8_192
 
     package func contains(_ address: SocketAddress) -> Bool {
@@ -54,10 +54,11 @@ package struct OverlayDestinations: Hashable, Sendable {
         return false
     }
 
-    /// An address for which no longer block than the one at `position` speaks; the last one, since
-    /// the first ones of a block are often this machine's own. `nil` if longer blocks fill it.
+    /// Returns an address whose longest match is the prefix at `position`, or `nil` if longer
+    /// prefixes cover it entirely. Picks the last such address, since the first ones are often
+    /// local.
     ///
-    /// - Parameter all: sorted, so that longer blocks follow those that contain them.
+    /// - Parameter all: sorted, so that each prefix follows those that contain it.
     private static func sample(of position: Int, in all: [IPPrefix]) -> IPAddress? {
         let block = all[position]
         var parts: [IPPrefix] = []
@@ -75,13 +76,13 @@ package struct OverlayDestinations: Hashable, Sendable {
         return sample
     }
 
-    /// The last unicast addresses: what follows is multicast or has a special meaning.
+    /// The last unicast addresses. Higher ones are multicast or reserved.
     private static let last4 = IPAddress.v4(0xDFFF_FFFE)
     private static let last6 = IPAddress.v6(0xFDFF_FFFF_FFFF_FFFF, .max)
 }
 
 extension NetworkRoute {
-    /// Every device has the same link-local block (RFC 4291 section 2.5.6).
+    /// Every interface has the same link-local prefix (RFC 4291 section 2.5.6).
     fileprivate var isScoped: Bool {
         !destination.address.isIPv4 && destination.address.isLinkLocal
     }
@@ -105,7 +106,7 @@ extension IPPrefix {
 }
 
 extension IPAddress {
-    /// The one before, of the same family; the first one is followed by the last.
+    /// The previous address in the same family, wrapping around.
     fileprivate var predecessor: IPAddress {
         switch self {
         case .v4(let bits): .v4(bits &- 1)

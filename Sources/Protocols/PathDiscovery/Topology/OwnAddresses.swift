@@ -1,35 +1,35 @@
 import MeshBase
 import NetAddress
 
-/// Where this node can be reached: at the addresses of its networks, where others see it, and where a
-/// gateway listens for it.
+/// This node's endpoints: local addresses, addresses observed by peers, and a gateway's port
+/// mapping.
 struct OwnAddresses {
-    /// What another member sees of this node.
+    /// This node's address as reported by another member.
     private struct Observation {
         let observer: NodeID
-        /// Where the observer is: NATs map by that.
+        /// The observer's address, on which a NAT mapping may depend.
         let place: SocketAddress
         let address: SocketAddress
     }
 
-    /// Of this machine's own networks.
+    /// The addresses of this machine's interfaces.
     var local: [SocketAddress] = []
-    /// What comes there, a gateway sends to this machine.
+    /// The external address of a port mapping on the gateway.
     var mapped: SocketAddress?
-    /// The newest last.
+    /// Oldest first.
     private var observations: [Observation] = []
 
-    /// As many observers as tell the kinds of NAT apart, with some to spare.
+    /// Enough observers to classify the NAT, with a margin.
     private static let observationLimit = 16
 
-    /// Records what a member sees.
+    /// Records the address that a member reports for this node.
     ///
-    /// - Returns: whether nobody saw this node there before.
+    /// - Returns: whether the address is new.
     mutating func record(
         _ address: SocketAddress, seenBy observer: NodeID, at place: SocketAddress
     ) -> Bool {
-        // On the own network nobody can tell. An office's or a provider's network may be private as well,
-        // with a router between it and this machine.
+        // Ignore observers on the same LAN. A private address may still be beyond a NAT, for
+        // example in an office or ISP network.
         guard !place.isVirtual, address.isUsableCandidate,
             !place.ip.isPrivate || !local.contains(address)
         else { return false }
@@ -40,10 +40,10 @@ struct OwnAddresses {
         return isNew
     }
 
-    /// Forgets what others see: it is of the past.
+    /// Discards all observations as outdated.
     mutating func forgetObserved() { observations = [] }
 
-    /// Where others see this node, the newest first.
+    /// The observed addresses, newest first.
     var observed: [SocketAddress] {
         var result: [SocketAddress] = []
         for seen in observations.reversed() where !result.contains(seen.address) {
@@ -52,10 +52,10 @@ struct OwnAddresses {
         return result
     }
 
-    /// Where others saw this node last by IPv4.
+    /// The most recently observed IPv4 address.
     var observedIPv4: IPAddress? { observations.last { $0.address.ip.isIPv4 }?.address.ip }
 
-    /// The same on the Internet.
+    /// The most recently observed public IPv4 endpoint.
     var publicIPv4: SocketAddress? {
         observations.last { $0.address.ip.isIPv4 && !$0.address.ip.isPrivate }?.address
     }
@@ -70,8 +70,8 @@ struct OwnAddresses {
         return result
     }
 
-    /// Whether an address is of a network that this machine is part of, as far as addresses tell:
-    /// link-local, or of the same IPv4 /24 or IPv6 /64.
+    /// Whether an address appears to be on-link: it is link-local, or in the same IPv4 /24 or IPv6
+    /// /64 as a local address.
     func isOnLink(_ address: SocketAddress) -> Bool {
         if address.ip.isLinkLocal { return true }
         return local.contains { local in
@@ -88,7 +88,7 @@ struct OwnAddresses {
     }
 }
 
-/// How a NAT maps, in the terms of RFC 4787.
+/// The mapping behavior of a NAT (RFC 4787).
 package enum NATBehaviour: String, Hashable, Sendable {
     case unknown
     case none
@@ -98,7 +98,7 @@ package enum NATBehaviour: String, Hashable, Sendable {
 }
 
 extension OwnAddresses {
-    /// How the NAT in front of this machine behaves, from what others see.
+    /// The behavior of the local NAT, inferred from the observations.
     var natBehaviour: NATBehaviour {
         let seen = farthestObservations
         guard let newest = seen.last else { return .unknown }
@@ -108,8 +108,8 @@ extension OwnAddresses {
         return portStep == 0 ? .symmetric : .sequential
     }
 
-    /// By how much the NAT counts ports up from flow to flow: the difference of the newest two ports on
-    /// one address, if it is small. 0 if the NAT is not known to count.
+    /// The NAT's port increment between flows: the difference between the last two observed ports
+    /// on one address, if it is small. 0 if the NAT is not known to allocate sequentially.
     var portStep: Int8 {
         let seen = farthestObservations.suffix(2)
         guard let first = seen.first?.address, let second = seen.last?.address,
@@ -119,8 +119,8 @@ extension OwnAddresses {
         return (1...16).contains(abs(step)) ? Int8(step) : 0
     }
 
-    /// By IPv4. Observers on the Internet look through every router between it and this machine; others
-    /// count where there are none.
+    /// The IPv4 observations from public observers, which see the outermost NAT. Falls back to
+    /// private observers if there are none.
     private var farthestObservations: [Observation] {
         let all = observations.filter { $0.address.ip.isIPv4 }
         let outside = all.filter { !$0.place.ip.isPrivate }

@@ -1,15 +1,15 @@
 import MeshBase
 import NetAddress
 
-// A path that does not leave by the node's own UDP port has a virtual address, so that every protocol
-// above can treat it like any other:
+// A path that does not use the node's main UDP port has a virtual address, so that higher layers
+// can treat it like any other:
 //
-//     through a relay       100::/64, the discard block (RFC 6666): 32 bits of the relay's id, the channel
-//     by a TCP or TLS stream        127.86.80.1, a port for each stream
-//     through an extra UDP socket   127.86.80.2, a port for each flow
+//     relay               100::/64 (discard block, RFC 6666): 32 bits of the relay ID, the channel
+//     TCP or TLS stream   127.86.80.1, one port per stream
+//     extra UDP socket    127.86.80.2, one port per flow
 //
-// No network carries them. The loopback addresses (RFC 6890) are those at which the interpreter hands
-// datagrams over; the letters "VP" are in their middle.
+// These never appear on the network. The runtime hands datagrams over at the loopback addresses
+// (RFC 6890), whose middle bytes spell "VP".
 extension SocketAddress {
     package init(relay: NodeID, channel: UInt32) {
         self.init(
@@ -20,7 +20,7 @@ extension SocketAddress {
 
     private static let relayBlock: UInt64 = 0x0100_0000_0000_0000
 
-    /// Whether it stands for a path through a relay.
+    /// Whether this is the virtual address of a relay channel.
     package var isRelayed: Bool {
         guard case .v6(let high, _) = ip else { return false }
         return high == Self.relayBlock
@@ -32,16 +32,16 @@ extension SocketAddress {
         return UInt32(truncatingIfNeeded: low)
     }
 
-    /// Whether it stands for a TCP or TLS stream to a member.
+    /// Whether this is the virtual address of a TCP or TLS stream.
     package var isStream: Bool { ip == IPAddress.streamHost }
-    /// Whether it stands for a path through an extra UDP socket.
+    /// Whether this is the virtual address of a flow on an extra UDP socket.
     package var isExtraSocket: Bool { ip == IPAddress.extraSocketHost }
-    /// Whether it means something on this machine only.
+    /// Whether this address is meaningful only on this machine.
     package var isVirtual: Bool { isRelayed || isStream || isExtraSocket }
-    /// Whether packets go straight to the member by UDP.
+    /// Whether packets go directly to the member over UDP.
     package var isDirect: Bool { !isRelayed && !isStream }
 
-    /// Whether a member may name it as a place where it can be reached.
+    /// Whether a member may advertise this as one of its endpoints.
     var isUsableCandidate: Bool {
         !isRelayed && !ip.isMulticast && !ip.isUnspecified && !ip.isLoopback && port != 0
     }
