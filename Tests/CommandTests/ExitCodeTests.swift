@@ -3,36 +3,45 @@ import Testing
 
 @Suite("Exit codes")
 struct ExitCodeTests {
-    @Test(arguments: [
-        ["frobnicate"], ["up", "--frobnicate"], ["status", "surplus"], ["ping"],
-        ["ping", "x", "--count", "0"], ["ledger", "put", "bucket"], ["tunnel"],
-        ["demo", "--nodes", "0"], ["demo", "--cluster", "k3s"], ["status", "--api", "nowhere"],
-        ["up", "--token-file", "/nonexistent"], ["up", "--config", "/nonexistent"], ["up"],
-        ["tunnel", "--config", "/nonexistent"], ["lock", "x"], ["lock", "x", "--", "/nonexistent"],
-        ["lock", "x", "--", "/tmp"], ["elect", "x", "--", "no-such-program"],
-        ["wait-for", "rain"], ["wait-for", "peers:some"], ["cluster", "remove"],
-    ])
+    @Test(
+        "A usage error exits with status 2 and prints only to standard error",
+        arguments: [
+            ["frobnicate"], ["up", "--frobnicate"], ["status", "surplus"], ["ping"],
+            ["ping", "x", "--count", "0"], ["ledger", "put", "bucket"], ["tunnel"],
+            ["demo", "--nodes", "0"], ["demo", "--cluster", "k3s"], ["status", "--api", "nowhere"],
+            ["up", "--token-file", "/nonexistent"], ["up", "--config", "/nonexistent"], ["up"],
+            ["tunnel", "--config", "/nonexistent"], ["lock", "x"],
+            ["lock", "x", "--", "/nonexistent"],
+            ["lock", "x", "--", "/tmp"], ["elect", "x", "--", "no-such-program"],
+            ["wait-for", "rain"], ["wait-for", "peers:some"], ["cluster", "remove"],
+        ])
     func aMistakeIsTwo(_ arguments: [String]) throws {
         let outcome = try Program.run(arguments)
         #expect(outcome.code == 2)
         #expect(outcome.output.isEmpty && !outcome.errors.isEmpty)
     }
 
-    @Test(arguments: [
-        ["status"], ["peers"], ["ping", "x"], ["dns"], ["cluster", "status"], ["ledger", "get"],
-    ])
+    @Test(
+        "A command exits with status 1 and mentions --api if the node is unreachable",
+        arguments: [
+            ["status"], ["peers"], ["ping", "x"], ["dns"], ["cluster", "status"],
+            ["ledger", "get"],
+        ])
     func askingANodeThatIsNotThereIsOneAndNamesTheFlag(_ arguments: [String]) throws {
         let outcome = try Program.run(arguments + ["--api", "unix:/nonexistent/api.sock"])
         #expect(outcome.code == 1 && outcome.errors.contains("--api"))
     }
 
-    @Test(arguments: [["--help"], ["--version"], ["help", "up"], ["up", "--help"]])
+    @Test(
+        "--help and --version print to standard output and exit with status 0",
+        arguments: [["--help"], ["--version"], ["help", "up"], ["up", "--help"]])
     func helpIsZeroAndGoesToStandardOutput(_ arguments: [String]) throws {
         let outcome = try Program.run(arguments)
         #expect(outcome.code == 0 && !outcome.output.isEmpty && outcome.errors.isEmpty)
     }
 
-    @Test func everyMistakeOfUpIsToldAtOnceWithItsPlace() throws {
+    @Test("up reports all configuration errors with their locations")
+    func everyMistakeOfUpIsToldAtOnceWithItsPlace() throws {
         try Program.withDirectory { directory in
             let file = "\(directory)/node.yaml"
             try Data("listen: high\nhostnam: x\n".utf8).write(to: URL(fileURLWithPath: file))
@@ -49,7 +58,8 @@ struct ExitCodeTests {
         }
     }
 
-    @Test func aTunnelFilesMistakesComeWithTheirLines() throws {
+    @Test("tunnel reports configuration errors with line numbers and without keys")
+    func aTunnelFilesMistakesComeWithTheirLines() throws {
         try Program.withDirectory { directory in
             let file = "\(directory)/wg.conf"
             let text = "[Interface]\nPrivateKey = short\nMTU = wide\n[Peer]\nEndpoint = x\n"
@@ -64,11 +74,11 @@ struct ExitCodeTests {
     }
 }
 
-@Suite("Secrets of the process")
+@Suite("Secrets in the process's arguments and environment")
 struct ProcessSecretTests {
-    /// The program blocks on a configuration that is a pipe without a writer; meanwhile its
-    /// argument list and its environment are looked at from outside.
-    @Test(arguments: [true, false])
+    /// The program blocks on reading its configuration from a pipe, while the test inspects its
+    /// arguments and environment in /proc.
+    @Test("A running process's token is not visible in /proc", arguments: [true, false])
     func nobodySeesTheTokenOfARunningProcess(_ asArgument: Bool) throws {
         try Program.withDirectory { directory in
             let pipe = "\(directory)/config"
@@ -99,8 +109,8 @@ struct ProcessSecretTests {
         }
     }
 
-    /// Opens the writing end, which works as soon as the program has opened the reading one: from
-    /// then on it waits for what its configuration says.
+    /// Opens the pipe's write end, which succeeds once the program has opened the read end and is
+    /// blocked on it.
     private func writingEnd(of pipe: String) throws -> FileHandle {
         for _ in 0..<1_000 {
             let descriptor = open(pipe, O_WRONLY | O_NONBLOCK | O_CLOEXEC)

@@ -1,9 +1,9 @@
 import Foundation
 import Testing
 
-@Suite("Installing into a directory")
+@Suite("install and uninstall with --root")
 struct InstallTests {
-    /// Makes a system with systemd below `directory`, and a token beside it.
+    /// Creates a root with systemd in `directory`, and a token file next to it.
     private func makeRoot(_ directory: String) throws -> (root: String, token: String) {
         let root = "\(directory)/root"
         try FileManager.default.createDirectory(
@@ -23,7 +23,8 @@ struct InstallTests {
         try String(contentsOfFile: path, encoding: .utf8)
     }
 
-    @Test func uninstallTakesBackEverythingAndTellsWhatItLeaves() throws {
+    @Test("uninstall removes all installed files and reports what it keeps")
+    func uninstallTakesBackEverythingAndTellsWhatItLeaves() throws {
         try Program.withDirectory { directory in
             let (root, token) = try makeRoot(directory)
             let before = files(below: root)
@@ -53,7 +54,7 @@ struct InstallTests {
         }
     }
 
-    @Test("uninstall names a token that was there before the installation")
+    @Test("uninstall keeps and reports a token that existed before the installation")
     func remainingToken() throws {
         try Program.withDirectory { directory in
             let (root, token) = try makeRoot(directory)
@@ -68,14 +69,15 @@ struct InstallTests {
         }
     }
 
-    @Test func k3sComesAlongAndStartsWithoutTheNodeAfterwards() throws {
+    @Test("install copies the K3s files, and uninstall removes them and the start check")
+    func k3sComesAlongAndStartsWithoutTheNodeAfterwards() throws {
         try Program.withDirectory { directory in
             let (root, token) = try makeRoot(directory)
             let script = "#!/bin/sh\n" + String(repeating: "#", count: 100)
             for name in ["k3s", "k3s-airgap-images-amd64.tar.zst", "images"] {
                 try Data(script.utf8).write(to: URL(fileURLWithPath: "\(directory)/\(name)"))
             }
-            // What others wrote stays.
+            // Settings from other sources must be kept.
             let settings = "\(root)/etc/conf.d/k3s"
             let dropIn = "\(root)/etc/systemd/system/k3s.service.d/90-edgevpn.conf"
             let gate = """
@@ -113,7 +115,8 @@ struct InstallTests {
         }
     }
 
-    @Test func aSecondInstallationKeepsTokenAndOptions() throws {
+    @Test("A second install keeps the token and the options")
+    func aSecondInstallationKeepsTokenAndOptions() throws {
         try Program.withDirectory { directory in
             let (root, token) = try makeRoot(directory)
             let words = ["install", "--root", root, "--token-file", token, "--listen", "7001"]
@@ -129,7 +132,9 @@ struct InstallTests {
         }
     }
 
-    @Test(arguments: [["--cluster", "nonsense"], ["--listen", "high"], []])
+    @Test(
+        "install changes nothing after a usage error",
+        arguments: [["--cluster", "nonsense"], ["--listen", "high"], []])
     func aMistakeChangesNothing(_ options: [String]) throws {
         try Program.withDirectory { directory in
             let (root, token) = try makeRoot(directory)
@@ -142,8 +147,9 @@ struct InstallTests {
         }
     }
 
-    /// The words that `up --help` lists, the token's aside, are those of the file.
-    @Test func theOptionsFileOfThePackageExplainsEveryOption() throws {
+    /// The file lists the same options as `up --help`, except for the token.
+    @Test("The package's configuration file documents every option")
+    func theOptionsFileOfThePackageExplainsEveryOption() throws {
         try Program.withDirectory { root in
             #expect(try Program.run(["install", "--as-package", "--root", root]).code == 0)
             let lines = try text("\(root)/etc/edgevpn/config.yaml").split(separator: "\n")

@@ -1,6 +1,6 @@
 import Foundation
 
-/// The built program: EDGEVPN_BINARY, else the one beside the running tests.
+/// The binary under test: EDGEVPN_BINARY, or else the one next to the test executable.
 enum Program {
     static let path: String = {
         if let chosen = ProcessInfo.processInfo.environment["EDGEVPN_BINARY"] { return chosen }
@@ -16,7 +16,7 @@ enum Program {
         var lines: [String] { output.split(separator: "\n").map(String.init) }
     }
 
-    /// Runs the program to its end, with nothing of this process's own settings.
+    /// Runs the binary to completion, without this process's EDGEVPN variables.
     static func run(
         _ arguments: [String], environment: [String: String] = [:], input: String = ""
     ) throws -> Outcome {
@@ -45,7 +45,7 @@ enum Program {
     /// Without any EDGEVPN variable.
     static let base = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("EDGEVPN") }
 
-    /// A directory of its own for one test, removed afterwards.
+    /// Runs `body` with a temporary directory.
     static func withDirectory(_ body: (String) throws -> Void) throws {
         let url = FileManager.default.temporaryDirectory
             .appendingPathComponent("command-test-\(UUID().uuidString.prefix(8))")

@@ -1,8 +1,8 @@
 import Foundation
 import Testing
 
-/// Commands, flags and exit codes of the release 5bc42f9, as the program itself told them.
-@Suite("Commands of the release 5bc42f9")
+/// Compares against the commands, flags and exit codes recorded from release 5bc42f9.
+@Suite("Compatibility with the commands of release 5bc42f9")
 struct ReleasedCommandTests {
     private static func lines(_ name: String) throws -> [[String]] {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
@@ -12,7 +12,7 @@ struct ReleasedCommandTests {
         }
     }
 
-    @Test("Every command takes the flags and the arguments that it took")
+    @Test("Every command still accepts its released flags and arguments")
     func flags() throws {
         let root = try CommandHelp.root()
         for line in try Self.lines("commands.txt") {
@@ -32,7 +32,7 @@ struct ReleasedCommandTests {
             for flag in words where flag.hasPrefix("--") {
                 #expect(flags.contains(flag), "\(line[0]) \(command.commandName) lost \(flag)")
             }
-            // What was enough still is, and what was taken still fits.
+            // No new argument is required, and all released arguments are still accepted.
             let given = words.filter { $0.hasPrefix("<") }
             let taken = arguments.filter { $0.kind == "positional" }
             let needed = taken.count { !$0.isOptional }
@@ -43,7 +43,7 @@ struct ReleasedCommandTests {
         }
     }
 
-    @Test("Mistakes, failures and refusals end with the codes that they had")
+    @Test("Usage errors, failures and refusals keep their released exit codes")
     func exitCodes() throws {
         for line in try Self.lines("exits.txt") {
             let outcome = try Program.run(Array(line.dropFirst()))

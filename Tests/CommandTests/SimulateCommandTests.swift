@@ -3,7 +3,8 @@ import Testing
 
 @Suite("edgevpn-swift simulate")
 struct SimulateCommandTests {
-    @Test func aSeedTellsAStoryThatItsLogTellsAgain() throws {
+    @Test("Replaying a seed's log reproduces its output")
+    func aSeedTellsAStoryThatItsLogTellsAgain() throws {
         try Program.withDirectory { directory in
             let log = "\(directory)/run.log"
             let first = try Program.run(["simulate", "--seed", "42", "--log", log])
@@ -20,21 +21,23 @@ struct SimulateCommandTests {
         }
     }
 
-    @Test(arguments: ["leases", "nodes", "Leases"]) func otherWorldsTellTheirStories(world: String)
+    @Test("simulate runs lease and node scenarios", arguments: ["leases", "nodes", "Leases"])
+    func otherWorldsTellTheirStories(world: String)
         throws
     {
         let outcome = try Program.run(["simulate", "--seed", "3", "--world", world])
         #expect(outcome.code == 0 && outcome.lines.count > 10, "\(outcome.errors)")
     }
 
-    @Test func aCampaignGoesOnWhereItStopped() throws {
+    @Test("--seeds resumes from its progress file")
+    func aCampaignGoesOnWhereItStopped() throws {
         try Program.withDirectory { directory in
             let file = "\(directory)/progress"
             let begin = ["simulate", "--progress", file, "--seeds"]
             #expect(try Program.run(begin + ["1500"]).code == 0)
             let lines = try String(contentsOfFile: file, encoding: .utf8)
             #expect(lines.split(separator: "\n").count == 2)
-            // A machine that stopped in the middle of a line.
+            // Simulate a crash in the middle of a line.
             try Data(lines.dropLast(3).utf8).write(to: URL(fileURLWithPath: file))
             let resumed = try Program.run(begin + ["1600"])
             #expect(resumed.code == 0 && resumed.output.hasPrefix("1600 scenarios"))
@@ -42,12 +45,14 @@ struct SimulateCommandTests {
         }
     }
 
-    @Test(arguments: [
-        ["simulate"], ["simulate", "--seed", "1", "--seeds", "2"],
-        ["simulate", "--seed", "1", "--steps", "0"], ["simulate", "--replay", "/nonexistent"],
-        ["simulate", "--seeds", "5", "--log", "x"],
-        ["simulate", "--seed", "1", "--log", "/nonexistent/x"],
-    ])
+    @Test(
+        "Invalid simulate options exit with status 2",
+        arguments: [
+            ["simulate"], ["simulate", "--seed", "1", "--seeds", "2"],
+            ["simulate", "--seed", "1", "--steps", "0"], ["simulate", "--replay", "/nonexistent"],
+            ["simulate", "--seeds", "5", "--log", "x"],
+            ["simulate", "--seed", "1", "--log", "/nonexistent/x"],
+        ])
     func aMistakeIsTwo(_ arguments: [String]) throws {
         let outcome = try Program.run(arguments)
         #expect(outcome.code == 2 && !outcome.errors.isEmpty)

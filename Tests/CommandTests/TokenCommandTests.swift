@@ -3,7 +3,8 @@ import Testing
 
 @Suite("token and id")
 struct TokenCommandTests {
-    @Test func newPrintsOneLineAndWarnsThatTheRootKeyIsGone() throws {
+    @Test("token new prints one line and warns that the admin key is not saved")
+    func newPrintsOneLineAndWarnsThatTheRootKeyIsGone() throws {
         let made = try Program.run(["token", "new", "--nodes", "3"])
         #expect(made.code == 0 && made.lines.count == 1)
         #expect(made.output.hasPrefix("evpn1"))
@@ -12,7 +13,8 @@ struct TokenCommandTests {
         #expect(other.output != made.output)
     }
 
-    @Test func theRootKeyIsKeptOnRequestAndNeverOverwritten() throws {
+    @Test("--admin-key saves the key and never overwrites a file")
+    func theRootKeyIsKeptOnRequestAndNeverOverwritten() throws {
         try Program.withDirectory { directory in
             let file = "\(directory)/root.key"
             let made = try Program.run(["token", "new", "--no-found", "--admin-key", file])
@@ -26,7 +28,8 @@ struct TokenCommandTests {
         }
     }
 
-    @Test func everyMistakeOfNewIsToldAtOnce() throws {
+    @Test("token new reports all invalid options together")
+    func everyMistakeOfNewIsToldAtOnce() throws {
         let made = try Program.run([
             "token", "new", "--name", "No_Label", "--cidr", "10.0.0.0/4", "--mtu", "99", "--dht",
             "maybe", "--peer", "nowhere", "--nodes", "3", "--servers", "4", "--takeover", "soon",
@@ -37,17 +40,20 @@ struct TokenCommandTests {
         }
     }
 
-    @Test(arguments: [
-        ["--nodes", "3", "--disk-losses", "3"], ["--nodes", "0"], ["--nodes", "65"],
-        ["--servers", "3", "--no-found"], ["--genesis", "designated:abc", "--nodes", "1"],
-        ["--genesis", "voters", "--nodes", "3"], ["--nodes", "three"],
-    ])
+    @Test(
+        "token new rejects an invalid bootstrap policy",
+        arguments: [
+            ["--nodes", "3", "--disk-losses", "3"], ["--nodes", "0"], ["--nodes", "65"],
+            ["--servers", "3", "--no-found"], ["--genesis", "designated:abc", "--nodes", "1"],
+            ["--genesis", "voters", "--nodes", "3"], ["--nodes", "three"],
+        ])
     func aPolicyThatCannotHoldIsRefused(_ arguments: [String]) throws {
         let made = try Program.run(["token", "new"] + arguments)
         #expect(made.code == 2 && made.output.isEmpty && !made.errors.isEmpty)
     }
 
-    @Test func showTellsWhatATokenGrantsAndNoSecret() throws {
+    @Test("token show prints a token's grants and no secrets")
+    func showTellsWhatATokenGrantsAndNoSecret() throws {
         try Program.withDirectory { directory in
             let token = try Program.run(["token", "new", "--nodes", "5", "--name", "home"]).lines[0]
             let file = "\(directory)/token"
@@ -69,7 +75,7 @@ struct TokenCommandTests {
             let argument = try Program.run(["token", "show", "--json", "--token", token])
             #expect(argument.output == shown.output)
             #expect(argument.errors.contains("warning"))
-            // No twenty characters of the token come back: every secret is longer than that.
+            // The output must not contain any 20 characters of the token; every secret is longer.
             let body = Array(token.dropFirst(5))
             for start in stride(from: 0, to: body.count - 20, by: 4) {
                 #expect(!shown.output.contains(String(body[start..<start + 20])))
@@ -77,7 +83,8 @@ struct TokenCommandTests {
         }
     }
 
-    @Test func aGrownTokenLetsMachinesJoinAndNeverVote() throws {
+    @Test("token grow prints a token that grants membership but no vote")
+    func aGrownTokenLetsMachinesJoinAndNeverVote() throws {
         let token = try Program.run(["token", "new", "--nodes", "3"]).lines[0]
         let grown = try Program.run(
             ["token", "grow"], environment: ["EDGEVPN_TOKEN": token])
@@ -87,7 +94,8 @@ struct TokenCommandTests {
         #expect(shown.output.contains(#""member""#) && !shown.output.contains(#""voter""#))
     }
 
-    @Test func theAdminKeyNamesVoters() throws {
+    @Test("token voter authorizes voters up to the policy's limit, with the mesh's admin key")
+    func theAdminKeyNamesVoters() throws {
         try Program.withDirectory { directory in
             let file = "\(directory)/root.key"
             let token = try Program.run([
@@ -119,7 +127,8 @@ struct TokenCommandTests {
         }
     }
 
-    @Test func aGarbledTokenIsRefusedWithoutBeingRepeated() throws {
+    @Test("A corrupt token is rejected and not echoed")
+    func aGarbledTokenIsRefusedWithoutBeingRepeated() throws {
         let token = try Program.run(["token", "new", "--no-found"]).lines[0]
         for text in [String(token.dropLast()), token + "x", "nonsense-\(token)", ""] {
             let shown = try Program.run(
@@ -129,7 +138,8 @@ struct TokenCommandTests {
         }
     }
 
-    @Test func aMachineHasOneIdForEver() throws {
+    @Test("id always prints the same ID, and never replaces a damaged identity")
+    func aMachineHasOneIdForEver() throws {
         try Program.withDirectory { directory in
             let state = "\(directory)/state"
             let first = try Program.run(["id", "--state-dir", state])

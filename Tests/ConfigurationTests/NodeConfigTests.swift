@@ -3,9 +3,10 @@ import Configuration
 import NetAddress
 import Testing
 
-@Suite("What up is told")
+@Suite("The configuration of up")
 struct NodeConfigTests {
-    @Test func resolversAreNamedWithTheirTransportAndTheirNames() throws {
+    @Test("DNS upstreams and routes are parsed with their transport and TLS name")
+    func resolversAreNamedWithTheirTransportAndTheirNames() throws {
         let flags: [NodeOption: [String]] = [
             .dnsUpstream: ["9.9.9.9", "tls://9.9.9.9#dns.quad9.net", "tls://[2620:fe::fe]:8853"],
             .dnsRoute: ["Cluster.Local=10.43.0.10", "corp.example=tls://10.0.0.1"],
@@ -25,7 +26,8 @@ struct NodeConfigTests {
         #expect(config.dnsIntegration == .auto && config.logsDNSQueries)
     }
 
-    @Test func aMachineWithoutADeviceHasAProxyAndPorts() throws {
+    @Test("Proxy, forward and serve options are validated and require --interface none")
+    func aMachineWithoutADeviceHasAProxyAndPorts() throws {
         let config = try resolve(
             file:
                 "interface: none\nproxy: 1080\nforward: [\"8080:anna:80\", \"[::1]:22:[fd00::7]:2222\"]\n"
@@ -50,7 +52,8 @@ struct NodeConfigTests {
         #expect(problems(flags: [.proxyLogin: ["/run/login"]]).count == 1)
     }
 
-    @Test func networksAreOfferedAndTakenByName() throws {
+    @Test("Advertised routes, accepted routes and their DNS servers are parsed")
+    func networksAreOfferedAndTakenByName() throws {
         let usual = try resolve()
         #expect(usual.offeredNetworks == [] && usual.acceptedNetworks == [])
         #expect(usual.masqueradesRoutes)
@@ -70,7 +73,8 @@ struct NodeConfigTests {
         #expect(try resolve(file: file, flags: [.acceptRoutes: ["off"]]).acceptedNetworks == [])
     }
 
-    @Test func aWayOutIsNamedAndOfferedByHand() throws {
+    @Test("Exit node options are off by default and can be set")
+    func aWayOutIsNamedAndOfferedByHand() throws {
         let usual = try resolve()
         #expect(!usual.offersExit && usual.exitNode == nil && usual.exitFallback == .block)
         #expect(try resolve(environment: ["EDGEVPN_OFFER_EXIT": "on"]).offersExit)
@@ -83,6 +87,7 @@ struct NodeConfigTests {
     }
 
     @Test(
+        "Invalid route and exit node options are rejected",
         arguments: [
             ([.offerExit: ["true"], .exitNode: ["rita"]], "cannot both use and be"),
             ([.exitFallback: ["direct"]], "requires an exit node"),
@@ -108,7 +113,8 @@ struct NodeConfigTests {
         #expect(found.count == 1 && found[0].contains(problem), "\(found)")
     }
 
-    @Test func whoMayAskForNamesIsAChoice() throws {
+    @Test("--dns-client accepts containers, subnets and none")
+    func whoMayAskForNamesIsAChoice() throws {
         #expect(try resolve().dnsClients == .usual)
         let file = "dns-client: [containers, 192.168.7.0/24, 'fd07::/64']"
         let some = try resolve(file: file).dnsClients
@@ -120,14 +126,17 @@ struct NodeConfigTests {
         #expect(!nobody.includesContainers && nobody.networks.isEmpty)
     }
 
-    /// Answering everybody makes a server that floods others with answers they never asked for.
-    @Test(arguments: [["0.0.0.0/0"], ["containers", "::/0"], ["none", "containers"]])
+    /// An open resolver can be used for amplification attacks.
+    @Test(
+        "--dns-client rejects a default route, and none combined with other values",
+        arguments: [["0.0.0.0/0"], ["containers", "::/0"], ["none", "containers"]])
     func whoMayAskIsNotEverybody(_ values: [String]) {
         let found = problems(flags: [.dnsClient: values])
         #expect(found.count == 1 && found.first?.hasPrefix("--dns-client: ") == true)
     }
 
-    @Test func theLibraryThatEncryptsPacketsIsNamedAsInTheField() throws {
+    @Test("--packet-cipher accepts library names and auto")
+    func theLibraryThatEncryptsPacketsIsNamedAsInTheField() throws {
         #expect(try resolve().cipherLibrary == nil)
         #expect(try resolve(flags: [.packetCipher: ["auto"]]).cipherLibrary == nil)
         #expect(try resolve(file: "packet-cipher: BoringSSL").cipherLibrary == .boringSSL)
@@ -136,7 +145,8 @@ struct NodeConfigTests {
                 == .ipsecMB)
     }
 
-    @Test func withoutAnySettingTheDefaultsHold() throws {
+    @Test("The defaults apply when no option is set")
+    func withoutAnySettingTheDefaultsHold() throws {
         let config = try resolve()
         #expect(config.interfaceName == "edgevpn0")
         #expect(config.api == .unix(path: "/run/edgevpn/api.sock"))
@@ -146,7 +156,8 @@ struct NodeConfigTests {
         #expect(config.listenPort == nil && config.token == nil && config.stateDirectory == nil)
     }
 
-    @Test func aFlagBeatsTheEnvironmentAndThatBeatsTheFile() throws {
+    @Test("Flags override the environment, which overrides the file")
+    func aFlagBeatsTheEnvironmentAndThatBeatsTheFile() throws {
         let file = "interface: file0\nhostname: fromfile\nlisten: 1000\n"
         let environment = ["EDGEVPN_INTERFACE": "env0", "EDGEVPN_HOSTNAME": "fromenv"]
         let config = try resolve(
@@ -156,7 +167,8 @@ struct NodeConfigTests {
         #expect(config.listenPort == 1_000)
     }
 
-    @Test func aStrongerTokenFileBeatsAWeakerTokenAndTheOtherWayRound() throws {
+    @Test("A token and a token file override each other by source precedence")
+    func aStrongerTokenFileBeatsAWeakerTokenAndTheOtherWayRound() throws {
         let first = try resolve(
             environment: ["EDGEVPNTOKEN": "t"], flags: [.tokenFile: ["/token"]])
         #expect(first.token == nil && first.tokenFile == "/token")
@@ -165,7 +177,8 @@ struct NodeConfigTests {
         #expect(problems(flags: [.token: ["t"], .tokenFile: ["/token"]]).count == 1)
     }
 
-    @Test func edgevpnsOwnNamesAreAliases() throws {
+    @Test("edgevpn's environment variables are accepted as aliases")
+    func edgevpnsOwnNamesAreAliases() throws {
         let config = try resolve(environment: [
             "EDGEVPNTOKEN": "secret", "IFACE": "vpn1", "DNSADDRESS": "127.0.0.1:53",
             "APILISTEN": "unix:///run/x.sock", "EDGEVPNLOGLEVEL": "debug", "EDGEVPNDHT": "false",
@@ -177,7 +190,8 @@ struct NodeConfigTests {
         #expect(!config.usesLocalDiscovery)
     }
 
-    @Test func listsCountAsAWhole() throws {
+    @Test("A list from a higher-precedence source replaces the whole list")
+    func listsCountAsAWhole() throws {
         let file = """
             peer:
               - a.example:1   # the first
@@ -194,14 +208,16 @@ struct NodeConfigTests {
         #expect(environment.peers.map(\.port) == [1, 2, 3])
     }
 
-    @Test func anAddressMayComeWithItsLength() throws {
+    @Test("--address accepts an optional prefix length")
+    func anAddressMayComeWithItsLength() throws {
         let long = try resolve(environment: ["ADDRESS": "10.1.0.5/24"])
         #expect(long.fixedIPv4 == .v4(0x0A01_0005) && long.addressLength == 24)
         let short = try resolve(flags: [.address: ["10.1.0.5"]])
         #expect(short.fixedIPv4 == .v4(0x0A01_0005) && short.addressLength == nil)
     }
 
-    @Test func noneAndOffSwitchThingsOff() throws {
+    @Test("none and off disable features")
+    func noneAndOffSwitchThingsOff() throws {
         let config = try resolve(flags: [
             .interface: ["none"], .api: ["off"], .dns: ["off"], .mdns: ["false"], .dht: ["off"],
             .relay: ["off"], .shards: ["1"], .dnsIntegration: ["off"], .initSystem: ["supervise"],
@@ -209,34 +225,39 @@ struct NodeConfigTests {
         #expect(config.interfaceName == nil && config.api == nil && config.dns == .off)
     }
 
-    @Test(arguments: [
-        (NodeOption.listen, "0"), (.listen, "65536"), (.listen, "+80"), (.listen, "many"),
-        (.interface, "sixteen-letters-"), (.interface, "a/b"), (.interface, ""), (.interface, ".."),
-        (.hostname, "-a"), (.hostname, "a.b"), (.hostname, "ünder"), (.hostname, ""),
-        (.address, "fd00::1"), (.address, "10.1.0.5/33"), (.address, "10.1.0.5/"),
-        (.address, "any"),
-        (.peer, "host"), (.peer, "host:0"), (.peer, "1.2.3:80"), (.peer, "fd00::1:80"),
-        (.dns, "127.0.0.1"), (.dns, "on"), (.dnsZone, "a..b"), (.dnsUpstream, "dns.example"),
-        (.dnsUpstream, "tls://dns.example"), (.dnsUpstream, "tls://9.9.9.9#"),
-        (.dnsRoute, "cluster.local"), (.dnsRoute, "a..b=9.9.9.9"), (.dnsRoute, "a=b"),
-        (.dnsIntegration, "some"), (.dnsQueryLog, "some"), (.dnsClient, "some"),
-        (.dnsClient, "10.0.0.0/33"),
-        (.api, "unix:relative"), (.api, "localhost"), (.api, ""), (.stateDirectory, "relative"),
-        (.mdns, "maybe"), (.cluster, "mysql"), (.role, "boss"), (.logLevel, "loud"),
-        (.dht, "maybe"), (.shards, "17"), (.packetCipher, "openssl"), (.relay, "some"),
-        (.relay, "1k"),
-        (.relay, "99999999999G"), (.initSystem, "runit"), (.tokenFile, ""),
-        (.relayTLS, "some"), (.portMapping, "some"), (.birthdayPunching, "auto"),
-        (.openFirewall, "some"),
-    ])
+    @Test(
+        "An invalid value is rejected with the option's name",
+        arguments: [
+            (NodeOption.listen, "0"), (.listen, "65536"), (.listen, "+80"), (.listen, "many"),
+            (.interface, "sixteen-letters-"), (.interface, "a/b"), (.interface, ""),
+            (.interface, ".."),
+            (.hostname, "-a"), (.hostname, "a.b"), (.hostname, "ünder"), (.hostname, ""),
+            (.address, "fd00::1"), (.address, "10.1.0.5/33"), (.address, "10.1.0.5/"),
+            (.address, "any"),
+            (.peer, "host"), (.peer, "host:0"), (.peer, "1.2.3:80"), (.peer, "fd00::1:80"),
+            (.dns, "127.0.0.1"), (.dns, "on"), (.dnsZone, "a..b"), (.dnsUpstream, "dns.example"),
+            (.dnsUpstream, "tls://dns.example"), (.dnsUpstream, "tls://9.9.9.9#"),
+            (.dnsRoute, "cluster.local"), (.dnsRoute, "a..b=9.9.9.9"), (.dnsRoute, "a=b"),
+            (.dnsIntegration, "some"), (.dnsQueryLog, "some"), (.dnsClient, "some"),
+            (.dnsClient, "10.0.0.0/33"),
+            (.api, "unix:relative"), (.api, "localhost"), (.api, ""), (.stateDirectory, "relative"),
+            (.mdns, "maybe"), (.cluster, "mysql"), (.role, "boss"), (.logLevel, "loud"),
+            (.dht, "maybe"), (.shards, "17"), (.packetCipher, "openssl"), (.relay, "some"),
+            (.relay, "1k"),
+            (.relay, "99999999999G"), (.initSystem, "runit"), (.tokenFile, ""),
+            (.relayTLS, "some"), (.portMapping, "some"), (.birthdayPunching, "auto"),
+            (.openFirewall, "some"),
+        ])
     func aValueThatIsNotOneIsRefusedByName(_ option: NodeOption, _ value: String) {
         let found = problems(flags: [option: [value]])
         #expect(found.count == 1)
         #expect(found.first?.hasPrefix("\(option.flag): ") == true)
     }
 
-    /// Ansible and others write `off` as `false`, and people write what they know.
-    @Test(arguments: ["off", "Off", "no", "false", "False"], ["on", "ON", "yes", "true"])
+    /// Ansible and other tools rewrite `off` as `false`, and users write either.
+    @Test(
+        "On/off options accept every YAML boolean",
+        arguments: ["off", "Off", "no", "false", "False"], ["on", "ON", "yes", "true"])
     func aSwitchTakesEveryWordOfYAML(off: String, on: String) throws {
         let config = try resolve(
             file: """
@@ -255,14 +276,16 @@ struct NodeConfigTests {
         #expect(config.dnsIntegration == .auto && config.logsDNSQueries && config.guessesPorts)
     }
 
-    @Test func aFirewallIsOpenedForADeviceOnly() throws {
+    @Test("--open-firewall requires an interface")
+    func aFirewallIsOpenedForADeviceOnly() throws {
         #expect(try resolve(flags: [.openFirewall: ["true"]]).opensFirewall)
         #expect(try !resolve(flags: [:]).opensFirewall)
         let found = problems(flags: [.openFirewall: ["true"], .interface: ["none"]])
         #expect(found.count == 1 && found.first?.hasPrefix("--open-firewall: ") == true)
     }
 
-    @Test func ordinaryYAMLIsRead() throws {
+    @Test("Document markers, tabs and nulls are accepted")
+    func ordinaryYAMLIsRead() throws {
         let config = try resolve(
             file: "---\nhostname:\tbox7\t# here\nlisten: null\naddress: ~\ndht-bootstrap:\n"
                 + "interface: \"null\"\n\t\npeer:\n  -\ta:1\n...\n")
@@ -270,14 +293,16 @@ struct NodeConfigTests {
         #expect(config.interfaceName == "null" && config.peers.map(\.host) == ["a"])
     }
 
-    @Test func aTextThatIsIndentedAsAWholeIsRead() throws {
+    @Test("A uniformly indented file is accepted")
+    func aTextThatIsIndentedAsAWholeIsRead() throws {
         let config = try resolve(
             file: "# copied\n  hostname: box7\n  peer:\n  - a:1\n    - b:2\n  listen: 7\n")
         #expect(config.hostname == "box7" && config.peers.count == 2 && config.listenPort == 7)
         #expect(problems(file: "  hostname: box7\n    listen: 7\n").count == 1)
     }
 
-    @Test func namesAreTakenWithTheirCapitals() throws {
+    @Test("Enumerated values ignore case, and paths keep it")
+    func namesAreTakenWithTheirCapitals() throws {
         let config = try resolve(
             file: "cluster: K3s\nrole: Server\ninit: OpenRC\nlog-level: INFO\ndht: Private")
         #expect(config.clusterKind.choice == "k3s" && config.clusterRole == .server)
@@ -285,7 +310,8 @@ struct NodeConfigTests {
         #expect(try resolve(file: "cluster: exec:/Opt/S").clusterKind.path == "/Opt/S")
     }
 
-    @Test func variablesOfAContainerPlatformStopNobody() throws {
+    @Test("Variables injected by Kubernetes or Docker are ignored")
+    func variablesOfAContainerPlatformStopNobody() throws {
         let config = try resolve(environment: [
             "EDGEVPN_PORT": "tcp://10.43.0.7:80", "EDGEVPN_SERVICE_HOST": "10.43.0.7",
             "EDGEVPN_SERVICE_PORT": "80", "EDGEVPN_SERVICE_PORT_HTTP": "80",
@@ -295,7 +321,8 @@ struct NodeConfigTests {
         #expect(config.hostname == "box")
     }
 
-    @Test func everyDatastoreIsNamedAsItIsWritten() throws {
+    @Test("--cluster accepts every datastore and lists them in its error")
+    func everyDatastoreIsNamedAsItIsWritten() throws {
         for text in ["none", "etcd", "k3s", "k0s"] {
             #expect(try resolve(flags: [.cluster: [text]]).clusterKind.choice == text)
         }
@@ -311,7 +338,8 @@ struct NodeConfigTests {
         }
     }
 
-    @Test func theDHTIsChosenAndBegunWith() throws {
+    @Test("The DHT mode and bootstrap nodes are parsed")
+    func theDHTIsChosenAndBegunWith() throws {
         let config = try resolve(flags: [
             .dht: ["private"], .dhtBootstrap: ["a.example:1", "10.0.0.1:6881"],
             .dhtPlain: ["true"], .dhtAnnounce: ["true"],
@@ -322,7 +350,8 @@ struct NodeConfigTests {
         #expect(try resolve(flags: [:]).dhtMode == nil)
     }
 
-    @Test func plainKRPCIsForPrivateNetworks() {
+    @Test("DHT options are rejected if the DHT mode does not support them")
+    func plainKRPCIsForPrivateNetworks() {
         let found = problems(flags: [.dht: ["public"], .dhtPlain: ["true"]])
         #expect(found.count == 1 && found.first?.hasPrefix("--dht-plain: ") == true)
         let unheard = problems(flags: [.dht: ["off"], .dhtAnnounce: ["true"]])
@@ -331,9 +360,11 @@ struct NodeConfigTests {
         #expect(useless.count == 1 && useless.first?.hasPrefix("--dht-bootstrap: ") == true)
     }
 
-    @Test(arguments: [
-        (NodeOption.k3sBinary, "/k3s"), (.k3sDataDirectory, "/d"), (.k3sConfigDirectory, "/c"),
-    ])
+    @Test(
+        "K3s options require a cluster type that supports them",
+        arguments: [
+            (NodeOption.k3sBinary, "/k3s"), (.k3sDataDirectory, "/d"), (.k3sConfigDirectory, "/c"),
+        ])
     func whatIsSaidAboutK3sNeedsK3s(_ option: NodeOption, _ value: String) throws {
         let found = problems(flags: [option: [value], .cluster: ["etcd"]])
         #expect(found.count == 1 && found.first?.hasPrefix("\(option.flag): ") == true)
@@ -346,7 +377,8 @@ struct NodeConfigTests {
                 .compactMap { $0 } == [value])
     }
 
-    @Test func aDatastoreNeedsADevice() throws {
+    @Test("A datastore requires an interface unless the role is none")
+    func aDatastoreNeedsADevice() throws {
         let flags: [NodeOption: [String]] = [.cluster: ["etcd"], .interface: ["none"]]
         let found = problems(flags: flags)
         #expect(found.count == 1 && found.first?.hasPrefix("--interface: ") == true)
@@ -354,7 +386,8 @@ struct NodeConfigTests {
         #expect(try resolve(flags: meshOnly).interfaceName == nil)
     }
 
-    @Test func allMistakesAreToldAtOnceEachWithItsPlace() {
+    @Test("All errors are reported together, each with its location")
+    func allMistakesAreToldAtOnceEachWithItsPlace() {
         let found = problems(
             file: "listen: high\nhostnam: x\nmtu: [1, 2]\nhostname: a\nhostname: b\n",
             environment: ["EDGEVPN_ROLE": "boss", "EDGEVPN_DNS_ZON": "x"],
@@ -374,21 +407,25 @@ struct NodeConfigTests {
         #expect(found.contains { $0.contains("did you mean EDGEVPN_DNS_ZONE?") })
     }
 
-    @Test func aRoleNeedsADatastore() {
+    @Test("A cluster role requires a cluster type")
+    func aRoleNeedsADatastore() {
         #expect(problems(flags: [.role: ["server"]]).count == 1)
         #expect(problems(flags: [.role: ["server"], .cluster: ["etcd"]]).isEmpty)
         #expect(problems(flags: [.role: ["none"]]).isEmpty)
     }
 
-    @Test(arguments: [
-        ("Box-7.example.org", "box-7"), ("under_score", "under-score"), ("", "node"),
-        ("---", "node"), ("ünder", "node"), ("localhost", "localhost"),
-    ])
+    @Test(
+        "The machine's hostname is converted to a DNS label",
+        arguments: [
+            ("Box-7.example.org", "box-7"), ("under_score", "under-score"), ("", "node"),
+            ("---", "node"), ("ünder", "node"), ("localhost", "localhost"),
+        ])
     func theMachinesNameBecomesALabel(_ machine: String, _ expected: String) throws {
         #expect(try resolve(machine: machine).hostname == expected)
     }
 
-    @Test func aTokenIsNeverShown() throws {
+    @Test("The token never appears in a description or a dump")
+    func aTokenIsNeverShown() throws {
         let config = try resolve(flags: [.token: ["evpn1-very-secret"]])
         var dumped = ""
         dump(config, to: &dumped)

@@ -14,7 +14,7 @@ private func parse(_ text: String) throws(ConfigProblems) -> TunnelConfiguration
     try TunnelConfiguration(parsing: Array(text.utf8), path: "t.conf")
 }
 
-/// The problems of a file, as `line: message`.
+/// Returns the errors in a file, as `line: message`.
 private func complaints(_ text: String) -> [String] {
     do {
         _ = try parse(text)
@@ -50,7 +50,8 @@ struct TunnelConfigurationTests {
         PersistentKeepalive = off
         """
 
-    @Test func everySettingIsRead() throws {
+    @Test("Every setting is parsed")
+    func everySettingIsRead() throws {
         let parsed = try parse(whole)
         #expect(parsed.listenPort == 51820)
         #expect(parsed.firewallMark == 0xCA6C)
@@ -74,13 +75,15 @@ struct TunnelConfigurationTests {
         #expect(second.allowedIPs.map(\.description) == ["10.9.0.3/32"])
     }
 
-    @Test func lineEndsOfOtherSystemsAreFine() throws {
+    @Test("CRLF line endings are accepted")
+    func lineEndsOfOtherSystemsAreFine() throws {
         let parsed = try parse(whole.split(separator: "\n").joined(separator: "\r\n"))
         #expect(parsed.peers.count == 2)
         #expect(parsed.mtu == 1380)
     }
 
-    @Test func theRestHasDefaults() throws {
+    @Test("Omitted settings get their defaults")
+    func theRestHasDefaults() throws {
         let parsed = try parse("[Interface]\nPrivateKey = \(privateKey)\n")
         #expect(parsed.listenPort == 0)
         #expect(parsed.firewallMark == 0)
@@ -93,7 +96,8 @@ struct TunnelConfigurationTests {
         #expect(withPeer.peers[0].presharedKey == nil)
     }
 
-    @Test func everyProblemIsNamedWithItsLine() {
+    @Test("Every error is reported with its line number")
+    func everyProblemIsNamedWithItsLine() {
         let found = complaints(
             """
             MTU = 1400
@@ -136,7 +140,8 @@ struct TunnelConfigurationTests {
             ])
     }
 
-    @Test func conflictsBetweenSectionsAreFound() {
+    @Test("Conflicts between settings and sections are detected")
+    func conflictsBetweenSectionsAreFound() {
         let own = StaticPrivateKey(SecretBytes(copying: [UInt8](base64: privateKey) ?? []))
         let found = complaints(
             """
@@ -155,7 +160,8 @@ struct TunnelConfigurationTests {
         #expect(complaints("") == ["1: the [Interface] section is missing"])
     }
 
-    @Test func settingsOfTheWholeMachineAreRead() throws {
+    @Test("wg-quick's DNS, Table and hook settings are parsed")
+    func settingsOfTheWholeMachineAreRead() throws {
         let parsed = try parse(
             """
             [Interface]
@@ -190,8 +196,9 @@ struct TunnelConfigurationTests {
         }
     }
 
-    /// As wg(8) sets one after the other.
-    @Test func theLastWordOfAPeerCounts() throws {
+    /// wg(8) applies the sections in order.
+    @Test("Later settings of a peer override earlier ones")
+    func theLastWordOfAPeerCounts() throws {
         let parsed = try parse(
             """
             [Interface]
@@ -217,6 +224,7 @@ struct TunnelConfigurationTests {
     }
 
     @Test(
+        "Prefixes that contain a peer's endpoint use a separate routing table",
         arguments: [
             ("0.0.0.0/0, 10.1.0.0/16", "", ["0.0.0.0/0"], 51_820, true),
             ("0.0.0.0/1, 128.0.0.0/1", "", ["128.0.0.0/1"], 51_820, true),
@@ -246,7 +254,8 @@ struct TunnelConfigurationTests {
         #expect(routes.mark == mark && routes.hasRules == hasRules)
     }
 
-    @Test func aSecretIsNeverRepeated() {
+    @Test("An invalid key is never echoed")
+    func aSecretIsNeverRepeated() {
         let almost = String(privateKey.dropLast(2))
         let text =
             "[Interface]\nPrivateKey = \(almost)\n[Peer]\nPublicKey = \(firstPeer)\n"
@@ -261,13 +270,16 @@ struct TunnelConfigurationTests {
         #expect(!"\(String(describing: try? parse(whole)))".contains(privateKey.prefix(8)))
     }
 
-    /// Where a line break, a sign or a name is missing, the key stands where nobody expects it.
-    @Test(arguments: [
-        "[Interface] PrivateKey = KEY Address = 10.9.0.2/24\n", "[Interface]\nPrivateKey: KEY\n",
-        "[Interface]\nPrivateKey KEY\n", "[Interface]\nKEY\n", "[Interface]\nAddress = KEY\n",
-        "[Interface]\nMTU = 1400 PrivateKey=KEY\n", "[KEY]\n", "KEY = 1\n",
-        "[Interface]\nPrivateKey = KEY\n[Peer]\nPublicKey = xKEY\nEndpoint = KEY:1\n",
-    ])
+    /// A missing line break, `=` or key name puts the secret in an unexpected position.
+    @Test(
+        "A misplaced private key is redacted from errors",
+        arguments: [
+            "[Interface] PrivateKey = KEY Address = 10.9.0.2/24\n",
+            "[Interface]\nPrivateKey: KEY\n",
+            "[Interface]\nPrivateKey KEY\n", "[Interface]\nKEY\n", "[Interface]\nAddress = KEY\n",
+            "[Interface]\nMTU = 1400 PrivateKey=KEY\n", "[KEY]\n", "KEY = 1\n",
+            "[Interface]\nPrivateKey = KEY\n[Peer]\nPublicKey = xKEY\nEndpoint = KEY:1\n",
+        ])
     func aSecretInTheWrongPlaceIsNotShown(text: String) {
         let found = complaints(text.replacing("KEY", with: privateKey))
         #expect(!found.isEmpty)
@@ -277,7 +289,8 @@ struct TunnelConfigurationTests {
         }
     }
 
-    @Test func filesOfOtherEditorsAreRead() throws {
+    @Test("UTF-16, byte order marks, Latin-1 comments and unusual whitespace are accepted")
+    func filesOfOtherEditorsAreRead() throws {
         let text = whole + "\n"
         let utf16 = ("\u{FEFF}" + text).utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
         var latin1 = Array(text.utf8)
@@ -292,7 +305,8 @@ struct TunnelConfigurationTests {
         }
     }
 
-    @Test func hostileFilesEndInProblems() {
+    @Test("Random or oversized input produces a bounded list of errors")
+    func hostileFilesEndInProblems() {
         var random = SeededGenerator(seed: 7)
         for length in 0..<200 {
             let bytes = random.bytes(length)

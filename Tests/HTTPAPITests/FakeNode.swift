@@ -1,9 +1,9 @@
 import HTTPAPI
 
-/// What the operations of these tests are performed on.
+/// The target of these tests' operations.
 actor FakeNode {
     private(set) var entries: [Entry] = []
-    /// Probes of "c", which answers from ``answerPings()`` on.
+    /// Pings to "c", which block until ``answerPings()`` is called.
     private(set) var waitingPings: [CheckedContinuation<Void, Never>] = []
     private var answersPings = false
 
@@ -36,7 +36,7 @@ struct Entry: Codable, Hashable {
     var value: String
 }
 
-/// Without arguments.
+/// An operation without arguments.
 struct Greet: Operation {
     static let route: Route = "GET /v1/status"
 
@@ -49,7 +49,7 @@ struct Greet: Operation {
     func perform(on node: FakeNode) -> Answer { Answer(hostname: "a") }
 }
 
-/// Its arguments are the body.
+/// An operation with its arguments in the body.
 struct Ping: Operation, Codable {
     static let route: Route = "POST /v1/ping"
 
@@ -68,7 +68,7 @@ struct Ping: Operation, Codable {
     }
 }
 
-/// Its arguments may be missing from the end of the path on.
+/// An operation with optional trailing path arguments.
 struct List: Operation {
     static let route: Route = "GET /v1/ledger[/BUCKET[/KEY]]"
 
@@ -82,7 +82,7 @@ struct List: Operation {
     }
 }
 
-/// Its arguments are in the path and in the body.
+/// An operation with arguments in the path and the body.
 struct Write: Operation {
     static let route: Route = "PUT /v1/ledger/BUCKET/KEY"
 

@@ -4,7 +4,7 @@ import HTTPAPI
 import NetAddress
 import Testing
 
-/// A directory of its own for one test's socket.
+/// Runs `body` with a temporary directory for a socket.
 private func withDirectory(_ body: (String) async throws -> Void) async throws {
     let name =
         "/tmp/api-test-\(ProcessInfo.processInfo.processIdentifier)-\(UInt32.random(in: 0 ... .max))"
@@ -28,9 +28,9 @@ private func serving(
     }
 }
 
-@Suite("The API over its sockets")
+@Suite("API server")
 struct ServerTests {
-    @Test("A unix socket is its user's alone, in a directory of its own, and goes with the server")
+    @Test("A unix socket is created with mode 0600 and removed when the server stops")
     func unixSocket() async throws {
         try await withDirectory { directory in
             let path = "\(directory)/made/by/the/server/api.sock"
@@ -44,7 +44,7 @@ struct ServerTests {
         }
     }
 
-    @Test("Arguments arrive as they were sent, whatever their characters, and may be left out")
+    @Test("Path arguments preserve special characters and can be omitted")
     func arguments() async throws {
         try await withDirectory { directory in
             try await serving(.unix(path: "\(directory)/api.sock")) { client in
@@ -62,7 +62,8 @@ struct ServerTests {
         }
     }
 
-    @Test func refusalsKeepTheirKindOnTheWay() async throws {
+    @Test("An error's kind reaches the client")
+    func refusalsKeepTheirKindOnTheWay() async throws {
         try await withDirectory { directory in
             try await serving(.unix(path: "\(directory)/api.sock")) { client in
                 for (name, kind) in [
@@ -82,13 +83,15 @@ struct ServerTests {
         }
     }
 
-    @Test(arguments: [
-        ("GET", "/", 404), ("GET", "/v1", 404), ("GET", "/v1/nothing", 404),
-        ("POST", "/v1/status", 400), ("GET", "/v1/ping", 400), ("PUT", "/v1/ledger/a", 400),
-        ("POST", "/v1/ping", 400), ("PATCH", "/v1/ledger/a/b", 400), ("GET", "/v1/%zz", 400),
-        ("GET", "/v1/%ff", 400), ("GET", "/v1/ledger/a/b/c", 404), ("GET", "//", 404),
-        ("PUT", "/v1/ledger/a/b", 400), ("GET", "/v1/status?x=1", 200),
-    ])
+    @Test(
+        "An invalid request gets an error status, a message and a fix",
+        arguments: [
+            ("GET", "/", 404), ("GET", "/v1", 404), ("GET", "/v1/nothing", 404),
+            ("POST", "/v1/status", 400), ("GET", "/v1/ping", 400), ("PUT", "/v1/ledger/a", 400),
+            ("POST", "/v1/ping", 400), ("PATCH", "/v1/ledger/a/b", 400), ("GET", "/v1/%zz", 400),
+            ("GET", "/v1/%ff", 400), ("GET", "/v1/ledger/a/b/c", 404), ("GET", "//", 404),
+            ("PUT", "/v1/ledger/a/b", 400), ("GET", "/v1/status?x=1", 200),
+        ])
     func badRequestsAreAnsweredWithAnErrorAndAFix(_ method: String, _ target: String, _ code: Int)
         async throws
     {
@@ -102,7 +105,7 @@ struct ServerTests {
     }
 
     @Test(
-        "A method that is not possible is answered with those that are",
+        "The error for an unsupported method lists the allowed methods",
         arguments: [
             ("/v1/status", "use GET"), ("/v1/ledger/a/b", "use GET, PUT or DELETE"),
         ])
@@ -112,7 +115,8 @@ struct ServerTests {
         #expect(try decodeJSON(ErrorModel.self, from: response.body).fix == fix)
     }
 
-    @Test func aBodyThatIsTooLargeIsRefused() async throws {
+    @Test("An oversized body is rejected")
+    func aBodyThatIsTooLargeIsRefused() async throws {
         try await withDirectory { directory in
             try await serving(.unix(path: "\(directory)/api.sock")) { client in
                 let body = [UInt8](repeating: 0x20, count: Routes.bodyLimit + 1)
@@ -125,7 +129,8 @@ struct ServerTests {
         }
     }
 
-    @Test func aLiveSocketIsLeftAloneAndAStaleOneIsReplaced() async throws {
+    @Test("Binding fails on a live socket and replaces a stale one")
+    func aLiveSocketIsLeftAloneAndAStaleOneIsReplaced() async throws {
         try await withDirectory { directory in
             let address = APIAddress.unix(path: "\(directory)/api.sock")
             try await serving(address) { client in
@@ -145,7 +150,8 @@ struct ServerTests {
         }
     }
 
-    @Test func aFileThatIsNoSocketIsNotTouched() async throws {
+    @Test("Binding does not replace a file that is not a socket")
+    func aFileThatIsNoSocketIsNotTouched() async throws {
         try await withDirectory { directory in
             let path = "\(directory)/precious"
             try Data("keep me".utf8).write(to: URL(fileURLWithPath: path))
@@ -156,7 +162,8 @@ struct ServerTests {
         }
     }
 
-    @Test func aTCPPortAnswersAndASecondServerNamesTheFlag() async throws {
+    @Test("A TCP port serves requests, and a bind conflict mentions --api")
+    func aTCPPortAnswersAndASecondServerNamesTheFlag() async throws {
         let loopback = IPAddress.v4(0x7F00_0001)
         try await serving(.tcp(SocketAddress(ip: loopback, port: 0))) { client in
             let greeting = try await client.ask(Greet())
@@ -168,7 +175,8 @@ struct ServerTests {
         }
     }
 
-    @Test func aTCPPortAnswersToItsTokenOnly() async throws {
+    @Test("A TCP port rejects requests without the correct bearer token")
+    func aTCPPortAnswersToItsTokenOnly() async throws {
         let loopback = IPAddress.v4(0x7F00_0001)
         try await serving(.tcp(SocketAddress(ip: loopback, port: 0))) { client in
             let greeting = try await client.ask(Greet())
@@ -184,8 +192,8 @@ struct ServerTests {
         }
     }
 
-    /// A node that has not read its token yet has nobody's.
-    @Test func beforeTheTokenIsKnownNobodyPasses() async throws {
+    @Test("A TCP port rejects all requests until its token is set")
+    func beforeTheTokenIsKnownNobodyPasses() async throws {
         let loopback = IPAddress.v4(0x7F00_0001)
         let server = try await APIServer.bind(to: .tcp(SocketAddress(ip: loopback, port: 0)))
         try await withThrowingTaskGroup { tasks in
@@ -200,8 +208,9 @@ struct ServerTests {
         }
     }
 
-    /// An operator may open the socket to others; they read and change nothing.
-    @Test func otherUsersOfTheSocketMayOnlyRead() async throws {
+    /// An operator may open the socket to other users.
+    @Test("Other users of the unix socket have read-only access")
+    func otherUsersOfTheSocketMayOnlyRead() async throws {
         try #require(geteuid() == 0, "another user is needed")
         try await withDirectory { directory in
             let path = "\(directory)/api.sock"
@@ -224,7 +233,7 @@ struct ServerTests {
         }
     }
 
-    /// Asks as the user nobody; the status and the answer.
+    /// Sends a request as the user `nobody`. Returns the status and the body.
     private func asNobody(_ path: String, _ words: [String]) async throws -> String {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/setpriv")
@@ -245,7 +254,7 @@ struct ServerTests {
         }
     }
 
-    @Test("However many connections idle, whoever comes gets in, and nobody loses an answer")
+    @Test("Idle connections neither block a new client nor evict a pending request")
     func idleConnections() async throws {
         let node = FakeNode()
         try await withDirectory { directory in
@@ -264,7 +273,7 @@ struct ServerTests {
         }
     }
 
-    @Test("A connection that asks and then sends no HTTP ends alone")
+    @Test("Garbage after a request affects only that connection")
     func garbageBehindARequest() async throws {
         let node = FakeNode()
         try await withDirectory { directory in
@@ -289,7 +298,7 @@ struct ServerTests {
         }
     }
 
-    @Test("A client that asks on and on and reads no answer loses its connection")
+    @Test("A client that pipelines requests without reading is disconnected")
     func unreadAnswers() async throws {
         try await withDirectory { directory in
             let path = "\(directory)/api.sock"
@@ -315,20 +324,21 @@ struct ServerTests {
         }
     }
 
-    @Test func nobodyThereIsSaidSo() async throws {
+    @Test("The client reports an unreachable socket")
+    func nobodyThereIsSaidSo() async throws {
         let client = APIClient(.unix(path: "/tmp/nobody-listens-here.sock"))
         let error = await #expect(throws: APIClientFailure.self) { try await client.ask(Greet()) }
         #expect(error == .unreachable(client.address))
     }
 
-    /// Leaves a socket file behind that nobody listens on.
+    /// Creates a stale socket file.
     private func staleSocket(at path: String) throws -> Bool {
         let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0)
         defer { close(descriptor) }
         return withName(of: path) { bind(descriptor, $0, $1) == 0 }
     }
 
-    /// A connection to the socket at `path` over which nothing goes.
+    /// Opens an idle connection to the socket at `path`.
     private func connected(to path: String) -> Int32? {
         let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0)
         return withName(of: path) { connect(descriptor, $0, $1) == 0 } ? descriptor : nil
@@ -347,22 +357,24 @@ struct ServerTests {
     }
 }
 
-@Suite("Who may talk to a TCP port")
+@Suite("Origin checks on a TCP port")
 struct OriginTests {
     private static let loopback = SocketAddress(ip: .v4(0x7F00_0001), port: 8080)
 
-    @Test(arguments: [
-        (["127.0.0.1:8080"], [], true),
-        (["localhost:8080"], [], true),
-        (["127.0.0.1:8080"], ["http://127.0.0.1:8080"], true),
-        (["127.0.0.1:8080"], ["http://evil.example"], false),
-        (["127.0.0.1:8080"], ["null"], false),
-        (["evil.example:8080"], [], false),
-        (["127.0.0.1:9090"], [], false),
-        (["127.0.0.1"], [], false),
-        ([], [], false),
-        (["127.0.0.1:8080", "127.0.0.1:8080"], [], false),
-    ])
+    @Test(
+        "A request is allowed only if Host and Origin match the listen address",
+        arguments: [
+            (["127.0.0.1:8080"], [], true),
+            (["localhost:8080"], [], true),
+            (["127.0.0.1:8080"], ["http://127.0.0.1:8080"], true),
+            (["127.0.0.1:8080"], ["http://evil.example"], false),
+            (["127.0.0.1:8080"], ["null"], false),
+            (["evil.example:8080"], [], false),
+            (["127.0.0.1:9090"], [], false),
+            (["127.0.0.1"], [], false),
+            ([], [], false),
+            (["127.0.0.1:8080", "127.0.0.1:8080"], [], false),
+        ])
     func headersDecide(_ host: [String], _ origin: [String], _ allowed: Bool) {
         let problem = OriginCheck.problem(
             host: host, origin: origin, listening: OriginTests.loopback)

@@ -3,10 +3,10 @@ import HTTPAPI
 import NetAddress
 import Testing
 
-/// What other programs than ours ask: monitoring, and people with curl.
-@Suite("The API by TCP, as tools ask it")
+/// Requests from third-party clients, such as monitoring systems and curl.
+@Suite("The TCP API with third-party clients")
 struct ToolsTests {
-    /// The status code, and what curl printed.
+    /// Returns the status code and curl's output.
     private func curl(_ words: [String]) async throws -> (status: String, text: String) {
         let process = Process()
         process.executableURL = URL(filePath: "/usr/bin/curl")
@@ -25,7 +25,7 @@ struct ToolsTests {
         }
     }
 
-    @Test("Whoever has the token may use any name of the machine, and ask for heads")
+    @Test("A client with the token can use any Host header and send HEAD requests")
     func namesAndHeads() async throws {
         let home = SocketAddress(ip: .v4(0x7F00_0001), port: 0)
         let server = try await APIServer.bind(to: .tcp(home))

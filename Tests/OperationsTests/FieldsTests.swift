@@ -7,11 +7,10 @@ import Operations
 import Simulator
 import Testing
 
-/// What a node of a mesh answers, from the node's own values to JSON. The fields are those that were
-/// released.
-@Suite("What a node of a cluster answers")
+/// Checks that a node's JSON responses still have the released fields.
+@Suite("JSON fields of a cluster node's responses")
 struct FieldsTests {
-    /// The first of three machines that founded a cluster.
+    /// The status of the first node in a cluster of three.
     private static let status: NodeStatus? = {
         let world = Simulation(
             options: SimulationOptions(
@@ -26,7 +25,8 @@ struct FieldsTests {
         return world.status(of: 0)
     }()
 
-    @Test func status() throws {
+    @Test("The status response has all released fields")
+    func status() throws {
         let status = try #require(Self.status)
         let model = StatusModel(status, version: "0.1", cluster: ClusterModel(status))
         let answer = try fields(of: model)
@@ -49,7 +49,8 @@ struct FieldsTests {
         #expect(try decodeJSON(StatusModel.self, from: try encodeJSON(model)) == model)
     }
 
-    @Test func cluster() throws {
+    @Test("The cluster response has all released fields and both certificates")
+    func cluster() throws {
         let status = try #require(Self.status)
         let model = ClusterStatusModel(status, cluster: ClusterModel(status))
         let answer = try fields(of: model)
@@ -68,7 +69,7 @@ struct FieldsTests {
         #expect(model.endpoints?.count == 3 && model.hostnames.count == 3)
     }
 
-    /// The paths of all fields; those of lists are those of their elements.
+    /// Returns the paths of all fields. An array's elements share its path.
     private func fields(of model: some Encodable) throws -> Set<String> {
         func paths(_ value: Any, _ path: [String]) -> [String] {
             let own = [path.joined(separator: ".")]

@@ -5,10 +5,10 @@ import MeshBase
 import Operations
 import Testing
 
-/// Operations on a node that is alone.
-@Suite("What a node does when it is asked")
+/// Operations on a node without peers.
+@Suite("API operations")
 struct OperationTests {
-    @Test("A record is published, listed and withdrawn")
+    @Test("A DNS record can be published, listed and deleted")
     func records() async throws {
         try await withNode { node in
             let record = #"{"name":"db","type":"A","data":"10.1.0.9","ttl":60}"#
@@ -18,7 +18,7 @@ struct OperationTests {
                     == #"[{"data":"10.1.0.9","name":"db","owner":"\#(node.id)","served":true,"#
                     + #""ttl":60,"type":"A"}]"#)
             #expect(await node.ask("GET", "/v1/names/records").text == made.text)
-            // What is narrower than any record withdraws nothing.
+            // A filter that matches no record deletes nothing.
             for path in ["other", "db/AAAA", "db/A/10.1.0.8"] {
                 #expect(await node.ask("DELETE", "/v1/names/records/\(path)").status == 404)
             }
@@ -29,7 +29,7 @@ struct OperationTests {
         }
     }
 
-    @Test("A guest is let in by its public key, is shown what it needs, and is removed")
+    @Test("A guest can be added by its public key, shown and removed")
     func guests() async throws {
         try await withNode { node in
             let key = "i+y+yQL/NjG/mWjhQNJoeNSQ2MoVvF7rkWENQ1xZanI="
@@ -57,7 +57,7 @@ struct OperationTests {
         }
     }
 
-    @Test("An entry is text or bytes, is found by bucket and key, and ends by its owner's word")
+    @Test("Text and binary ledger entries can be written, listed and deleted")
     func entries() async throws {
         try await withNode { node in
             let text = await node.ask("PUT", "/v1/ledger/notes/door", #"{"value":"4711"}"#)
@@ -80,7 +80,7 @@ struct OperationTests {
         }
     }
 
-    @Test("A watch ends with the next change")
+    @Test("A watch returns at the next ledger change")
     func watch() async throws {
         try await withNode { node in
             let first = await node.ask("GET", "/v1/watch?timeoutMs=0")
@@ -92,7 +92,7 @@ struct OperationTests {
         }
     }
 
-    @Test("What cannot be done is refused with its kind, and with what to do")
+    @Test("A rejected request gets the correct status, a message and a fix")
     func refusals() async throws {
         try await withNode(names: .off) { node in
             for (request, body, status) in [
@@ -129,7 +129,7 @@ struct OperationTests {
         }
     }
 
-    @Test("A node without a cluster says so")
+    @Test("A node without a cluster reports the phase none")
     func withoutCluster() async throws {
         try await withNode { node in
             let status = try decodeJSON(
@@ -151,7 +151,7 @@ struct OperationTests {
         }
     }
 
-    @Test("Counters are JSON, and text for Prometheus")
+    @Test("Counters are served as JSON and in the Prometheus text format")
     func counters() async throws {
         try await withNode { node in
             let counters = await node.ask("GET", "/v1/names/counters")
@@ -163,7 +163,7 @@ struct OperationTests {
                 let lines = metrics.text.split(separator: "\n", omittingEmptySubsequences: false)
                 #expect(lines.last == "", "every line has an end")
                 #expect(lines.contains("edgevpn_dns_queries_total 0"))
-                // A name, labels perhaps, and one number; everything has its type.
+                // Each sample has a name, optional labels and one value, and a TYPE line.
                 for line in lines.dropLast() where !line.hasPrefix("#") {
                     let words = line.split(separator: " ")
                     #expect(words.count == 2 && UInt64(words[1]) != nil, "\(line)")
@@ -179,9 +179,9 @@ struct OperationTests {
     }
 }
 
-@Suite("A lease that is lost")
+@Suite("Lost leases")
 struct LostLeaseTests {
-    @Test("has the reason by which clients of the first release know it")
+    @Test("A lost lease keeps the reason text that first-release clients match on")
     func reason() {
         let status = LeaseStatus(phase: .unavailable, cause: .lost)
         #expect(status.text(at: .zero) { "\($0)" } == "the lease is lost")
@@ -191,7 +191,7 @@ struct LostLeaseTests {
         try decodeJSON(LeaseModel.self, from: Array(json.utf8))
     }
 
-    @Test("is a case, also in the answer of a node that only gives a reason")
+    @Test("A lost lease is detected by its cause, or by its reason if there is no cause")
     func compatible() throws {
         let present = #"{"state":"unavailable","reason":"gone","cause":"lost"}"#
         let first = #"{"state":"unavailable","reason":"the lease is lost"}"#

@@ -7,13 +7,13 @@ import MeshNode
 import Operations
 import Runtime
 
-/// A node of its own for one test, without a device and without members. It sends nothing to anybody.
+/// A node for one test, without an interface or peers. It sends no traffic.
 struct TestNode {
     let running: RunningNode
     let runtime: NodeRuntime
     let id: String
 
-    /// Those of the released API.
+    /// The operations of the released API.
     static let operations: [any NodeOperation.Type] = [
         ShowStatus.self, ListPeers.self, PingMachine.self,
         ShowCluster.self, CommandFounding.self, LeaveCluster.self, RejoinCluster.self,
@@ -37,7 +37,7 @@ extension APIResponse {
     var text: String { String(decoding: body, as: UTF8.self) }
 }
 
-/// Runs a node while `body` does.
+/// Runs a node for the duration of `body`.
 func withNode(
     names: DNSListen = .overlay, _ body: (TestNode) async throws -> Void
 ) async throws {

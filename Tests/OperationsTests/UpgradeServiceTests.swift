@@ -10,8 +10,9 @@ import Operations
 import Runtime
 import Testing
 
-@Suite struct UpgradeServiceTests {
-    @Test("The order of an upgrade that broke off is ended at the next start")
+@Suite("K3s upgrade service")
+struct UpgradeServiceTests {
+    @Test("An interrupted upgrade is closed at the next start")
     func formerOrder() async throws {
         try await withNode { node in
             let order = UpgradeOrder(

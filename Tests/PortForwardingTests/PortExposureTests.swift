@@ -1,6 +1,6 @@
-// On the loopback alone, whose device stands for the mesh's:
+// These tests use the loopback interface in place of the mesh interface:
 //
-//     client -> 127.0.0.9:port -> this machine -> 127.0.0.1:target  program
+//     client -> 127.0.0.9:port -> this machine -> 127.0.0.1:target  server
 
 import ClusterPlan
 import Configuration
@@ -12,12 +12,12 @@ import PortForwarding
 import Storage
 import Testing
 
-@Suite("Exposed ports lead to programs on the loopback", .timeLimit(.minutes(1)))
+@Suite("Forwarding exposed ports to loopback servers", .timeLimit(.minutes(1)))
 struct PortExposureTests {
     private static let mesh = IPAddress.v4(0x7F00_0009)
     private static let loopback = IPAddress.v4(0x7F00_0001)
 
-    /// Runs `body` with the ports of one machine, whose state directory goes afterwards.
+    /// Runs `body` with a port exposure in a temporary state directory.
     private func withExposure(
         _ body: (PortExposure, StateDirectory) async throws -> Void
     ) async throws {
@@ -38,12 +38,12 @@ struct PortExposureTests {
         return exposure
     }
 
-    /// A port that nobody has.
+    /// Returns an unused port.
     private func freePort() throws -> UInt16 {
         try StreamListener(boundTo: SocketAddress(ip: Self.mesh, port: 0)).localAddress.port
     }
 
-    /// Tries until there is something, or for ten seconds.
+    /// Retries `body` for up to ten seconds, until it returns a value.
     @discardableResult
     private func eventually<Value>(_ what: String, _ body: () throws -> Value?) async throws
         -> Value
@@ -57,7 +57,8 @@ struct PortExposureTests {
 
     private struct Missing: Error { let what: String }
 
-    @Test func bytesPassBothWaysAndEachSideMayEndFirst() async throws {
+    @Test("Data is relayed in both directions, and half-closes are forwarded")
+    func bytesPassBothWaysAndEachSideMayEndFirst() async throws {
         try await withExposure { exposure, _ in
             let program = try StreamListener(boundTo: SocketAddress(ip: Self.loopback, port: 0))
             let port = try freePort()
@@ -68,7 +69,7 @@ struct PortExposureTests {
                 connectingTo: SocketAddress(ip: Self.mesh, port: port))
             let server = try await eventually("a connection") { try program.accept()?.connection }
 
-            // More than any socket buffers, read by a program that takes its time.
+            // More than the socket buffers hold, sent to a slow reader.
             let question = (0..<20_000_000).map { UInt8(truncatingIfNeeded: $0 / 251) }
             var sent = 0
             var received: [UInt8] = []
@@ -100,7 +101,8 @@ struct PortExposureTests {
         }
     }
 
-    @Test func theProgramIsToldWhoConnectsWhereThatIsAskedFor() async throws {
+    @Test("The PROXY protocol header passes the client's address to the server")
+    func theProgramIsToldWhoConnectsWhereThatIsAskedFor() async throws {
         try await withExposure { exposure, _ in
             let program = try StreamListener(boundTo: SocketAddress(ip: Self.loopback, port: 0))
             var port = ExposedPort(.tcp(try freePort()), target: program.localAddress.port)
@@ -121,7 +123,8 @@ struct PortExposureTests {
         }
     }
 
-    @Test func whereNoProgramListensTheConnectionBreaks() async throws {
+    @Test("A connection is reset if nothing listens on the target port")
+    func whereNoProgramListensTheConnectionBreaks() async throws {
         try await withExposure { exposure, _ in
             let port = try freePort()
             try await exposure.expose(ExposedPort(.tcp(port), target: try freePort()))
@@ -134,7 +137,7 @@ struct PortExposureTests {
         }
     }
 
-    @Test("A reset reaches the member, also while the program's data is backed up")
+    @Test("A reset reaches the peer even while the server's data is backed up")
     func resetIsForwarded() async throws {
         try await withExposure { exposure, _ in
             let program = try StreamListener(boundTo: SocketAddress(ip: .v6(0, 1), port: 0))
@@ -176,7 +179,7 @@ struct PortExposureTests {
         return datagram
     }
 
-    /// Returns once a program at `address` has received a client's first datagram and responded.
+    /// Returns once a server at `address` has received a client's first datagram and responded.
     private func exchangeDatagrams(
         _ client: DatagramSocket, through port: UInt16, with address: SocketAddress
     ) async throws {
@@ -188,7 +191,7 @@ struct PortExposureTests {
         #expect(response.bytes == [2])
     }
 
-    @Test("Datagrams reach a program on ::1, and follow it to 127.0.0.1")
+    @Test("Datagrams reach a server on ::1, and follow it to 127.0.0.1")
     func datagramsReachEitherLoopback() async throws {
         try await withExposure { exposure, _ in
             let port = try freePort()
@@ -202,7 +205,8 @@ struct PortExposureTests {
         }
     }
 
-    @Test func exposedPortsOutliveTheNode() async throws {
+    @Test("Exposed ports persist across restarts")
+    func exposedPortsOutliveTheNode() async throws {
         try await withExposure { exposure, directory in
             let port = ExposedPort(.tcp(try freePort()), target: 8080)
             let other = ExposedPort(.udp(try freePort()), target: 5300)
@@ -217,7 +221,8 @@ struct PortExposureTests {
         }
     }
 
-    @Test func aPortOfAnotherProgramIsTakenOverOnceThatEnds() async throws {
+    @Test("A port that is in use is bound once it is released")
+    func aPortOfAnotherProgramIsTakenOverOnceThatEnds() async throws {
         try await withExposure { exposure, _ in
             var other: StreamListener? = try StreamListener(
                 boundTo: SocketAddress(ip: .v4(0), port: 0))

@@ -1,14 +1,14 @@
 import Storage
 import Synchronization
 
-/// A real directory on a disk that can be full: what is there can be written in its place, and
-/// nothing can grow.
+/// A real directory on a disk that can be made full, so that files can be overwritten but cannot
+/// grow.
 final class FillingDisk: FileSystem {
     enum Room: Sendable {
         case enough
-        /// None for new blocks.
+        /// No space for new blocks.
         case inPlaceOnly
-        /// None at all, as on a file system that writes everything anew.
+        /// No space at all, as on a full copy-on-write file system.
         case none
     }
 

@@ -4,7 +4,6 @@ import Runtime
 import Storage
 import Testing
 
-/// What a node keeps while its disk takes nothing new.
 @Suite("A full state disk")
 struct FullDiskTests {
     private func withState(_ body: (FillingDisk, StateLocation) throws -> Void) throws {
@@ -17,7 +16,7 @@ struct FullDiskTests {
         try NodeStore(StateDirectory(location, fileSystem: disk))
     }
 
-    @Test("Votes are kept, and everything else waits for room")
+    @Test("Votes are persisted on a full disk, and other writes are deferred")
     func waiting() throws {
         try withState { disk, location in
             do {
@@ -53,7 +52,7 @@ struct FullDiskTests {
         }
     }
 
-    @Test("Without room even in its place a vote is an error, and the next start does not vote")
+    @Test("If overwriting fails too, a vote throws and the next start does not vote")
     func noVotes() throws {
         try withState { disk, location in
             do {

@@ -6,7 +6,7 @@ import Runtime
 import Storage
 import Testing
 
-@Suite("What other machines may write to this one's disk")
+@Suite("The ledger's write budget")
 struct LedgerBudgetTests {
     private let own = SigningKey(seed: SecretBytes(.zero))
     private let other = SigningKey(
@@ -26,7 +26,8 @@ struct LedgerBudgetTests {
         ).encode()
     }
 
-    /// What the next start finds after `body`, which gets a store whose budget is spent.
+    /// Runs `body` on a store with an exhausted budget, and returns the entries that the next start
+    /// restores.
     private func restored(after body: (NodeStore) throws -> Void) throws -> [[UInt8]] {
         let path = NSTemporaryDirectory() + "budget-\(UUID().uuidString.prefix(8))"
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -40,7 +41,8 @@ struct LedgerBudgetTests {
         return try NodeStore(StateDirectory(StateLocation(path: path))).restored.ledgerEntries
     }
 
-    @Test func ownEntriesAndWithdrawalsNeverWait() throws {
+    @Test("The node's own entries and revocations are written even over budget")
+    func ownEntriesAndWithdrawalsNeverWait() throws {
         let withdrawal = LedgerEntry.policy(key: "a", value: [1], meshID: meshID, rootKey: other)
         let entries = [
             try certificate(1, of: other), try certificate(2, of: own), withdrawal.encode(),
@@ -49,7 +51,8 @@ struct LedgerBudgetTests {
         #expect(found == Array(entries.dropFirst()))
     }
 
-    @Test func entriesOfOthersAreWrittenAtTheEnd() throws {
+    @Test("Deferred entries are written at shutdown")
+    func entriesOfOthersAreWrittenAtTheEnd() throws {
         let entries = [try certificate(1, of: other)]
         let found = try restored { store in
             store.store(entries, on: own.publicKey, at: .zero, ledger: entries)
@@ -58,7 +61,8 @@ struct LedgerBudgetTests {
         #expect(found == entries)
     }
 
-    @Test(arguments: [(0, false), (60, true)])
+    @Test(
+        "Deferred entries are written once the budget allows", arguments: [(0, false), (60, true)])
     func entriesOfOthersFollowWhenThereIsRoom(seconds: Int, areWritten: Bool) throws {
         let entries = [try certificate(1, of: other)]
         let found = try restored { store in
@@ -68,7 +72,8 @@ struct LedgerBudgetTests {
         #expect(found == (areWritten ? entries : []))
     }
 
-    @Test func afterCatchingUpEntriesAreAppendedAgain() throws {
+    @Test("Peers' entries are appended again after the store has caught up")
+    func afterCatchingUpEntriesAreAppendedAgain() throws {
         let (first, second) = (try certificate(1, of: other), try certificate(2, of: other))
         let later = BootInstant.zero + .seconds(60)
         let found = try restored { store in

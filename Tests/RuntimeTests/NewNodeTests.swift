@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Defaults of a new node")
 struct NewNodeTests {
-    @Test("The machine that made the token is a new node, too")
+    @Test("A founder whose keys were created by token new gets the new defaults")
     func founder() throws {
         let path = NSTemporaryDirectory() + "new-\(UUID().uuidString.prefix(8))"
         defer { try? FileManager.default.removeItem(atPath: path) }

@@ -3,9 +3,11 @@ import NetAddress
 import Runtime
 import Testing
 
-/// What flannel leaves for the plugin that gives pods their addresses.
-@Suite struct PodNetworkFileTests {
+/// The file that flannel writes for the plugin that assigns pod addresses.
+@Suite("flannel's subnet file")
+struct PodNetworkFileTests {
     @Test(
+        "Pod subnets are parsed, and invalid lines are ignored",
         arguments: [
             ("", []),
             (
@@ -16,7 +18,7 @@ import Testing
                 "FLANNEL_SUBNET=10.42.3.1/24\nFLANNEL_IPV6_SUBNET=fd42:0:0:3::1/64\n",
                 ["10.42.3.0/24", "fd42:0:0:3::/64"]
             ),
-            // Torn, and nonsense.
+            // Truncated and invalid files.
             ("FLANNEL_NETWORK=10.42.0.0/16\nFLANNEL_SUB", []),
             ("FLANNEL_SUBNET=10.42.3.1/33\nFLANNEL_SUBNET=0.0.0.0/0\nFLANNEL_SUBNET=\n=\n", []),
         ] as [(String, [String])])

@@ -7,8 +7,7 @@ import Runtime
 import Storage
 import Testing
 
-/// What a node leaves out after a run that ended by a trap.
-@Suite("After a trap")
+@Suite("Quarantine after a crash")
 struct QuarantineTests {
     private func withDirectory(_ body: (String) throws -> Void) throws {
         let path = NSTemporaryDirectory() + "trap-\(UUID().uuidString.prefix(8))"
@@ -22,7 +21,7 @@ struct QuarantineTests {
             key: "word", value: [number], meshID: [UInt8](repeating: 1, count: 16), rootKey: signer)
     }
 
-    @Test("The entries that were being handled are left out from then on")
+    @Test("Entries that were being processed during a crash stay quarantined")
     func entries() throws {
         try withDirectory { path in
             let entries = (1...3).map { entry(of: $0).encode() }
@@ -40,7 +39,7 @@ struct QuarantineTests {
         }
     }
 
-    @Test("A start that trapped is followed by one without what others wrote")
+    @Test("A crash during startup discards other nodes' entries")
     func start() throws {
         try withDirectory { path in
             let (own, others) = (entry(of: 1), entry(of: 2))
@@ -58,8 +57,8 @@ struct QuarantineTests {
         }
     }
 
-    /// Bytes as the signal handler writes them.
-    @Test("The record of the last run is read once")
+    /// Uses the format that the signal handler writes.
+    @Test("The previous run's crash record is read only once")
     func record() throws {
         try withDirectory { path in
             #expect(try TrapRecord.exchange(at: path) == nil)

@@ -8,10 +8,10 @@ import MeshNode
 import Runtime
 import Testing
 
-/// A node on this machine without a device and without members, of which a person asks something.
-@Suite("A refused request")
+/// Sends requests to a real node without an interface or peers.
+@Suite("Rejected requests")
 struct RefusalTests {
-    @Test("What the node wants beside its refusal is carried out")
+    @Test("The actions of a rejected request are still executed")
     func refusedOrder() async throws {
         let directory = NSTemporaryDirectory() + "refusal-\(UUID().uuidString.prefix(8))"
         defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -48,7 +48,7 @@ struct RefusalTests {
         }
         await service.runtime.leave()
         try await end
-        // A log without the refused orders could not be played again.
+        // A replay needs the rejected commands in the log.
         let log = try String(contentsOfFile: directory + "/log", encoding: .utf8)
         #expect(log.contains("operator-takeover"))
         #expect(log.contains("nobody"))

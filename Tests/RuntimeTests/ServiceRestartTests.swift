@@ -1,9 +1,10 @@
 import Runtime
 import Testing
 
-@Suite struct ServiceRestartTests {
+@Suite("Service restart detection")
+struct ServiceRestartTests {
     @Test(
-        "Nothing opens while systemd restarts the node",
+        "Only a systemd restart job for this unit counts as a restart",
         arguments: [
             ("812 edgevpn-swift.service restart running\n", true),
             ("812 edgevpn-swift.service stop running\n", false),

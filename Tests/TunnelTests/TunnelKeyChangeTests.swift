@@ -3,7 +3,7 @@ import MeshBase
 import Testing
 import Tunnel
 
-@Suite("What `wg set` may change")
+@Suite("Changes through `wg set`")
 struct TunnelKeyChangeTests {
     private let peer = StaticPublicKey(Bytes32([UInt8](repeating: 7, count: 32)).unsafelyUnwrapped)
     private let key = String(repeating: "a1", count: 32)
@@ -13,7 +13,7 @@ struct TunnelKeyChangeTests {
             parsing: (["set=1"] + lines).map { $0 + "\n" }.joined() + "\n", peers: [peer])
     }
 
-    @Test("is the key of the tunnel, and those that it shares with its peers")
+    @Test("wg set can change the private key and peers' preshared keys")
     func keys() throws {
         let own = try #require(change("private_key=\(key)"))
         #expect(own.privateKey?.secret.exposedCopy().hex == key)
@@ -26,7 +26,7 @@ struct TunnelKeyChangeTests {
     }
 
     @Test(
-        "is nothing else",
+        "wg set cannot change any other setting",
         arguments: [
             "listen_port=7", "fwmark=1", "replace_peers=true", "private_key=12", "private_key",
             "preshared_key=\(String(repeating: "00", count: 32))",

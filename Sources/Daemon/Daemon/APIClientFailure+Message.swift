@@ -21,7 +21,7 @@ extension CommandFailure {
 }
 
 extension APIClientFailure {
-    /// What is wrong, and what to do.
+    /// The error message and its fix.
     package var words: (text: String, fix: String) {
         switch self {
         case .unreachable(let address):
@@ -45,7 +45,7 @@ extension APIClientFailure {
     }
 }
 
-/// How the node of this machine is started: by its service manager where it was installed.
+/// The command that starts the node, through its service manager if it is installed as a service.
 private var nodeStartCommand: String {
     let name = InstalledService.name
     let isUnit = ["/etc", "/usr/lib", "/lib"].contains {
@@ -56,7 +56,7 @@ private var nodeStartCommand: String {
         ? "rc-service \(name) start" : "\(name) up"
 }
 
-/// What was typed, for root. Values that may be secret are not repeated.
+/// The current command line with `sudo`. Values that may be secret are omitted.
 private var commandWithSudo: String {
     let words = Array(CommandLine.arguments.dropFirst())
     let harmless = ["status", "peers", "ping", "doctor", "cluster", "wait-for"]
@@ -64,7 +64,7 @@ private var commandWithSudo: String {
     let plain = words.prefix { word in
         word.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F && !"`'\"$\\;&|<>()*?#~!".utf8.contains($0) }
     }
-    // sudo keeps no variables.
+    // sudo clears the environment.
     let place = getenv("EDGEVPN_API").map { ["--api", String(cString: $0)] } ?? []
     let isNamed = plain.contains { $0.hasPrefix("--api") }
     return (["sudo", "edgevpn-swift"] + plain + (isNamed ? [] : place)).joined(separator: " ")

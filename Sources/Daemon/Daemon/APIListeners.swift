@@ -6,10 +6,10 @@ import ServiceLifecycle
 
 /// Where the API of a node listens.
 enum APIListeners {
-    /// Binds what `--api` says; beside a TCP address also the local socket, so that commands on this
-    /// machine find the node without `--api`.
+    /// Binds the `--api` address. For TCP, also binds the local socket, so that local commands find
+    /// the node without `--api`.
     ///
-    /// A local socket that cannot be had is a warning then: the address that was asked for is there.
+    /// Failing to bind that socket is only a warning, because the requested address works.
     static func bind(_ address: APIAddress?, _ logger: Logger) async throws -> [APIServer] {
         guard let address else { return [] }
         let chosen: APIServer
@@ -30,7 +30,7 @@ enum APIListeners {
     }
 }
 
-/// The API as a part of the program that ends with the others.
+/// Runs the API as a service that shuts down with the others.
 struct APIService: Service {
     let server: APIServer
     let routes: Routes

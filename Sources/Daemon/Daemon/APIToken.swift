@@ -3,13 +3,14 @@ import Glibc
 import ProcessSupport
 import Storage
 
-/// The bearer token of a node's TCP port: `api-token` in its state directory, made once, 0600.
+/// The bearer token for a node's TCP API. It is generated once and stored as `api-token` in the
+/// state directory, with mode 0600.
 package enum APIToken {
     private static let fileName = "api-token"
     /// 32 random bytes in hexadecimal digits.
     private static let length = 64
 
-    /// The node's own; made when it is missing or damaged.
+    /// Returns the node's token, and generates one if it is missing or damaged.
     static func ofNode(stateDirectory: String) throws(CommandFailure) -> String {
         let path = "\(stateDirectory)/\(fileName)"
         if let known = read(path) { return known }
@@ -18,7 +19,7 @@ package enum APIToken {
             String(UInt8.random(in: 0..<16, using: &generator), radix: 16)
         }
         let token = digits.joined()
-        // One that is cut short by a crash is damaged, and made anew.
+        // A file that a crash truncated counts as damaged, and is regenerated.
         let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         defer { if descriptor >= 0 { close(descriptor) } }
         let bytes = Array((token + "\n").utf8)
@@ -32,7 +33,8 @@ package enum APIToken {
         return token
     }
 
-    /// What a command sends to `address`; `nil` for a socket, or when nothing is known.
+    /// Returns the token that a command sends to `address`; `nil` for a unix socket or if none is
+    /// found.
     package static func forClient(of address: APIAddress) throws(CommandFailure) -> String? {
         guard case .tcp = address else { return nil }
         let environment = ProcessInput.current.environment

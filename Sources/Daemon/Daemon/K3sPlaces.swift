@@ -1,7 +1,7 @@
 import ClusterHost
 import Glibc
 
-/// Where K3s is, for commands that read this machine's own files.
+/// The K3s directories, for commands that read local files.
 package struct K3sPlaces {
     package var dataDirectory: String?
     package var configDirectory: String?
@@ -18,7 +18,7 @@ package struct K3sPlaces {
             interface: "")
     }
 
-    /// What a unit asks before it starts.
+    /// Returns the command that the K3s service runs before it starts.
     func gate(stateDirectory: String?) -> [String] {
         var words = [ownProgram, "cluster", "may-start"]
         if let stateDirectory { words += ["--state-dir", stateDirectory] }
@@ -28,7 +28,7 @@ package struct K3sPlaces {
     }
 }
 
-/// The file that this process runs.
+/// The path of this executable.
 private var ownProgram: String {
     guard let path = realpath("/proc/self/exe", nil) else { return "edgevpn-swift" }
     defer { free(path) }

@@ -1,8 +1,8 @@
 import Logging
 import ProcessSupport
 
-/// One line per message on standard error: level and text. Times are left to whoever collects the
-/// lines (systemd, a terminal, a container), which knows them better.
+/// Logs one line per message to standard error, with the level and the text. Timestamps are left to
+/// the log collector, such as systemd or a container runtime.
 struct LineLogHandler: LogHandler {
     var logLevel = Logger.Level.info
     var metadata: Logger.Metadata = [:]

@@ -6,23 +6,23 @@ import MeshNode
 import Runtime
 import Storage
 
-/// This machine as the founder of a mesh that is being made on it.
+/// This machine as the founder of a mesh that is being created on it.
 package struct LocalFounder {
     package let directory: StateDirectory
     package let node: NodeID
 
-    /// Why a machine cannot be the founder, in words that end a sentence.
+    /// Why this machine cannot be the founder, as a clause that completes a sentence.
     package struct Obstacle: Error {
         package let text: String
     }
 
-    /// Opens the state directory in which `up` will run, and makes the machine's identity where it has
-    /// none yet.
+    /// Opens the state directory that `up` will use, and creates the machine's identity if
+    /// necessary.
     package static func find(stateDirectory: String?) throws(Obstacle) -> LocalFounder {
         guard geteuid() == 0 else { throw Obstacle(text: "the command was not run as root") }
         do throws(StorageError) {
             let directory = try StateDirectory(try StateLocation.find(chosen: stateDirectory))
-            // Votes and what was founded must not be forgotten.
+            // Votes and the bootstrap state must be persistent.
             if directory.isDurable, try !directory.holds("membership") {
                 return LocalFounder(
                     directory: directory, node: try MachineIdentity.node(in: directory))
@@ -37,9 +37,9 @@ package struct LocalFounder {
     }
 }
 
-/// The keys that make a machine itself, outside a running node.
+/// Accesses a machine's identity keys without a running node.
 package enum MachineIdentity {
-    /// The node id of the machine with this state; its keys are made when there are none.
+    /// Returns the node ID in a state directory, and generates the keys if they do not exist.
     package static func node(in directory: StateDirectory) throws(StorageError) -> NodeID {
         let secrets: IdentitySecrets
         if let stored = try IdentityFile.load(in: directory) {
@@ -54,7 +54,7 @@ package enum MachineIdentity {
 }
 
 extension SecretBytes {
-    /// Thirty-two bytes of the kernel's generator.
+    /// Returns 32 bytes from the kernel's random number generator.
     package static func random() -> SecretBytes {
         var generator = SystemRandomNumberGenerator()
         var bytes = (0..<SecretBytes.count).map { _ in

@@ -17,26 +17,27 @@ import ServiceLifecycle
 import Storage
 import Synchronization
 
-/// Starts the parts of `up` in the order in which they may fail, and ends them together.
+/// Starts the components of `up`, running the steps that can fail first, and shuts them down
+/// together.
 package enum NodeLauncher {
     package static func run(_ config: NodeConfig, token: NetworkToken) async throws {
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
         logger.logLevel = config.logLevel
         OpenFileLimit.raise()
         Heap.releaseLargeBlocks()
-        // A terminal that closes, and `reload` of service managers: there is nothing to read anew.
+        // Ignore a closed terminal and a service manager's `reload`; there is nothing to reload.
         signal(SIGHUP, SIG_IGN)
         let ciphers = try choosePacketCiphers(config.cipherLibrary)
         let zone = config.dnsZone ?? "\(token.name).internal"
         let datastore = Datastore.of(config.clusterKind)
         let setup = datastoreSetup(config, zone: zone, token: token)
         if config.clusterRole != .none { try datastore.map { try check($0, setup) } }
-        // An address that is taken is told before the node changes anything.
+        // Report an address conflict before the node changes anything.
         let servers = try await APIListeners.bind(config.api, logger)
         let service: NodeService
         var config = config
         let executors = ExecutorSlot()
-        // A datastore runs on the mesh's device.
+        // A datastore requires the mesh interface.
         let k3s = config.interfaceName.flatMap { _ in datastore?.k3s?(setup) }
         do {
             let runner = config.interfaceName.flatMap { _ in datastore?.runner(setup) }
@@ -111,7 +112,8 @@ package enum NodeLauncher {
         if renewal.wantsRestart { try IdentityRenewal.restartProcess() }
     }
 
-    /// A directory on a disk that is not mounted yet is waited for; nothing is made in its place.
+    /// Starts the node. Waits for a state directory whose disk is not mounted yet, instead of
+    /// creating it.
     private static func startService(
         _ config: inout NodeConfig, _ token: NetworkToken, _ datastore: DatastoreRunner,
         datastorePaths: [String], _ executors: ExecutorSlot, _ logger: Logger
@@ -171,8 +173,8 @@ package enum NodeLauncher {
         return setup
     }
 
-    /// Under which the Kubernetes API is reached besides the name that this machine had when it became a
-    /// server: the present one first, so that certificates follow a rename.
+    /// Returns the Kubernetes API's names, in addition to the one this machine had when it became a
+    /// server. The current hostname comes first, so that certificates follow a rename.
     private static func apiNames(
         hostname: String, zone: String, token: NetworkToken
     ) -> @Sendable (IPAddress) -> [String] {
@@ -186,7 +188,7 @@ package enum NodeLauncher {
     }
 }
 
-/// The executor, which is made while the node starts.
+/// Holds the executor, which is created during the node's startup.
 final class ExecutorSlot: Sendable {
     private let content = Mutex<ClusterExecutor?>(nil)
 
@@ -197,7 +199,7 @@ final class ExecutorSlot: Sendable {
     }
 }
 
-/// The executor of ClusterHost as the runtime wants it.
+/// Adapts ClusterHost's executor to the runtime's protocol.
 private struct LocalExecutor: HostExecuting {
     private let executor: ClusterExecutor
 
@@ -209,12 +211,12 @@ private struct LocalExecutor: HostExecuting {
     func shutDown() { executor.shutDown() }
 }
 
-/// Tells a service manager when the node works, that it still does, and when it leaves.
+/// Sends readiness, watchdog and stopping notifications to the service manager.
 private struct NotificationService: Service {
     let notification: ServiceNotification
     let runtime: NodeRuntime
     let renewal: IdentityRenewal.Watch
-    /// Between two signs of life; `nil` when nobody waits for them.
+    /// The watchdog interval; `nil` if the watchdog is off.
     let pause: Duration?
 
     func run() async throws {
@@ -222,7 +224,7 @@ private struct NotificationService: Service {
         if let pause {
             await cancelWhenGracefulShutdown {
                 while (try? await Task.sleep(for: pause)) != nil {
-                    // Answered by the thread that the node runs on, or not at all.
+                    // Blocks if the control thread is hung, which trips the watchdog.
                     _ = await runtime.status()
                     notification.alive()
                 }

@@ -3,8 +3,8 @@ import DataPlane
 import Operations
 import ProcessSupport
 
-/// Decides which library encrypts the packets of this process. Comes before everything that makes
-/// sessions.
+/// Selects the libraries that encrypt this process's packets. Call it before any session is
+/// created.
 @discardableResult
 package func choosePacketCiphers(_ library: CipherLibrary?) throws(CommandFailure) -> [CipherSpeed]
 {

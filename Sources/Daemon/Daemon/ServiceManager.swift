@@ -2,18 +2,18 @@ import Glibc
 import LinuxIO
 import ProcessSupport
 
-/// Who starts services on the running system.
+/// The service manager of the running system.
 package enum ServiceManager {
     case systemd
     case openRC
 
-    /// `nil` where neither runs, as in containers.
+    /// `nil` if neither is running, as in containers.
     package static var present: ServiceManager? {
         if access("/run/systemd/system", F_OK) == 0 { return .systemd }
         return access("/run/openrc/softlevel", F_OK) == 0 ? .openRC : nil
     }
 
-    /// Starts a service whose files are new, or restarts it.
+    /// Reloads the service's files, then starts or restarts it.
     package func start(_ name: String) throws(CommandFailure) {
         reload()
         switch self {
@@ -25,7 +25,7 @@ package enum ServiceManager {
         }
     }
 
-    /// Stops a service if the manager knows it; the manager says on standard error why it did not.
+    /// Stops a service if it exists. The manager prints any error to standard error.
     package func stop(_ name: String) {
         switch self {
         case .systemd: try? run(["systemctl", "stop", name], fix: "")
@@ -33,7 +33,7 @@ package enum ServiceManager {
         }
     }
 
-    /// Has the manager read its files again.
+    /// Reloads the manager's unit files.
     package func reload() {
         guard self == .systemd else { return }
         try? run(["systemctl", "daemon-reload"], fix: "")

@@ -2,12 +2,12 @@ import Configuration
 import Glibc
 import Storage
 
-/// The socket of a node when nobody names one: root's, or for a user who may not write there one beside the
-/// user's own state.
+/// The default API socket: the system-wide one, or one in the user's state directory if the user
+/// cannot write there.
 package enum UsualAPI {
     static var ofNode: APIAddress { own ?? NodeConfig.defaultAPI }
 
-    /// Where commands look: at the user's own node if there is one, else at the machine's.
+    /// The default for commands: the user's own node if it exists, otherwise the system-wide node.
     package static var ofClient: APIAddress {
         guard case .unix(let path)? = own, access(path, F_OK) == 0 else {
             return NodeConfig.defaultAPI
@@ -15,7 +15,7 @@ package enum UsualAPI {
         return .unix(path: path)
     }
 
-    /// `nil` for who may use the usual place.
+    /// `nil` if the user can use the system-wide path.
     private static var own: APIAddress? {
         guard geteuid() != 0, case .unix(let usual) = NodeConfig.defaultAPI,
             access(String(usual.prefix(upTo: usual.lastIndex(of: "/") ?? usual.endIndex)), W_OK)

@@ -7,7 +7,7 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
-/// Lists the other machines of the mesh.
+/// Lists this node's peers.
 package struct ListPeers: NodeOperation {
     package static let route: Route = "GET /v1/peers"
 
@@ -19,20 +19,20 @@ package struct ListPeers: NodeOperation {
     }
 }
 
-/// Another machine of the mesh.
+/// A peer's status.
 package struct PeerModel: Codable, Hashable, Sendable {
-    /// How this node sees the other one.
+    /// The peer's liveness, as seen by this node.
     package enum State: String, Codable, Hashable, Sendable, CaseIterable {
-        /// A certificate is known, but no answer was ever heard.
+        /// The peer's certificate is known, but it has never responded.
         case known
         case alive
         case suspect
         case dead
-        /// It said goodbye.
+        /// The peer shut down gracefully.
         case left
     }
 
-    /// Whether packets pass another member.
+    /// Whether traffic to the peer is direct or relayed.
     package enum Path: String, Codable, Hashable, Sendable, CaseIterable {
         case direct
         case relay
@@ -53,22 +53,24 @@ package struct PeerModel: Codable, Hashable, Sendable {
     package var txBytes: UInt64?
     /// The relay in use, by hostname or id.
     package var relay: String?
-    /// `tcp` or `tls` where the network lets no UDP through.
+    /// `tcp` or `tls` if the network blocks UDP.
     package var via: String?
-    /// Why this path and no other, in words.
+    /// A human-readable reason for the choice of path.
     package var pathReason: String?
-    /// Every path that answers.
+    /// All working paths.
     package var ways: [PathModel]?
-    /// Where it may be and does not answer, as `address:port`.
+    /// Candidate endpoints that do not respond, as `address:port`.
     package var candidates: [String]?
     /// The packet cipher, such as `chacha20-poly1305`.
     package var suite: String?
-    /// True where datagrams leave one by one, since joined ones (UDP_SEGMENT) did not arrive.
+    /// True if datagrams are sent individually because segmented sends (UDP_SEGMENT) did not
+    /// arrive.
     package var refusesJoined: Bool?
-    /// `IPv4` and `IPv6`, as far as the Internet can be reached through it; absent where it is no exit node.
+    /// The families that the peer forwards as an exit node: `IPv4` and `IPv6`. Absent if it is not
+    /// an exit node.
     package var exit: [String]?
 
-    /// - Parameter names: by which relays are called.
+    /// - Parameter names: hostnames by node ID.
     init(_ peer: MemberStatus, names: [NodeID: String]) {
         id = "\(peer.id)"
         hostname = peer.hostname
@@ -104,12 +106,12 @@ package struct PeerModel: Codable, Hashable, Sendable {
     }
 }
 
-/// One path to another machine.
+/// A path to a peer.
 package struct PathModel: Codable, Hashable, Sendable {
     /// `address:port`, or `relayed`.
     package var address: String
     package var rttMs: Double?
-    /// Of the last sixteen probes.
+    /// How many of the last 16 probes were lost.
     package var lost: Int
 }
 

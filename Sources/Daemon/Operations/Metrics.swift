@@ -1,8 +1,8 @@
 import HTTPAPI
 
 extension Endpoint {
-    /// What a node counts, in Prometheus' text format (version 0.0.4); at `/metrics`, too, where scrapers
-    /// look when nobody tells them.
+    /// Serves the node's metrics in the Prometheus text format (version 0.0.4), also at `/metrics`,
+    /// the scrapers' default path.
     static func metrics(of node: RunningNode) -> [Endpoint] {
         let respond: Respond = { _ in
             let text = MetricsText(await ShowStatus().perform(on: node), await node.nameCounters())
@@ -14,7 +14,7 @@ extension Endpoint {
     }
 }
 
-/// Families of metrics, one after the other.
+/// Renders metric families as text.
 struct MetricsText {
     private(set) var text = ""
     private var name = ""

@@ -5,24 +5,24 @@ import MeshNode
 import PortForwarding
 import Runtime
 
-/// An operation of a running node. Each has a file of its own in this directory, with the arguments, the
-/// route, the answer, what it does and how it fails.
+/// An operation on a running node. Each has its own file in this directory, with its arguments,
+/// route, response, implementation and errors.
 ///
 /// `Routes+Node.swift` lists the operations that the API serves.
 package protocol NodeOperation: Operation where Node == RunningNode {}
 
-/// What operations are performed on: a node, and what works beside it.
+/// The target of operations: a node and its services.
 package struct RunningNode: Sendable {
     let runtime: NodeRuntime
-    /// The mesh's DNS zone, without a dot at its end.
+    /// The mesh's DNS zone, without a trailing dot.
     let zone: String
-    /// Of this program.
+    /// The version of this binary.
     let version: String
-    /// Who encrypts packets.
+    /// The libraries that encrypt packets.
     package var ciphers: [PacketCipherModel] = []
-    /// `nil` without a device.
+    /// `nil` without an interface.
     package var firewall: FirewallService?
-    /// `nil` with a device, and where nobody asked for one.
+    /// `nil` unless the node has no interface and a proxy is configured.
     package var proxy: MeshProxy?
     /// `nil` where K3s is not the datastore.
     package var k3s: K3sServices?
@@ -39,8 +39,8 @@ package struct RunningNode: Sendable {
 }
 
 extension RunningNode {
-    /// Has the node change what it keeps for a person: it is on the disk when this returns. While the
-    /// disk is full, nothing changes.
+    /// Applies a user's change to the node and persists it before returning. Rejects the change
+    /// while the disk is full.
     func write<Answer: Sendable, Refusal: Error>(
         _ change: @Sendable (inout Node, Now, inout [NodeAction]) throws(Refusal) -> Answer,
         refusing failure: (Refusal) -> ControlFailure

@@ -3,11 +3,11 @@ import MeshBase
 import MeshNode
 import NetAddress
 
-/// Sends one probe through the tunnel to a machine and waits for its answer.
+/// Sends one probe through the tunnel to a node and waits for the reply.
 package struct PingMachine: NodeOperation, Codable {
     package static let route: Route = "POST /v1/ping"
 
-    /// A node id, an unambiguous beginning of one, a hostname, or an overlay address.
+    /// A node ID or a unique prefix of one, a hostname, or a mesh address.
     let node: String
     /// 1...60,000; absent means 1,000.
     let timeoutMs: Int?
@@ -43,12 +43,12 @@ package struct PingMachine: NodeOperation, Codable {
     }
 }
 
-/// What became of one probe.
+/// The result of one probe.
 package struct PingModel: Codable, Hashable, Sendable {
     /// The node id that was probed.
     package var id: String
     package var hostname: String?
-    /// The round trip; absent when no answer came in time.
+    /// The round-trip time; absent if the probe timed out.
     package var rttMs: Double?
     package var path: PeerModel.Path?
     package var endpoint: String?

@@ -3,7 +3,7 @@ import Ledger
 import MeshBase
 import MeshNode
 
-/// Takes in an entry of the ledger by which the mesh's root key revokes certificates, and spreads it.
+/// Accepts a revocation, a ledger entry signed with the admin key, and replicates it.
 package struct RevokeMembership: NodeOperation, Codable {
     package static let route: Route = "POST /v1/withdrawals"
 

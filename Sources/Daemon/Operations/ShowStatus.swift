@@ -4,7 +4,7 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
-// In answers a number is in the unit that its name says, and an absent field means "unknown".
+// In responses, a number's unit is part of its name, and an absent field means "unknown".
 
 /// Shows the node, its peers and its cluster at one moment.
 package struct ShowStatus: NodeOperation {
@@ -29,33 +29,32 @@ package struct ShowStatus: NodeOperation {
     }
 }
 
-/// The whole answer of `status`.
+/// The response of `status`.
 package struct StatusModel: Codable, Hashable, Sendable {
     package var node: NodeModel
-    /// Every other known machine of the mesh, sorted by id.
+    /// All known peers, sorted by ID.
     package var peers: [PeerModel]
     package var cluster: ClusterModel
     package var dht: DHTModel?
-    /// What was dropped since the start, by reason; without those that did not happen.
+    /// Drops since startup, by reason. Zero counts are omitted.
     package var drops: [String: UInt64]?
-    /// Bytes of datagrams that the node made by itself since the start, by what they say. Packets of
-    /// the device and what is carried for others do not count.
+    /// Bytes of control traffic sent since startup, by kind. Excludes tunneled and relayed packets.
     package var sentBytes: [String: UInt64]?
-    /// Absent in answers of older nodes.
+    /// Absent in responses from older nodes.
     package var mesh: MeshModel?
-    /// Networks behind machines, sorted; absent where nobody offers one.
+    /// Subnet routes, sorted; absent if none is advertised.
     package var routes: [RouteModel]?
-    /// Devices that are no members, by name; absent where there are none.
+    /// Guests, sorted by name; absent if there are none.
     package var guests: [GuestModel]?
-    /// Networks of the cluster's pods, sorted; absent on machines without pods.
+    /// Pod subnets, sorted; absent on machines without pods.
     package var pods: [PodModel]?
-    /// Absent with a device, and where nobody asked for one.
+    /// Absent unless the node has no interface and a proxy is configured.
     package var proxy: ProxyModel?
-    /// What members reach of this machine's loopback; absent where that is nothing.
+    /// Exposed loopback ports; absent if there are none.
     package var exposed: [ExposedPortModel]?
-    /// Who encrypts the packets of this node, by suite; absent in answers of older nodes.
+    /// The cipher library for each suite; absent in responses from older nodes.
     package var packetCiphers: [PacketCipherModel]?
-    /// How this machine reaches the Internet through a member; absent where none is named.
+    /// The exit node's status; absent if none is selected.
     package var exit: ExitModel?
     /// What the node observed on its host; absent if there is nothing to report. The problems are
     /// also among the node's warnings.
@@ -81,29 +80,29 @@ package struct StatusModel: Codable, Hashable, Sendable {
     }
 }
 
-/// The answering machine itself.
+/// The responding node.
 package struct NodeModel: Codable, Hashable, Sendable {
     /// 64 hexadecimal digits: the Ed25519 public key.
     package var id: String
     package var hostname: String
-    /// The overlay IPv4 address without a prefix length, once its claim stands.
+    /// The mesh IPv4 address without a prefix length, once it is claimed.
     package var ipv4: String?
     package var ipv6: String?
     /// The UDP port of the underlay socket.
     package var port: Int?
     package var version: String
-    /// `none`, `endpoint-independent`, `symmetric`, ...; absent while too few members answered.
+    /// `none`, `endpoint-independent`, `symmetric`, ...; absent until enough peers have responded.
     package var nat: String?
-    /// Where other members see this one, the newest first, as `address:port`.
+    /// This node's endpoints as peers observe them, newest first, as `address:port`.
     package var observed: [String]?
-    /// Where the gateway listens for this machine, as `address:port`.
+    /// The external endpoint of the gateway's port mapping, as `address:port`.
     package var mapped: String?
-    /// How the gateway was asked: `PCP`, `NAT-PMP` or `UPnP`.
+    /// The port mapping protocol: `PCP`, `NAT-PMP` or `UPnP`.
     package var mappedBy: String?
-    /// `IPv4` and `IPv6`, as far as members may reach the Internet by them through this machine; absent
-    /// where it is no exit node.
+    /// The families that this node forwards as an exit node: `IPv4` and `IPv6`. Absent if it is not
+    /// an exit node.
     package var exit: [String]?
-    /// What a person has to do something about, such as a second machine with this identity.
+    /// Problems that need an operator, such as a second machine with this identity.
     package var warnings: [String]?
 
     init(_ status: NodeStatus, version: String) {
@@ -124,22 +123,22 @@ package struct NodeModel: Codable, Hashable, Sendable {
 
 /// The mesh that a node belongs to; several may share a network.
 package struct MeshModel: Codable, Hashable, Sendable {
-    /// What its token calls it; others may have the same name.
+    /// The name in the token, which is not unique.
     package var name: String
-    /// 32 hexadecimal digits, never the same for two meshes.
+    /// A unique ID of 32 hexadecimal digits.
     package var id: String
 
-    /// The name with the first digits of the id, which tell two meshes of one name apart.
+    /// The name and an ID prefix, which distinguishes meshes with the same name.
     package var label: String { "\(name) (\(id.prefix(8)))" }
 }
 
-/// The library that does one packet suite, and how fast it was when the node started.
+/// The library that implements a packet suite, and its speed as measured at startup.
 package struct PacketCipherModel: Codable, Hashable, Sendable {
-    /// As a peer's `suite`.
+    /// Named like a peer's `suite`.
     package var suite: String
     /// `ipsec-mb`, `boringssl` or `libsodium`.
     package var library: String
-    /// To seal and to open a packet of 1,420 bytes.
+    /// The time to seal and to open a packet of 1,420 bytes.
     package var sealNs: Int
     package var openNs: Int
 
@@ -151,20 +150,20 @@ package struct PacketCipherModel: Codable, Hashable, Sendable {
     }
 }
 
-/// The health of the node's part in a DHT.
+/// The node's DHT status.
 package struct DHTModel: Codable, Hashable, Sendable {
     /// `off`, `private` or `public`.
     package var mode: String
-    /// Nodes that answered, per family.
+    /// DHT nodes that responded, per family.
     package var nodesIPv4: Int
     package var nodesIPv6: Int
-    /// Whether queries of others are answered: always among members, in the open once somebody
-    /// reached us from outside.
+    /// Whether this node serves queries: always in a private DHT, and in the public DHT once it has
+    /// been reached from outside.
     package var reachable: Bool
-    /// `address:port` as most others see us.
+    /// This node's `address:port` as most DHT nodes observe it.
     package var observedIPv4: String?
     package var observedIPv6: String?
-    /// What is kept for others.
+    /// The number of items and peers stored for other DHT nodes.
     package var storedItems: Int
     package var storedPeers: Int
 

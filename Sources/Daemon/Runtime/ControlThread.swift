@@ -2,11 +2,11 @@ import LinuxIO
 import MeshBase
 import Synchronization
 
-/// The one thread that owns the node: it runs the jobs of ``NodeRuntime`` and waits for
-/// descriptors and deadlines in between.
+/// The thread that owns the node. It runs the jobs of ``NodeRuntime``, and waits for descriptors
+/// and deadlines in between.
 ///
-/// Being the actor's executor, it makes every call to the actor run here, so the node is never
-/// touched by two threads and never waits for the cooperative pool.
+/// As the actor's executor, it runs every call to the actor, so the node is never accessed by two
+/// threads and never waits for the cooperative pool.
 package final class ControlThread: SerialExecutor {
     private let jobs = Mutex<[UnownedJob]>([])
     private let doorbell: Doorbell
@@ -22,7 +22,7 @@ package final class ControlThread: SerialExecutor {
             identity.withLock { $0 } == .current, "only the control thread may use the node")
     }
 
-    /// Makes the calling thread the one that this executor stands for.
+    /// Binds this executor to the calling thread.
     func adoptCurrentThread() {
         identity.withLock { $0 = .current }
     }
@@ -37,12 +37,11 @@ package final class ControlThread: SerialExecutor {
         UnownedSerialExecutor(ordinary: self)
     }
 
-    /// Runs until `next` returns `nil`. Called once, on the thread.
+    /// Runs until `next` returns `nil`. Call it once, on the control thread.
     ///
-    /// - Parameters:
-    ///   - descriptors: what to watch; each is reported by its position.
-    ///   - next: handles what is ready and says until when to wait; `.some(nil)` waits for input
-    ///     alone, `nil` ends the loop.
+    /// - Parameter descriptors: the descriptors to watch, which are reported by index.
+    /// - Parameter next: handles the ready descriptors and returns the next deadline. `.some(nil)`
+    ///   means no deadline, and `nil` ends the loop.
     func run(
         watching descriptors: [Int32], next: (_ ready: [Int]) -> BootInstant??
     ) throws(SystemCallError) {
@@ -64,7 +63,7 @@ package final class ControlThread: SerialExecutor {
             }
             runJobs()
         }
-        // Whoever still waits for an answer gets it from the stopped node.
+        // Complete pending calls against the stopped node.
         runJobs()
     }
 

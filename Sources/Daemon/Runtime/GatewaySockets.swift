@@ -4,11 +4,11 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
-/// The sockets by which the node speaks to its gateway.
+/// The sockets for port mapping requests to the gateway.
 final class GatewaySockets {
     private let socket: DatagramSocket
-    /// Gateways announce themselves there when they start (RFC 6886 section 3.2.1, RFC 6887 section
-    /// 14.1); another program of this machine may have taken the port for itself.
+    /// Receives the announcements that gateways send at startup (RFC 6886 section 3.2.1, RFC 6887
+    /// section 14.1). `nil` if another process has bound the port exclusively.
     private let announcements: DatagramSocket?
     private var interface: UInt32 = 0
 
@@ -36,7 +36,7 @@ final class GatewaySockets {
         socket.send(datagram, to: target, interface: target.ip.isMulticast ? interface : 0)
     }
 
-    /// What has arrived, at most so much that nobody can hold the control thread here.
+    /// Returns a bounded batch of datagrams, so that a flood cannot stall the control thread.
     func receive() -> [(bytes: [UInt8], source: SocketAddress)] {
         var found: [(bytes: [UInt8], source: SocketAddress)] = []
         for socket in [socket, announcements].compactMap({ $0 }) {
@@ -48,8 +48,8 @@ final class GatewaySockets {
         return found
     }
 
-    /// One TCP connection: sends `request` and reads to the end; `nil` when nothing came. Waits, so
-    /// it belongs on a thread of its own.
+    /// Sends `request` over a new TCP connection and reads until EOF. Returns `nil` if nothing was
+    /// received. It blocks, so call it on a separate thread.
     static func exchange(_ request: [UInt8], with address: SocketAddress) -> [UInt8]? {
         guard let stream = try? StreamSocket(connectingTo: address),
             let poller = try? ReadinessPoller(),
@@ -78,6 +78,6 @@ final class GatewaySockets {
         return answer.isEmpty ? nil : answer
     }
 
-    /// More than any gateway has to say.
+    /// Larger than any gateway's response.
     private static let exchangeLimit = 65_536
 }

@@ -1,16 +1,17 @@
 import ClusterPlan
 
-/// Carries out what the cluster planner wants on this machine. The command line wires the real
-/// executor in; a node without a datastore has ``NoExecutor``.
+/// Executes the cluster planner's commands on this machine. The CLI injects the real executor; a
+/// node without a datastore uses ``NoExecutor``.
 package protocol HostExecuting: Sendable {
-    /// Returns at once. The outcome goes to ``NodeRuntime/report(_:)``.
+    /// Returns immediately. The result goes to ``NodeRuntime/report(_:)``.
     func execute(_ command: HostCommand)
 
-    /// The daemon ends in an orderly way. Returns when what may not outlive it has stopped.
+    /// Called on graceful shutdown. Returns when everything that must not outlive the node has
+    /// stopped.
     func shutDown()
 }
 
-/// The executor of a node that takes no part in a datastore.
+/// The executor of a node without a datastore.
 package struct NoExecutor: HostExecuting {
     package init() {}
 

@@ -1,12 +1,12 @@
 import MeshBase
 
-/// How much the ledger may write to the disk, counted in pages: the shortest append writes one.
+/// Rate-limits the ledger's disk writes, in pages. Even the shortest append writes one page.
 ///
-/// Each identity has a rate of its own, but a token certifies any number of them.
+/// Each identity has its own rate limit, but a token can certify any number of identities.
 struct LedgerWriteBudget {
-    /// Pages at once: 16 MiB, which is several full ledgers.
+    /// A burst of 16 MiB, which is several full ledgers.
     static let burstPages = 4_096
-    /// Then 32 KiB a second.
+    /// A sustained rate of 32 KiB per second.
     private static let pageInterval = Duration.milliseconds(125)
     private static let pageBytes = 4_096
 

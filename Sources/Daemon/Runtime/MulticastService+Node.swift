@@ -3,7 +3,7 @@ import DNSServer
 import MeshNode
 
 extension MulticastService {
-    /// Receives on those of a node's interfaces that can multicast.
+    /// Joins the group on each interface that supports multicast.
     package func join(_ interfaces: [LocalInterface]) {
         join(
             interfaces.filter(\.isMulticast).map {

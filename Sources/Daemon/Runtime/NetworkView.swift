@@ -5,23 +5,22 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
-/// The machine's networks at one moment.
+/// A snapshot of the machine's network configuration.
 struct NetworkView {
     var networks: LocalNetworks
-    /// Where packets leave the machine when nothing else is said, at most one route of each family.
+    /// At most one default route per family.
     var defaultRoutes: [DefaultRoute]
     var dependents: DeviceDependents
-    /// Who asks this machine for names from within.
+    /// The addresses of DNS clients on this machine.
     var localClients: LocalClients
-    /// What the machine reaches without the mesh, but for its default routes.
+    /// The networks that the machine reaches without the mesh, excluding default routes.
     var outside: [OutsideNetwork]
     var pods: LocalPods
-    /// Whether there is a device that can change where it leads without an announcement.
+    /// Whether an interface's endpoints can change without a netlink notification.
     var changesSilently: Bool
 
-    /// - Parameters:
-    ///   - overlay: the name of the mesh's device.
-    ///   - podNetworks: this machine's own.
+    /// - Parameter overlay: the name of the mesh interface.
+    /// - Parameter podNetworks: this machine's pod subnets.
     init(_ netlink: Netlink, overlay: String?, podNetworks: [IPPrefix] = []) throws(NetlinkError) {
         let own = overlay.flatMap { netlink.index(of: $0) }
         let interfaces = try netlink.interfaces()
@@ -66,7 +65,7 @@ struct NetworkView {
         dependents = DeviceDependents(topology, interfaces, routes)
     }
 
-    /// The gateway that may map ports: of the IPv4 default route, if this machine has a private
+    /// The gateway for port mapping: that of the IPv4 default route, if this machine has a private
     /// address on its link.
     var gateway: GatewayLink? {
         let route = defaultRoutes.first { $0.isIPv4 }
@@ -79,9 +78,9 @@ struct NetworkView {
 }
 
 extension OutsideNetwork {
-    /// What this machine reaches now.
+    /// Returns the networks that this machine currently reaches.
     ///
-    /// - Parameter overlay: the name of the mesh's device, which does not count.
+    /// - Parameter overlay: the name of the mesh interface, which is excluded.
     package static func current(except overlay: String? = nil) throws(NetlinkError) -> [Self] {
         let netlink = try Netlink()
         return list(
@@ -117,8 +116,8 @@ extension OutsideNetwork {
 }
 
 extension NetworkInterface {
-    /// Whether it is another mesh's device that gives way: one that was put aside, or the younger one
-    /// of two that want the same plan. Otherwise both would give up and try again for ever.
+    /// Whether this is another mesh's interface that yields: an inactive one, or the newer of two
+    /// with the same address range. Without this tie-break, both would back off and retry forever.
     fileprivate func givesWay(to own: UInt32?) -> Bool {
         guard alias?.hasPrefix(PersistentDevice.mark("")) ?? false else { return false }
         return !hasCarrier || own.map { $0 < index } ?? false

@@ -2,9 +2,10 @@ import LinuxIO
 import MeshNode
 import Storage
 
-/// A disk that takes nothing. The node goes on: its tunnels are how people come to make room.
+/// Handles a full disk. The node keeps running, because operators need its tunnels to log in and
+/// free space.
 extension NodeRuntime {
-    /// Tells the log when something begins to wait for the disk, and when nothing does any more.
+    /// Logs when writes start to fail, and when they recover.
     func noteDisk() {
         let problem = store.problem
         guard saysDiskIsFull != (problem != nil) else { return }
@@ -20,9 +21,9 @@ extension NodeRuntime {
         }
     }
 
-    /// Writes what waits for the disk.
+    /// Retries the pending writes.
     ///
-    /// - Returns: why the ledger still waits. Nothing that a person writes counts as durable then.
+    /// - Returns: the error if the ledger is still unsaved. User writes are then not durable.
     @discardableResult
     package func saveWaiting() -> StorageError? {
         guard store.problem != nil else { return nil }

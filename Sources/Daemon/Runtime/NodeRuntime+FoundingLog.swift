@@ -1,14 +1,14 @@
 import LinuxIO
 import MeshNode
 
-/// The file that a founding log goes to (docs/development/protocols/founding-log.md).
+/// The bootstrap log file (docs/development/protocols/founding-log.md).
 ///
-/// It belongs to one life of the node, since a replay needs the beginning. A full disk or a full
-/// log ends it and nothing else.
+/// It covers one run of the node, because a replay must start at the beginning. A full disk or a
+/// full log stops only the logging.
 struct FoundingLogFile {
     private var file: BoundedTextFile?
 
-    /// Bytes. A site of five needs 2 MB until it stands, and each server some 4 MB a day afterwards.
+    /// In bytes. Five nodes need 2 MB to bootstrap, and each server then needs about 4 MB a day.
     static let limit = 64 << 20
     private static let lastLine = "full\n"
 
@@ -18,7 +18,7 @@ struct FoundingLogFile {
         file = try BoundedTextFile(path, limit: FoundingLogFile.limit)
     }
 
-    /// - Returns: why nothing more is written, when that is so from now on.
+    /// - Returns: the reason, if this call stopped the logging.
     mutating func append(_ lines: String) -> String? {
         guard let open = file else { return nil }
         do throws(SystemCallError) {

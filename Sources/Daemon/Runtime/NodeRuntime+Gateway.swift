@@ -2,7 +2,7 @@ import LinuxIO
 import MeshNode
 import PathDiscovery
 
-/// The gateway that may map ports.
+/// Port mapping on the gateway.
 extension NodeRuntime {
     func setGateway(_ gateway: GatewayLink?) {
         guard let gatewayTalker else { return }
@@ -20,7 +20,7 @@ extension NodeRuntime {
         switch action {
         case .send(let datagram, let target): gatewayTalker?.send(datagram, to: target)
         case .exchange(let identifier, let request, let address):
-            // It waits for the gateway.
+            // The exchange blocks until the gateway responds.
             try? WorkerThread(name: "evpn-gateway") {
                 let answer = GatewaySockets.exchange(request, with: address)
                 Task { await self.gatewayAnswered(identifier, answer) }

@@ -42,15 +42,16 @@ extension NodeRuntime {
         wasHostWorking = isWorking
     }
 
-    /// This machine's IPv4 address in the mesh, and another one that no machine has; `nil` before the
-    /// first is settled.
+    /// Returns this machine's mesh IPv4 address and an unused one, or `nil` until it has an
+    /// address.
     package func probeAddresses() -> (own: IPAddress, unused: IPAddress)? {
         let status = status()
         let plan = node.ipv4Plan
         guard let own = status.ipv4, case .v4(let network) = plan.address else { return nil }
         let taken = Set(status.peers.compactMap(\.ipv4) + [own])
         let last = network | (UInt32.max >> UInt32(plan.length))
-        // The last one is for broadcasts, and the one before may be a service's.
+        // The last address is the broadcast address, and the one before it may be a service
+        // address.
         let unused = (2..<8).lazy.map { IPAddress.v4(last &- $0) }.first { !taken.contains($0) }
         return unused.map { (own, $0) }
     }

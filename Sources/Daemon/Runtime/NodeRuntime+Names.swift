@@ -3,13 +3,13 @@ import HostNetwork
 import MeshNode
 import NetAddress
 
-/// The name server, for the API and for this machine's programs.
+/// Exposes the DNS server to the API and to the system resolver.
 extension NodeRuntime {
     package var nameCounters: ResolverCounters? { nameServer?.counters }
 
     package var nameUpstreams: [SocketAddress] { nameServer?.upstreams ?? [] }
 
-    /// For each record, what speaks against the address that it gives.
+    /// Returns, for each record, why its address may be unreachable.
     package func doubts(about records: [NameRecord]) -> [AddressDoubt?] {
         records.map { record in
             guard case .address(let address) = record.record.data else { return nil }
@@ -17,7 +17,7 @@ extension NodeRuntime {
         }
     }
 
-    /// Has this machine's programs ask the name server where it listens now.
+    /// Points the system resolver at the DNS server's current addresses.
     func joinResolver() {
         let answering = (nameServer?.addresses ?? []).filter { $0.port == 53 }.map(\.ip)
         let servers = [node.ipv4, node.ipv6].compactMap { $0 }.filter(answering.contains)

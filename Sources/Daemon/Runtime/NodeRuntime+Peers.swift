@@ -1,10 +1,10 @@
 import NetAddress
 
-/// Where members may be by the configuration and the token.
+/// Static peers from the configuration and the token.
 extension NodeRuntime {
-    /// Takes what the names of configured peers came to.
+    /// Handles the result of resolving the configured peers.
     ///
-    /// - Parameter unresolved: those without an address, as `HOST:PORT`.
+    /// - Parameter unresolved: the peers without an address, as `HOST:PORT`.
     func resolved(_ addresses: [SocketAddress], unresolved: [String]) {
         addCandidates(addresses)
         guard unresolved != peersWithoutAddress else { return }

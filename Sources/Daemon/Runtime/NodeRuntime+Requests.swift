@@ -2,12 +2,12 @@ import LinuxIO
 import MeshBase
 import MeshNode
 
-/// What people and their programs ask of the node.
+/// Handles API requests.
 extension NodeRuntime {
-    /// Has the node do what somebody asks, and carries out what it wants, also when it refuses: by
-    /// then it may have cast a vote that it must not forget.
+    /// Runs a request against the node and executes the resulting actions, even if the request
+    /// throws: the node may have cast a vote that must be persisted.
     ///
-    /// What the node changed is durable when this returns, unless ``saveWaiting()`` says otherwise.
+    /// Changes are durable on return, unless ``saveWaiting()`` reports an error.
     package func perform<Answer: Sendable, Refusal: Error>(
         _ request: @Sendable (inout Node, Now, inout [NodeAction]) throws(Refusal) -> Answer
     ) throws(Refusal) -> Answer {
@@ -21,16 +21,16 @@ extension NodeRuntime {
         return try request(&node, now, &actions)
     }
 
-    /// Looks something up in the node.
+    /// Reads a value from the node.
     package func read<Value: Sendable>(_ look: @Sendable (Node) -> Value) -> Value { look(node) }
 
-    /// The status with what is wrong with the cluster, for which every machine is looked at.
+    /// Returns the status including the cluster findings, which requires examining every machine.
     package func judgedStatus() -> NodeStatus {
         var status = status()
         status.cluster.findings = node.clusterFindings(at: SystemClock.boot())
         return status
     }
 
-    /// What the token calls the mesh; another one may have the same name.
+    /// The mesh's name in the token, which is not unique.
     package var meshName: String { node.configuration.token.name }
 }

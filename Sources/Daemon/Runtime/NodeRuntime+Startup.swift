@@ -3,9 +3,9 @@ import MeshBase
 import MeshNode
 
 extension NodeRuntime {
-    /// Tells whoever reads the log how far the start is.
+    /// Logs the startup progress.
     ///
-    /// - Returns: when to look again; `nil` once everything is there.
+    /// - Returns: when to check again; `nil` once startup is complete.
     func reportStartup() -> BootInstant? {
         let now = SystemClock.boot()
         guard var progress = startup else { return nil }

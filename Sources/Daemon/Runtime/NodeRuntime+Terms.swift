@@ -4,7 +4,7 @@ import MeshNode
 import WireGuard
 
 extension ForwardingSnapshot {
-    /// What a node says of its peers and channels, in the terms of the packet threads.
+    /// Converts a node's peers and relay channels for the packet threads.
     init(_ peers: [ForwardingPeer], relaying: RelayingRoutes, budget: RelayBudget) {
         let limit: UInt64? =
             switch budget {

@@ -3,11 +3,11 @@ import LinuxIO
 import MeshBase
 import MeshNode
 
-/// Those who wait for an answer of a member, or for a change of the ledger.
+/// Callers that wait for a ping reply or a ledger change.
 extension NodeRuntime {
-    /// Probes a member through its tunnel.
+    /// Probes a peer through its tunnel.
     ///
-    /// - Returns: the round trip, or `nil` when no answer came in time.
+    /// - Returns: the round-trip time, or `nil` on timeout.
     package func ping(_ target: NodeID, timeout: Duration) async -> Duration? {
         let identifier = nextPing
         nextPing &+= 1
@@ -32,8 +32,8 @@ extension NodeRuntime {
         return node.ledgerEntries(bucket: bucket).filter { node.counts($0, at: now) }
     }
 
-    /// Waits until the ledger has another revision than `revision`, at most `timeout`, and returns
-    /// the present one; at once when too many wait already.
+    /// Waits up to `timeout` for the ledger's revision to differ from `revision`, and returns the
+    /// current revision. Returns immediately if there are too many waiters.
     package func ledgerRevision(after revision: UInt64?, timeout: Duration) async -> UInt64 {
         guard revision == ledgerRevision, stopAt == nil, hasFailed == nil,
             ledgerWaiters.count < NodeRuntime.watchLimit
@@ -46,10 +46,10 @@ extension NodeRuntime {
         }
     }
 
-    /// As many as the API has connections.
+    /// Equal to the API's connection limit.
     private static let watchLimit = 64
 
-    /// Nobody may wait for a node that has stopped.
+    /// Resumes all waiters when the node stops.
     func answerEverybody() {
         for waiter in ledgerWaiters { waiter.done.resume(returning: ledgerRevision) }
         ledgerWaiters = []

@@ -16,14 +16,14 @@ import Storage
 import Synchronization
 import WireGuard
 
-/// Interprets a ``Node`` on a real machine: waits, feeds it one input, carries out the actions in
-/// order. It holds no protocol rule.
+/// Runs a ``Node`` on a real machine: waits for an input, passes it to the node and executes the
+/// actions in order. It contains no protocol logic.
 ///
 ///     data plane ring, multicast sockets, netlink, executors, API calls
 ///          |                                  (ControlThread, one at a time)
 ///     Node.receive(input) -> actions
 ///          |
-///     UDP socket, state directory, forwarding table, interface, name server, executor
+///     UDP socket, state directory, forwarding table, interface, DNS server, executor
 package actor NodeRuntime {
     private nonisolated let thread: ControlThread
     var node: Node
@@ -33,7 +33,7 @@ package actor NodeRuntime {
     private let multicast: MulticastService?
     private let changes: NetlinkEvents
     let nameServer: NameServer?
-    /// `nil` without a device.
+    /// `nil` without an interface.
     package nonisolated let exposure: PortExposure?
     /// `nil` if the node changes nothing on the host.
     package nonisolated let host: HostReconciler?
@@ -43,30 +43,31 @@ package actor NodeRuntime {
     private let socketBridge: SocketBridge
     private let proxy: MeshProxy?
     let gatewayTalker: GatewaySockets?
-    /// `nil` before the first look.
+    /// `nil` until the network is first read.
     private var network: NetworkView?
     let logger: Logger
     private var foundingLog: FoundingLogFile
     private var forwardingIsDirty = true
-    /// Datagrams that wait for ``publish()``: an answer to one that makes a session must find it.
+    /// Datagrams deferred until ``publish()``, so that a session is installed before a response to
+    /// it can arrive.
     private var heldSends: [NodeAction] = []
     private var namesAreDirty = true
     var watchedRevision: UInt64 = 0
     var waitingPings: [UInt32: CheckedContinuation<Duration?, Never>] = [:]
     var pingDeadlines: [UInt32: BootInstant] = [:]
     var nextPing: UInt32 = 1
-    /// Grows with every change of the ledger; where it starts differs from start to start.
+    /// Increases with every ledger change. The initial value is random.
     var ledgerRevision = UInt64(SystemRandom.bytes32().prefix64 >> 16)
     var ledgerWaiters: [(deadline: BootInstant, done: CheckedContinuation<UInt64, Never>)] =
         []
     private var nextStir = BootInstant.zero
     var stopAt: BootInstant?
     var hasFailed: String?
-    /// `nil` once everything is there that the node was started for.
+    /// `nil` once startup is complete.
     var startup: StartupProgress?
-    /// Configured peers whose names have no address, as `HOST:PORT`.
+    /// Configured peers whose hostnames do not resolve, as `HOST:PORT`.
     var peersWithoutAddress: [String] = []
-    /// Whether the log says that something waits for the disk.
+    /// Whether a failed write has been logged and has not recovered yet.
     var saysDiskIsFull = false
     nonisolated let hasConceded: Atomic<Bool> = Atomic(false)
     /// Gets one element when the node gives up its identity: why that was not stored, or `nil`.
@@ -127,10 +128,10 @@ package actor NodeRuntime {
             + (gatewayTalker?.descriptors ?? []) + (multicast?.descriptors ?? [])
     }
 
-    /// Where in ``descriptors`` those of the gateway end.
+    /// The index after the gateway's last entry in ``descriptors``.
     private var gatewayEnd: Int { 3 + (gatewayTalker?.descriptors.count ?? 0) }
 
-    /// One round: everything that is ready, then whatever is due.
+    /// Runs one iteration: handles the ready descriptors, then the expired timers.
     private func turn(_ ready: [Int]) -> BootInstant?? {
         stirIfDue()
         for index in ready {
@@ -206,8 +207,8 @@ package actor NodeRuntime {
         if !changed.isEmpty { refreshNetwork(isNew: changed != .routes) }
     }
 
-    /// - Parameter isNew: whether links or addresses changed; a link that was away and is back looks
-    ///   as before.
+    /// - Parameter isNew: whether links or addresses changed. A link that went down and came back
+    ///   is otherwise indistinguishable.
     private func refreshNetwork(isNew: Bool = true) {
         guard
             let found = try? NetworkView(
@@ -242,8 +243,8 @@ package actor NodeRuntime {
     // MARK: - Actions
 
     func carryOut(_ actions: [NodeAction], at now: Now) {
-        // Entries that arrive together reach the disk together, and before anything that may
-        // depend on them leaves.
+        // Entries that arrive together are written in one batch, before anything that may depend on
+        // them is sent.
         var entries: [[UInt8]] = []
         for action in actions {
             if case .persist(.ledgerEntry(let bytes)) = action {
@@ -303,7 +304,8 @@ package actor NodeRuntime {
         }
     }
 
-    /// A vote that cannot be written ends the daemon: it may not act on what it may forget.
+    /// Stops the node if a vote cannot be written, because it must not act on a vote that it could
+    /// forget.
     private func persist(_ record: DurableRecord) {
         do throws(StorageError) {
             try store.write(record)
@@ -374,26 +376,27 @@ package actor NodeRuntime {
         return status
     }
 
-    /// Feeds what a host command came to.
+    /// Passes the result of a host command to the node.
     package func report(_ report: HostReport) {
         step(.host(report))
         if let network, network.pods.networks != podNetworks { refreshNetwork(isNew: false) }
         publish()
     }
 
-    /// Feeds addresses where members may be.
+    /// Passes candidate peer addresses to the node.
     package func addCandidates(_ addresses: [SocketAddress]) {
         step(.candidates(addresses))
         publish()
     }
 
-    /// Feeds addresses where nodes of the DHT may be.
+    /// Passes DHT bootstrap addresses to the node.
     package func addDHTBootstrap(_ addresses: [SocketAddress]) {
         step(.dhtBootstrap(addresses))
         publish()
     }
 
-    /// Says goodbye and ends the loop a moment later, so that the goodbyes are on the wire.
+    /// Notifies peers that the node is leaving, and stops the loop after the messages have had time
+    /// to be sent.
     package func leave() {
         guard stopAt == nil else { return }
         step(.command(.leave))

@@ -4,7 +4,7 @@ import MeshNode
 import NetAddress
 
 extension NodeService {
-    /// Nodes of the world's DHT that answer newcomers, as the programs that run them name them.
+    /// The public DHT's well-known bootstrap nodes, under the names that their operators publish.
     private static let routers = [
         HostAndPort(host: "router.bittorrent.com", port: 6_881),
         HostAndPort(host: "dht.transmissionbt.com", port: 6_881),
@@ -12,8 +12,8 @@ extension NodeService {
         HostAndPort(host: "relay.pkarr.org", port: 6_881),
     ]
 
-    /// Resolves where to begin with the DHT, again and again: addresses behind names move. The
-    /// well-known routers are asked for in public mode only, and only when nothing else is given.
+    /// Resolves the DHT bootstrap nodes periodically, because DNS records change. The well-known
+    /// nodes are used only in public mode, and only if none are configured.
     func resolveDHTBootstrap() async throws {
         let mode = config.dhtMode ?? token.dht
         guard mode != .off else { return }
@@ -23,7 +23,7 @@ extension NodeService {
         while true {
             let targets = places
             let runtime = runtime
-            // A resolver may take its time; nobody waits for it, least of all the end.
+            // Resolution can be slow, so it must not block anything, especially shutdown.
             try? WorkerThread(name: "evpn-bootstrap") { [self] in
                 let addresses = targets.flatMap(lookUp)
                 Task { await runtime.addDHTBootstrap(addresses) }

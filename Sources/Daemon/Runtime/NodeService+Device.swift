@@ -6,10 +6,10 @@ import LinuxIO
 import Logging
 import ProcessSupport
 
-/// Opening the mesh's device.
+/// Opens the mesh interface.
 extension NodeService {
-    /// The queues of the device, one for each packet thread: of a new one, or of one that an earlier
-    /// run left because something rests on it. None without an interface.
+    /// Returns one queue per packet thread, or none without an interface. Reuses an interface that
+    /// an earlier run kept because other interfaces or routes depend on it.
     static func openDevice(
         _ config: NodeConfig, _ shards: Int, _ logger: Logger
     ) throws(ServiceProblem) -> [TunDevice] {
@@ -38,8 +38,8 @@ extension NodeService {
         }
     }
 
-    /// Takes over a device that an earlier run left. The kernel decides once whether a device may
-    /// have several queues.
+    /// Reopens an interface that an earlier run left. The kernel fixes multiqueue support at
+    /// creation.
     private static func reopen(
         _ left: NetworkInterface, name: String, _ shards: Int, _ logger: Logger
     ) throws(SystemCallError) -> [TunDevice] {

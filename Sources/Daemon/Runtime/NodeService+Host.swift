@@ -66,8 +66,8 @@ extension NodeService {
         }
     }
 
-    /// Finds a member or a node of the DHT by name. That may have to come before name servers can be reached
-    /// through the exit node.
+    /// Resolves a peer or a DHT node. Bypasses the exit node if DNS is not reachable through it
+    /// yet.
     func lookUp(_ place: HostAndPort) -> [SocketAddress] {
         let found = HostResolver.addresses(of: place.host, port: place.port)
         guard found.isEmpty, config.exitNode != nil else { return found }

@@ -8,10 +8,9 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// The parts of a node that find and name machines.
+/// Sets up LAN discovery and DNS.
 extension NodeService {
-    /// The sockets of multicast DNS; without them the LAN is not searched, which is worth a warning
-    /// and no more.
+    /// Opens the multicast DNS sockets. On failure, logs a warning and disables LAN discovery.
     static func multicast(_ config: NodeConfig, _ logger: Logger) -> MulticastService? {
         guard config.usesLocalDiscovery else { return nil }
         do throws(SystemCallError) {
@@ -24,9 +23,9 @@ extension NodeService {
         }
     }
 
-    /// The name server; a node without one works, and says so.
+    /// Starts the DNS server. On failure, logs a warning and continues without it.
     ///
-    /// - Parameter isLocal: whether the machine's programs are made to ask it.
+    /// - Parameter isLocal: whether the system resolver will use it.
     static func nameServer(
         _ config: NodeConfig, table: NameTable, isLocal: Bool, _ logger: Logger
     ) -> NameServer? {
@@ -43,7 +42,7 @@ extension NodeService {
         configuration.servesContainers = config.dnsClients.includesContainers
         if config.dnsUpstreams == nil {
             configuration.upstreamFiles = UpstreamFile.usualPaths
-            // The machine's programs asked the same servers before, and got all that they say.
+            // Local applications used the same upstreams before, and got unfiltered responses.
             if isLocal { configuration.localSuffixes = [.root] }
         }
         let routes = Dictionary(grouping: config.dnsRoutes, by: \.suffix)
@@ -74,10 +73,10 @@ extension NodeService {
         }
     }
 
-    /// What points the machine's programs here; `nil` when it is not wanted, or nobody asked for it
-    /// and it might cost something.
+    /// Returns the system resolver integration, or `nil` if it is off, or if it was not requested
+    /// and could break existing DNS.
     ///
-    /// - Parameter isUsual: whether this node does it without being asked.
+    /// - Parameter isUsual: whether the integration is on by default for this node.
     static func resolverIntegration(
         _ config: NodeConfig, isUsual: Bool, table: NameTable, interface: String?,
         _ logger: Logger

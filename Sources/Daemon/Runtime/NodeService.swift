@@ -18,10 +18,10 @@ import ServiceLifecycle
 import Storage
 import Synchronization
 
-/// A node on this machine from start to goodbye.
+/// Runs a node from startup to shutdown.
 ///
-/// Starting takes what may be refused first (device, port, lock) and changes the disk last, so a
-/// start that fails leaves no trace.
+/// Startup first acquires what can fail (interface, port, lock) and writes to the disk last, so a
+/// failed start leaves nothing behind.
 package final class NodeService: Service {
     package let runtime: NodeRuntime
     private let thread: ControlThread
@@ -33,30 +33,30 @@ package final class NodeService: Service {
     private let first: FirstActions
     private let executor: any HostExecuting
     private let socketBridge: SocketBridge
-    /// `nil` with a device, and where nobody asked for one.
+    /// `nil` unless the node has no interface and a proxy is configured.
     package let proxy: MeshProxy?
     let config: NodeConfig
     let token: NetworkToken
-    /// `nil` without a device.
+    /// `nil` without an interface.
     package let inputProbe: InputProbe?
     private let logger: Logger
 
-    /// Makes the executor of datastore commands: from the state directory's path, the key that
-    /// opens grants, and where reports go.
+    /// Creates the datastore executor from the state directory's path, the key that decrypts
+    /// grants, and a callback for reports.
     package typealias ExecutorMaker =
         @Sendable (String, StaticPrivateKey, @escaping @Sendable (HostReport) -> Void)
         -> any HostExecuting
 
-    /// Actions of the node's birth, carried out on the control thread.
+    /// The actions from the node's initialization, executed on the control thread.
     private struct FirstActions: Sendable {
         var actions: [NodeAction]
     }
 
-    /// Starts a node's parts; nothing moves before ``run()``.
+    /// Creates the node's components, which stay idle until ``run()``.
     ///
-    /// - Parameter datastorePaths: outside the state directory; what is there means that a datastore was
-    ///   set up on this machine.
-    /// - Throws: ``ServiceProblem`` with the fix, and nothing is left behind.
+    /// - Parameter datastorePaths: paths outside the state directory whose existence means that a
+    ///   datastore was set up on this machine.
+    /// - Throws: ``ServiceProblem``, after cleaning up.
     package init(
         _ config: NodeConfig, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
         makeExecutor: ExecutorMaker
@@ -98,7 +98,7 @@ package final class NodeService: Service {
                 try FoundingLogFile(path)
             } ?? FoundingLogFile()
         }
-        // A machine where even this file cannot be made has a full disk, and goes on without it.
+        // If this file cannot be created, the disk is full; continue without it.
         if let trap = try? TrapRecord.exchange(at: store.directory.path(of: "trap")) {
             store.leaveOut(trap, keepers: [identity.node, token.root])
         }
@@ -202,7 +202,7 @@ package final class NodeService: Service {
         box.runtime = runtime
     }
 
-    /// Runs until the task is told to shut down gracefully, or the node cannot go on.
+    /// Runs until graceful shutdown or a fatal error.
     package func run() async throws {
         let runtime = runtime
         let first = first
@@ -221,7 +221,7 @@ package final class NodeService: Service {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { [self] in try await resolvePeers() }
                 group.addTask {
-                    // By then the first members have usually met.
+                    // The first peers have usually connected by then.
                     try await Task.sleep(for: .seconds(10))
                     StartupMemory.release()
                 }
@@ -267,7 +267,7 @@ package final class NodeService: Service {
         try WorkerThread(name: "evpn-sockets") { loop.run() }.detach()
     }
 
-    /// Resolves the names of configured peers, again and again: addresses behind names move.
+    /// Resolves the configured peers periodically, because DNS records change.
     private func resolvePeers() async throws {
         let hints = token.peerHints.compactMap { splitHostPort($0) }
         let peers = config.peers + hints.map { HostAndPort(host: $0.host, port: $0.port) }
@@ -281,13 +281,13 @@ package final class NodeService: Service {
                 addresses += found
             }
             await runtime.resolved(addresses, unresolved: unresolved)
-            // Who mends a name wants to see that it helped.
+            // Retry failures sooner, so that a corrected DNS record takes effect quickly.
             try await Task.sleep(for: .seconds(unresolved.isEmpty ? 60 : 10))
         }
     }
 }
 
-/// Lets the executor report to a runtime that is made after it.
+/// Lets the executor report to a runtime that is created after it.
 private final class RuntimeBox: @unchecked Sendable {
     /// Written once, before the executor gets its first command.
     var runtime: NodeRuntime?
@@ -298,7 +298,7 @@ private final class RuntimeBox: @unchecked Sendable {
     }
 }
 
-/// What a ``NodeRuntime`` is made of.
+/// The components of a ``NodeRuntime``.
 struct NodeParts {
     let thread: ControlThread
     let node: Node
@@ -351,7 +351,7 @@ extension NodeService {
         return .storedOnOtherHardware
     }
 
-    /// Locks the state directory when it exists; making it is left for later.
+    /// Locks the state directory if it exists. A missing one is created later.
     private static func findState(_ config: NodeConfig) throws(ServiceProblem)
         -> (StateLocation, StateDirectory?)
     {

@@ -4,10 +4,10 @@ import LinuxIO
 import MeshBase
 import Storage
 
-/// After a trap: the node goes on without what it was handling, so that nothing that is stored, or that
-/// members tell again, can keep it down.
+/// Crash recovery. The node skips the entries that it was processing, so that stored or replicated
+/// data cannot cause a crash loop.
 extension NodeStore {
-    /// More than the ledger entries of one run that ends in a moment.
+    /// More entries than a run processes before an immediate crash.
     private static let quarantineLimit = 1_024
 
     private static func quarantineFile(in directory: StateDirectory) -> AtomicFile {
@@ -16,7 +16,7 @@ extension NodeStore {
             limit: 32 * quarantineLimit, in: directory)
     }
 
-    /// SHA-256 of the ledger entries that are left out, oldest first.
+    /// Returns the SHA-256 hashes of the quarantined ledger entries, oldest first.
     static func savedQuarantine(in directory: StateDirectory) -> [Bytes32] {
         let bytes = (try? quarantineFile(in: directory).load())??.payload ?? []
         return stride(from: 0, to: bytes.count, by: 32).compactMap {
@@ -24,10 +24,10 @@ extension NodeStore {
         }
     }
 
-    /// Learns how the last run ended.
+    /// Quarantines the entries that the previous run was processing when it crashed.
     ///
-    /// A run that trapped before it handled anything was ended by what is stored. Then only what `keepers`
-    /// wrote, this node and the mesh's root, stays; members tell the rest again, one by one.
+    /// A crash before any input was caused by stored data. In that case only the entries of
+    /// `keepers`, this node and the admin key, are kept; peers resend the rest one by one.
     package func leaveOut(_ trap: TrapRecord, keepers: Set<NodeID>) {
         note(
             "the previous run crashed; see its log for details, and please report this bug"

@@ -8,25 +8,25 @@ import ProcessSupport
 import Storage
 import WireGuard
 
-/// Everything that a node keeps on disk, by the records of MeshNode.
+/// A node's persistent state, stored as the records that MeshNode defines.
 ///
-///     identity      the two keys, made once
+///     identity      the two keys, generated once
 ///     membership    the certificate, its mesh and its serial number
-///     founding      the registers: two slots, written before a vote leaves
-///     leases        the voter's memory of leases: two slots, written before a vote leaves
-///     voters        who decided about leases, from the founder on
-///     ledger        entries, appended
-///     timestamp     the newest handshake stamp that may be used
-///     peers, port   where members were, and the UDP port
-///     dht           where nodes of the DHT were
-///     trap          what the process handles when it traps; see TrapRecord
-///     quarantine    ledger entries that are left out, since a run ended while it handled them
-///     exposed       ports that members reach; see PortExposure
-///     defaults      which defaults the node was made with
+///     founding      the registers: two slots, written before a vote is sent
+///     leases        the voter's lease state: two slots, written before a vote is sent
+///     voters        the history of lease voters, starting with the founder
+///     ledger        entries, append-only
+///     timestamp     the newest handshake timestamp that may be used
+///     peers, port   cached peer endpoints, and the UDP port
+///     dht           cached DHT contacts
+///     trap          what the process was handling when it crashed; see TrapRecord
+///     quarantine    ledger entries that are skipped because they caused a crash
+///     exposed       exposed ports; see PortExposure
+///     defaults      the version of the defaults that the node was created with
 ///
-/// Registers and leases are written in their place and need no room on the disk. A vote that cannot
-/// be written is an error. Everything else waits in memory while the disk takes nothing, and is
-/// written by ``writeWaiting(ledger:)``: the mesh tells it again to a node that lost it.
+/// Registers and leases are overwritten in place and need no free space. Failing to write a vote is
+/// an error. While the disk is full, everything else stays in memory until
+/// ``writeWaiting(ledger:)`` succeeds; peers resend it if it is lost.
 package final class NodeStore {
     package let directory: StateDirectory
     private let founding: RegisterFile
@@ -40,20 +40,20 @@ package final class NodeStore {
     private let defaults: AtomicFile
     private var defaultsVersion: UInt8
     package internal(set) var restored = RestoredState()
-    /// The founding record exists and cannot be read.
+    /// Whether the bootstrap record exists but cannot be read.
     package let isAmnesiac: Bool
-    /// Whether votes reach the disk; a file system that writes everything anew (btrfs) has no room
-    /// for them when it is full.
+    /// Whether votes can be persisted. A full copy-on-write file system (btrfs) has no space for
+    /// them.
     package let savesVotes: Bool
     /// Files that could not be written, with their newest content.
     private var waiting: [String: (file: AtomicFile, bytes: [UInt8])] = [:]
-    /// Whether ledger entries wait for the disk.
+    /// Whether ledger entries are unsaved because a write failed.
     package private(set) var ledgerWaits = false
     private var ledgerBudget = LedgerWriteBudget()
-    /// Whether entries of others were left out for the budget's sake.
+    /// Whether peers' entries were deferred because the write budget was exhausted.
     private var ledgerLags = false
     private var lastFailure: StorageError?
-    /// SHA-256 of ledger entries that are left out; see ``leaveOut(_:keepers:)``.
+    /// The SHA-256 hashes of the quarantined ledger entries; see ``leaveOut(_:keepers:)``.
     package internal(set) var quarantine: [Bytes32]
     /// What had to be repaired, for the log.
     package private(set) var notes: [String] = []
@@ -67,17 +67,16 @@ package final class NodeStore {
         membership = AtomicFile(
             name: "membership", kind: FileKind(tag: "EVme", version: 1), limit: 1_024,
             in: directory)
-        // A certificate that cannot be read is refused before anything is made.
+        // Reject an unreadable certificate before creating any file.
         let hasCertificate = try membership.load() != nil
         do throws(StorageError) {
-            // A machine that has a certificate has voted, or might have: a register that is gone
-            // is a register that is forgotten.
+            // A machine with a certificate may have voted, so a missing register means lost votes.
             founding = try Self.register(
                 "founding", Self.foundingKind, mayCreate: !hasCertificate, in: directory)
             isAmnesiac = false
         } catch .corrupt(let path, let detail) {
-            // The node takes part in everything but voting. The damage stays where it is, so that
-            // every later start sees it, too; decisions of others are kept beside it.
+            // The node does everything except vote. The damaged file is kept so that later starts
+            // detect it too, and other nodes' decisions go to a separate file.
             notes.append("\(path) is damaged (\(detail)): this node will never vote again")
             founding = try Self.register(
                 "founding.amnesiac", Self.foundingKind, mayCreate: true, in: directory)
@@ -87,7 +86,7 @@ package final class NodeStore {
             name: "voters", kind: FileKind(tag: "EVvo", version: 1), limit: 1 << 20, in: directory)
         restored.leaseVoters = try leaseVoters.load()?.payload
         do throws(StorageError) {
-            // Who knows the voters had a memory before.
+            // If the voters are known, a lease register existed before.
             leases = try Self.register(
                 "leases", Self.leasesKind, mayCreate: restored.leaseVoters == nil, in: directory)
             restored.leases = leases.value
@@ -95,7 +94,7 @@ package final class NodeStore {
             notes.append("\(path) is damaged (\(detail)): this node can no longer vote on leases")
             leases = try Self.register(
                 "leases.amnesiac", Self.leasesKind, mayCreate: true, in: directory)
-            // What cannot be read is not nothing.
+            // An unreadable register differs from a missing one.
             restored.leases = []
         }
         let (file, recovery) = try LedgerFile.open(
@@ -114,7 +113,7 @@ package final class NodeStore {
         defaults = AtomicFile(
             name: "defaults", kind: FileKind(tag: "EVdf", version: 1), limit: 16, in: directory)
         defaultsVersion = try defaults.load()?.payload.first ?? 0
-        // Keys alone are no node yet: `token new` makes them for the founder.
+        // Keys alone do not mean an existing node: `token new` creates them for the founder.
         if !hasCertificate, defaultsVersion == 0 {
             try defaults.store([NodeStore.currentDefaults])
             defaultsVersion = NodeStore.currentDefaults
@@ -142,9 +141,9 @@ package final class NodeStore {
             name: name, kind: kind, slotSize: 65_536, mayCreate: mayCreate, in: directory)
     }
 
-    /// Makes a record durable; returns when it is, or when it waits for room.
+    /// Persists a record, or queues it if the disk is full.
     ///
-    /// - Throws: when a vote cannot be written. The node may not act upon it.
+    /// - Throws: if a vote cannot be written. The node must not act on that vote.
     package func write(_ record: DurableRecord) throws(StorageError) {
         switch record {
         case .founding(let bytes):
@@ -155,7 +154,8 @@ package final class NodeStore {
         case .certificate(let bytes): replace(membership, with: bytes)
         case .ledgerEntry(let bytes): append([bytes])
         case .ledgerShrank:
-            // What left goes with the next compaction; a start before that lets it go once more.
+            // The next compaction removes the dropped entries. A restart before that drops them
+            // again.
             break
         case .timestamp(let stamp): replace(timestamp, with: stamp.bytes)
         case .peerCache(let bytes): replace(peers, with: bytes)
@@ -178,7 +178,7 @@ package final class NodeStore {
         }
     }
 
-    /// Makes ledger entries durable with one synchronization.
+    /// Persists ledger entries with a single sync.
     package func append(_ entries: [[UInt8]]) {
         guard !ledgerWaits else { return }
         do throws(StorageError) {
@@ -189,10 +189,10 @@ package final class NodeStore {
         }
     }
 
-    /// Stores entries that arrived together. Past the budget those of other machines, which the mesh
-    /// can tell again, wait for ``catchUp(at:ledger:)``.
+    /// Stores a batch of entries. Over budget, peers' entries, which the mesh can resend, are
+    /// deferred until ``catchUp(at:ledger:)``.
     ///
-    /// - Parameter all: everything that the ledger's file must hold.
+    /// - Parameter all: all entries that the ledger file must contain.
     package func store(
         _ entries: [[UInt8]], on node: NodeID, at now: BootInstant,
         ledger all: @autoclosure () -> some Sequence<[UInt8]>
@@ -211,13 +211,13 @@ package final class NodeStore {
         append(due)
     }
 
-    /// Writes the entries that were left out, if the budget has room.
+    /// Writes the deferred entries if the budget allows.
     package func catchUp(at now: BootInstant, ledger all: @autoclosure () -> some Sequence<[UInt8]>)
     {
         if ledgerLags, ledgerBudget.hasRoom(at: now) { compactLedger(at: now, from: all) }
     }
 
-    /// Writes the entries that were left out, whatever the budget says: the node is about to end.
+    /// Writes the deferred entries regardless of the budget, before the node exits.
     package func flush(ledger all: @autoclosure () -> some Sequence<[UInt8]>) {
         if ledgerLags { compactLedger(all()) }
     }
@@ -229,7 +229,7 @@ package final class NodeStore {
         Heap.trim()
     }
 
-    /// Replaces the ledger's file by what is alive.
+    /// Rewrites the ledger file with only the live entries.
     package func compactLedger(_ entries: some Sequence<[UInt8]>) {
         do throws(StorageError) {
             try ledger.compact(entries)
@@ -241,39 +241,39 @@ package final class NodeStore {
         }
     }
 
-    /// Why something waits for the disk; `nil` while everything is on it.
+    /// The error that blocks pending writes; `nil` if everything is saved.
     package var problem: StorageError? {
         waiting.isEmpty && !ledgerWaits ? nil : lastFailure
     }
 
-    /// Tries again to write what waits.
+    /// Retries the pending writes.
     ///
-    /// - Parameter entries: everything that the ledger's file must hold.
+    /// - Parameter entries: all entries that the ledger file must contain.
     package func writeWaiting(ledger entries: @autoclosure () -> some Sequence<[UInt8]>) {
         for (file, bytes) in waiting.values { replace(file, with: bytes) }
         if ledgerWaits { compactLedger(entries()) }
     }
 
-    /// Whether a datastore was ever set up beside this state.
+    /// Whether a datastore was ever set up with this state directory.
     package var hasClusterData: Bool {
         exists(directory.path(of: "cluster/record"))
     }
 
-    /// Whether anything is at an absolute path.
+    /// Whether a file or directory exists at an absolute path.
     func exists(_ path: String) -> Bool {
         let status = try? directory.fileSystem.status(of: path)
         return status.flatMap { $0 } != nil
     }
 
-    /// What new nodes are made with. An update changes the defaults of no node that is there.
+    /// The defaults version for new nodes. An upgrade never changes an existing node's defaults.
     private static let currentDefaults: UInt8 = 1
 
-    /// Whether the node joins the machine's resolver when nobody says whether it shall: since 1.
+    /// Whether DNS integration is on by default, as it is since defaults version 1.
     package var joinsResolver: Bool { defaultsVersion >= 1 }
 
     // MARK: - Keys and certificate
 
-    /// The machine's keys; made from the kernel's randomness when there are none.
+    /// Returns the machine's keys, and generates them from kernel randomness if they do not exist.
     package func identity() throws(StorageError) -> NodeIdentity {
         if let secrets = try IdentityFile.load(in: directory) {
             return NodeIdentity(
@@ -286,10 +286,11 @@ package final class NodeStore {
         return NodeIdentity(signingSeed: fresh.signingSeed, staticSecret: fresh.tunnelSecret)
     }
 
-    /// The certificate of `identity` in the token's mesh, kept while it says what it should.
+    /// Returns the certificate of `identity` in the token's mesh, and reissues it only if it is
+    /// outdated.
     ///
-    /// Whom the mesh root names a voter is one from the start; other machines become voters while
-    /// they run, when the founding needs them.
+    /// A node that the admin key designates as a voter has that role from the start. Other nodes
+    /// become voters at run time, when the bootstrap needs them.
     package func certificate(
         for identity: NodeIdentity, wantsVoter: Bool, token: NetworkToken
     ) throws -> MembershipCertificate {

@@ -3,7 +3,7 @@ import LinuxIO
 import MeshNode
 import NetAddress
 
-/// What Kubernetes has set up for pods on this machine, as files and the kernel's routes tell it.
+/// Reads this machine's pod network configuration from files and the kernel's routes.
 extension LocalPods {
     /// Written by flannel. It covers a cluster that the operator runs on the mesh without `--cluster`.
     private static let subnetFile = "/run/flannel/subnet.env"
@@ -18,12 +18,11 @@ extension LocalPods {
             ?? networks(inSubnetFile: SystemFile.text(subnetFile) ?? "")
     }
 
-    /// What is set up now.
+    /// Derives the current configuration from the kernel's routes.
     ///
-    /// - Parameters:
-    ///   - networks: this machine's own.
-    ///   - routes: of all tables.
-    ///   - overlay: the mesh's device.
+    /// - Parameter networks: this machine's pod subnets.
+    /// - Parameter routes: the routes of all tables.
+    /// - Parameter overlay: the index of the mesh interface.
     init(networks: [IPPrefix], among routes: [KernelRoute], overlay: UInt32?) {
         self.init(
             networks: networks,
@@ -35,7 +34,7 @@ extension LocalPods {
             }.sorted { ($0.network, $0.gateway) < ($1.network, $1.gateway) })
     }
 
-    /// - Parameter overlay: the name of the mesh's device.
+    /// - Parameter overlay: the name of the mesh interface.
     static func current(on overlay: String, stateDirectory: String) -> LocalPods? {
         guard let netlink = try? Netlink(), let routes = try? netlink.routes() else {
             return nil
@@ -45,7 +44,7 @@ extension LocalPods {
             overlay: netlink.index(of: overlay))
     }
 
-    /// The networks that flannel's file names: `FLANNEL_SUBNET=10.42.1.1/24`, and the same with
+    /// Parses the subnets in flannel's file: `FLANNEL_SUBNET=10.42.1.1/24` and
     /// `FLANNEL_IPV6_SUBNET`.
     package static func networks(inSubnetFile text: String) -> [IPPrefix] {
         let values = text.split(whereSeparator: \.isNewline).compactMap { line -> Substring? in

@@ -1,8 +1,8 @@
 import LinuxIO
 
-/// Whether the service manager that ends this process starts it again at once, as for an upgrade.
+/// Detects whether the service manager is restarting this process, as during an upgrade.
 package enum ServiceRestart {
-    /// Asks systemd, the only one that says so. It blocks.
+    /// Queries systemd, the only service manager that reports this. Blocks.
     static var isUnderWay: Bool {
         guard let groups = SystemFile.text("/proc/self/cgroup"),
             let program = ChildProgram.find("systemctl"),
@@ -12,10 +12,10 @@ package enum ServiceRestart {
         return isUnderWay(groups: groups, jobs: jobs)
     }
 
-    /// - Parameters:
-    ///   - groups: as /proc/PID/cgroup has them (cgroups(7)); the last part of a path is the unit.
-    ///   - jobs: lines of number, unit, type and state. A restart keeps its type until the old process has
-    ///     ended.
+    /// - Parameter groups: the content of /proc/PID/cgroup (cgroups(7)); a path's last component is
+    ///   the unit.
+    /// - Parameter jobs: lines of number, unit, type and state. A restart keeps its type until the
+    ///   old process has exited.
     package static func isUnderWay(groups: String, jobs: String) -> Bool {
         let units = Set(
             groups.split(separator: "\n").compactMap { $0.split(separator: "/").last }

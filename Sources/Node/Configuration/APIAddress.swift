@@ -1,6 +1,6 @@
 import NetAddress
 
-/// Where the API listens, or where a command finds it.
+/// The address on which the API listens, or to which a command connects.
 package enum APIAddress: Hashable, Sendable {
     /// An absolute path of a unix socket.
     case unix(path: String)
@@ -11,7 +11,7 @@ extension APIAddress: CustomStringConvertible {
     /// The longest path that `sockaddr_un` holds with its terminating zero (unix(7)).
     package static let longestPath = 107
 
-    /// Takes `unix:PATH`, `unix://PATH`, a literal `ADDRESS:PORT` or `:PORT`.
+    /// Parses `unix:PATH`, `unix://PATH`, a literal `ADDRESS:PORT` or `:PORT`.
     package init?(_ text: String) {
         for prefix in ["unix://", "unix:"] where text.hasPrefix(prefix) {
             let path = String(text.dropFirst(prefix.count))
@@ -33,7 +33,7 @@ extension APIAddress: CustomStringConvertible {
     }
 }
 
-/// A literal `ADDRESS:PORT`; `:PORT` means all IPv4 addresses, as programs in Go have it.
+/// Parses a literal `ADDRESS:PORT`. As in Go, `:PORT` means all IPv4 addresses.
 func listenAddress(_ text: String) -> SocketAddress? {
     SocketAddress(text.hasPrefix(":") ? "0.0.0.0\(text)" : text)
 }

@@ -1,20 +1,20 @@
-// The configuration file is a flat YAML mapping: `key: value`, `key: [a, b]`, or a key with an
-// indented `- value` list below it; plain and quoted scalars on one line, and comments. Every text
-// that this reader accepts means the same to any YAML parser with string scalars. What else YAML
-// has (nesting, anchors, tags, block scalars) no option needs, and is refused with its line. A
-// general parser would bring all of Foundation along; docs/development/decisions/0002-what-the-daemon-links.md
-// has the figures.
+// The configuration file is a flat YAML mapping: `key: value`, `key: [a, b]`, or a key followed by
+// an indented `- value` list. It supports single-line plain and quoted scalars, and comments. Any
+// text that this reader accepts has the same meaning in a YAML parser with string scalars. No
+// option needs nesting, anchors, tags or block scalars, so they are rejected with a line number. A
+// general parser would link all of Foundation; see
+// docs/development/decisions/0002-what-the-daemon-links.md for the figures.
 
 /// One `key: value` of a configuration file; a list has several values.
 struct ConfigFileEntry: Hashable {
     var key: String
     var values: [String]
     var isList: Bool
-    /// Counted from 1.
+    /// 1-based.
     var line: Int
 }
 
-/// Reads `text`, the content of the file at `path`; what cannot be read goes to `problems`.
+/// Parses `text`, the content of the file at `path`, and appends errors to `problems`.
 func parseConfigFile(_ text: String, path: String, problems: inout [ConfigProblem])
     -> [ConfigFileEntry]
 {
@@ -43,7 +43,7 @@ private struct ConfigFileReader {
     /// Whether the last entry is a key without a value, so that list items may follow.
     private var mayTakeItems = false
     private var seen: Set<String> = []
-    /// The indentation of the whole text, which one that was copied may bring along.
+    /// The indentation common to all lines, which pasted text often has.
     private var margin: Int?
 
     init(path: String) {
@@ -115,7 +115,7 @@ private struct ConfigFileReader {
                 key: key, values: value.isEmpty ? [] : [value], isList: false, line: number))
     }
 
-    /// One scalar with an optional comment behind it; empty for nothing.
+    /// Parses one scalar with an optional trailing comment. A missing value is an empty string.
     private mutating func scalar(_ text: Substring, number: Int) -> String? {
         let text = text.drop(while: isBlank)
         guard let first = text.first, first != "#" else { return "" }
@@ -140,7 +140,7 @@ private struct ConfigFileReader {
                 fix: "use a plain value, or put it in quotes")
             return nil
         }
-        // A plain null is nothing (YAML 1.2 section 10.3.2).
+        // An unquoted null means no value (YAML 1.2 section 10.3.2).
         return ["null", "Null", "NULL", "~"].contains(value) ? "" : value
     }
 
@@ -172,7 +172,7 @@ private struct ConfigFileReader {
 
 private func isBlank(_ character: Character) -> Bool { character == " " || character == "\t" }
 
-/// A comment begins at a `#` behind a space (YAML 1.2 section 6.6).
+/// Strips a comment, which starts at a `#` after a space (YAML 1.2 section 6.6).
 private func withoutComment(_ text: Substring) -> String {
     var end = text.startIndex
     var previous: Character = " "
@@ -185,7 +185,7 @@ private func withoutComment(_ text: Substring) -> String {
     return String(text[..<end])
 }
 
-/// The content of a scalar in double or single quotes, and what stands behind it.
+/// Returns the content of a single- or double-quoted scalar, and the text after it.
 private func quotedScalar(_ text: Substring) -> (value: String, rest: Substring)? {
     guard let quote = text.first else { return nil }
     var value = ""

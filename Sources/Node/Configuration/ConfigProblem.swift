@@ -1,10 +1,10 @@
-/// One mistake in what the user wrote: where it is, what is wrong, how to mend it.
+/// A configuration error with its location and a suggested fix.
 package struct ConfigProblem: Error, Hashable, Sendable, CustomStringConvertible {
     /// The flag, the environment variable or the file.
     package var path: String
-    /// The line in a file, counted from 1.
+    /// The 1-based line number in a file.
     package var line: Int?
-    /// What is wrong, without the value when that is a secret.
+    /// Describes the error. Never includes a secret value.
     package var message: String
     /// What to write instead.
     package var fix: String
@@ -16,14 +16,14 @@ package struct ConfigProblem: Error, Hashable, Sendable, CustomStringConvertible
         self.fix = fix
     }
 
-    /// `FILE:LINE: what is wrong; how to mend it`.
+    /// `FILE:LINE: message; fix`.
     package var description: String {
         let place = line.map { "\(path):\($0)" } ?? path
         return "\(place): \(message); \(fix)"
     }
 }
 
-/// Every mistake at once: a user mends them all before the next try. Exit code 2.
+/// All configuration errors, so that the user can fix them in one pass. The exit status is 2.
 package struct ConfigProblems: Error, Hashable, Sendable, CustomStringConvertible {
     package var problems: [ConfigProblem]
 

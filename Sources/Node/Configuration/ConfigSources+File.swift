@@ -1,7 +1,7 @@
 extension ConfigSources {
-    /// The options that a configuration file sets.
+    /// Returns the options that a configuration file sets.
     ///
-    /// - Parameter path: for messages.
+    /// - Parameter path: used in error messages.
     package static func options(
         inFile text: String, path: String
     ) throws(ConfigProblems) -> [NodeOption: [String]] {

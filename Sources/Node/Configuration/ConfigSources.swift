@@ -1,12 +1,12 @@
-/// Where the settings of one start come from, each weaker than the next: presets, the configuration
-/// file, the environment, the flags.
+/// The sources of settings, in increasing order of precedence: presets, the configuration file, the
+/// environment and the flags.
 package struct ConfigSources: Sendable {
-    /// What other programs' files come to.
+    /// Settings derived from other software's configuration files.
     package var presets: [NodeOption: Setting] = [:]
     /// The file's name and its text.
     package var file: (path: String, text: String)?
     package var environment: [String: String]
-    /// What stood on the command line; a flag without its value is absent.
+    /// The command-line flags. A flag without a value is omitted.
     package var flags: [NodeOption: [String]]
 
     package init(
@@ -19,11 +19,11 @@ package struct ConfigSources: Sendable {
     }
 }
 
-/// One option as the strongest source spelled it.
+/// The raw values of an option, from the source with the highest precedence.
 package struct Setting: Sendable {
     package var option: NodeOption
     package var values: [String]
-    /// The flag, the variable or the file: where the user has to look.
+    /// The flag, variable or file that set the option.
     package var path: String
     package var line: Int?
 
@@ -40,7 +40,7 @@ package struct Setting: Sendable {
 }
 
 extension ConfigSources {
-    /// The strongest setting of each option; every misspelling goes to `problems`.
+    /// Returns the highest-precedence setting of each option, and appends errors to `problems`.
     func settings(_ problems: inout [ConfigProblem]) -> [NodeOption: Setting] {
         var levels = [presets]
         levels.append(fileSettings(&problems))
@@ -59,7 +59,7 @@ extension ConfigSources {
                     file.problem("both a token and a token file are set", fix: "set only one")
                 )
             }
-            // A stronger token file must not lose against a weaker token, nor the other way round.
+            // A token file overrides a token from a lower-precedence source, and vice versa.
             if level[.token] != nil { result[.tokenFile] = nil }
             if level[.tokenFile] != nil { result[.token] = nil }
             result.merge(level) { _, stronger in stronger }
@@ -91,7 +91,7 @@ extension ConfigSources {
                         fix: "use \(entry.key): VALUE"))
                 continue
             }
-            // A key without a value is null, and says no more than no key.
+            // A key without a value is null, which is the same as omitting the key.
             guard entry.isList || !entry.values.isEmpty else { continue }
             guard result[option] == nil else {
                 problems.append(
@@ -118,14 +118,14 @@ extension ConfigSources {
         return found.settings
     }
 
-    /// Where cloud-configs are to be read from; `nil` for nowhere.
+    /// The directories that contain cloud-config files, or `nil` if none are set.
     package var cloudConfig: Setting? {
         var ignored: [ConfigProblem] = []
         return settings(&ignored)[.cloudConfig]
     }
 }
 
-/// Names the known word that is closest, when one is close.
+/// Suggests the closest known word, or returns `advice` if none is close.
 package func suggestion(
     for word: String, among known: [String],
     else advice: String = "remove it; `edgevpn-swift up --help` lists the valid options"
@@ -137,7 +137,7 @@ package func suggestion(
     return advice
 }
 
-/// Levenshtein's distance, by bytes.
+/// Returns the Levenshtein distance in bytes.
 private func distance(_ first: String, _ second: String) -> Int {
     let first = Array(first.utf8.prefix(64))
     let second = Array(second.utf8.prefix(64))

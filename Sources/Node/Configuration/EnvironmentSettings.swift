@@ -1,14 +1,17 @@
-/// What environment variables say: this program's own, and edgevpn's, whose machines keep their files.
+/// Settings from environment variables. edgevpn's variables are also supported, so that migrated
+/// machines can keep their files.
 package struct EnvironmentSettings {
     package private(set) var settings: [NodeOption: Setting] = [:]
-    /// Names of edgevpn's that have no counterpart here, sorted.
+    /// edgevpn variables that have no equivalent here, sorted.
     package private(set) var idle: [String] = []
-    /// Names under this program's own prefix that mean nothing, sorted.
+    /// Unrecognized variables with this program's prefix, sorted.
     private(set) var unknown: [String] = []
 
-    /// - Parameter isWhole: whether the variables are a process's, so that most belong to others.
+    /// - Parameter isWhole: whether this is a process's entire environment, which mostly holds
+    ///   unrelated variables.
     package init(_ environment: [String: String], isWhole: Bool = true) {
-        // There the address is where the negotiation begins, and here there is none.
+        // With DHCP, edgevpn's ADDRESS is only the start of a negotiation, which does not exist
+        // here.
         let negotiates = environment["DHCP"].flatMap(switchValue) ?? false
         for option in NodeOption.allCases {
             for name in option.environmentNames where settings[option] == nil {
@@ -31,7 +34,7 @@ package struct EnvironmentSettings {
         }
     }
 
-    /// edgevpn's variables say true and false where the options have words; `nil` for what is so anyway.
+    /// Translates edgevpn's boolean values to option values. Returns `nil` for the default.
     private static func translated(_ text: String, of name: String) -> String? {
         switch (name, switchValue(text)) {
         case ("EDGEVPNDHT", false), ("EDGEVPN_RELAY_SERVICE", false): "off"
@@ -41,22 +44,25 @@ package struct EnvironmentSettings {
         }
     }
 
-    /// Of this program: `EDGEVPN_API` is where commands find a node, the next two what its TCP port asks for;
-    /// `EDGEVPN_CONFIG` the configuration file, and `EDGEVPNCONFIG` that of edgevpn; `EDGEVPN_BINARY` and
-    /// `EDGEVPN_TEST_K3S` tell the tests which programs they test.
+    /// All recognized variables. `EDGEVPN_API` is the API address for commands, and the next two
+    /// supply the bearer token for TCP. `EDGEVPN_CONFIG` is the configuration file, and
+    /// `EDGEVPNCONFIG` is edgevpn's. `EDGEVPN_BINARY` and `EDGEVPN_TEST_K3S` select the binaries
+    /// under test.
     static let known = Set(NodeOption.allCases.flatMap(\.environmentNames)).union([
         "EDGEVPN_API", "EDGEVPN_API_TOKEN", "EDGEVPN_API_TOKEN_FILE", "EDGEVPN_CONFIG",
         "EDGEVPNCONFIG", "EDGEVPN_BINARY", "EDGEVPN_TEST_K3S",
     ])
 
-    /// What they switch on is so here without a word, and where files lie is no concern of theirs.
+    /// edgevpn variables that need no translation: the feature is always on, or they only set a
+    /// file location.
     private static let fulfilled: Set = [
         "API", "APILISTENUNIXMODE", "DHCP", "DHCPLEASEDIR", "DNSFORWARD", "EDGEVPNAUTORELAY",
         "EDGEVPNBOOTSTRAPIFACE", "EDGEVPNHOLEPUNCH", "EDGEVPNLOWPROFILE", "EDGEVPNNATSERVICE",
         "EDGEVPNPRIVKEYCACHE",
     ]
 
-    /// edgevpn's names that look like this program's own (its `cmd/util.go`), and one of Kairos'.
+    /// Variables of edgevpn (see its `cmd/util.go`), and one of Kairos, that have this program's
+    /// prefix.
     private static let edgevpns: Set = [
         "EDGEVPN_CONNECTION_HIGH_WATER", "EDGEVPN_CONNECTION_LOW_WATER",
         "EDGEVPN_RELAY_SERVICE_NETWORK_ONLY", "EDGEVPN_RELAY_SERVICE_ACL_REFRESH",
@@ -64,8 +70,8 @@ package struct EnvironmentSettings {
         "EDGEVPN_RELAY_RESERVATION_TTL", "EDGEVPN_RELAY_BUFFER_SIZE", "EDGEVPN_NETWORK_ID",
     ]
 
-    /// Whether Kubernetes or Docker made the variable, for a service or container that is called edgevpn: they
-    /// put `..._SERVICE_HOST`, `..._PORT=tcp://...` and others into every process beside it.
+    /// Whether Kubernetes or Docker injected the variable for a service or container named edgevpn,
+    /// as they do with `..._SERVICE_HOST`, `..._PORT=tcp://...` and others.
     private static func isPlatforms(_ name: String) -> Bool {
         guard name.hasPrefix("EDGEVPN_") else { return false }
         let words = name.split(separator: "_").dropFirst()

@@ -1,13 +1,12 @@
 import ClusterPlan
 
-/// A port at which members reach a program of this machine that listens on its loopback only.
+/// A mesh port that forwards to a local server that listens only on loopback.
 package struct ExposedPort: Hashable, Sendable {
-    /// What members ask for.
+    /// The port that peers connect to.
     package var port: ServicePort
-    /// Where the program listens.
+    /// The loopback port of the local server.
     package var target: UInt16
-    /// Whether each connection begins with a line that says who made it (version 1 of the PROXY
-    /// protocol); only for TCP.
+    /// Whether each connection starts with a PROXY protocol version 1 header. TCP only.
     package var announcesClients = false
 
     package init(_ port: ServicePort, target: UInt16) {
@@ -15,7 +14,7 @@ package struct ExposedPort: Hashable, Sendable {
         self.target = target
     }
 
-    /// Reads `tcp/8080`, or `tcp/80=8080` where the two ports differ.
+    /// Parses `tcp/8080`, or `tcp/80=8080` if the two ports differ.
     package init?(_ text: String) {
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard let port = ServicePort(String(parts[0])) else { return nil }
@@ -29,7 +28,7 @@ package struct ExposedPort: Hashable, Sendable {
 }
 
 extension ServicePort {
-    /// Reads `tcp/8080` or `udp/53`.
+    /// Parses `tcp/8080` or `udp/53`.
     package init?(_ text: String) {
         let parts = text.lowercased().split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let transport = Transport(name: String(parts[0])),

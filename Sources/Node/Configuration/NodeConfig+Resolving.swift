@@ -2,13 +2,12 @@ import ClusterPlan
 import MeshNode
 
 extension NodeConfig {
-    /// Merges the sources over the defaults and checks everything.
+    /// Merges the sources over the defaults and validates the result.
     ///
-    /// - Parameters:
-    ///   - machineHostname: what the machine calls itself; its first label is the default hostname, with
-    ///     every character that a DNS label cannot hold replaced.
-    ///   - datastores: that the mesh can found.
-    /// - Throws: every problem of every source at once.
+    /// - Parameter machineHostname: its first label is the default hostname, with characters that
+    ///   are invalid in a DNS label replaced.
+    /// - Parameter datastores: the supported cluster types.
+    /// - Throws: all errors from all sources.
     package static func resolve(
         _ sources: ConfigSources, machineHostname: String, datastores: [DatastoreKind]
     ) throws(ConfigProblems) -> NodeConfig {
@@ -24,7 +23,8 @@ extension NodeConfig {
         return config
     }
 
-    /// The first label of `machineHostname` as a DNS label; `node` when nothing is left of it.
+    /// Converts the first label of `machineHostname` to a DNS label, or returns `node` if that
+    /// fails.
     static func defaultHostname(_ machineHostname: String) -> String {
         let label = machineHostname.lowercased().prefix { $0 != "." }.prefix(63)
         let mended = String(label.map { isLabelCharacter($0) ? $0 : "-" })
@@ -32,7 +32,7 @@ extension NodeConfig {
     }
 }
 
-/// Options that do not fit each other.
+/// Finds conflicts between options.
 private struct Misfits {
     private(set) var problems: [ConfigProblem] = []
     private let settings: [NodeOption: Setting]
@@ -185,7 +185,7 @@ private struct Misfits {
                 fix: "add --cluster k3s, or use --init supervise")
         }
         if kind != .none, role != .none, config.interfaceName == nil {
-            // Such a node could win the claim to found, and nobody would ever found anything.
+            // Such a node could be elected founder and then never bootstrap the cluster.
             complain(
                 .interface,
                 "the datastore listens on the mesh addresses, which require an interface",

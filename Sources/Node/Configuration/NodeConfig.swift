@@ -3,59 +3,59 @@ import Logging
 import MeshNode
 import NetAddress
 
-/// Everything that `up` was told, checked as a whole. ``NodeOption`` has what sets it.
+/// The validated configuration of `up`. ``NodeOption`` defines the options that set it.
 @dynamicMemberLookup
 package struct NodeConfig: Hashable, Sendable {
-    /// What the node itself uses, as it is.
+    /// The settings that are passed to the node unchanged.
     package var choices: NodeChoices
-    /// The token's text. Whoever parses it decides what it grants.
+    /// The unparsed token.
     package var token: RedactedText?
-    /// Read by the caller, so that the text never stands in an argument list.
+    /// Read by the caller, so that the token never appears in an argument list.
     package var tokenFile: String?
-    /// Where state lives; `nil` leaves it to the location rule of the state directory.
+    /// `nil` selects the default location.
     package var stateDirectory: String?
-    /// The TUN device's name; `nil` means none, and then no root is needed.
+    /// The name of the TUN interface. `nil` means no interface, which does not require root.
     package var interfaceName: String? = "edgevpn0"
-    /// The length of the plan that the user has in mind with a fixed address, 8...28.
+    /// The address range's prefix length as given with a fixed address, 8...28.
     package var addressLength: Int?
-    /// The UDP port; `nil` means random once, then kept.
+    /// The UDP port. `nil` selects a random port, which is reused after restarts.
     package var listenPort: UInt16?
-    /// Where members may be found, besides everything that is found without being told.
+    /// Static peer addresses, used in addition to automatic discovery.
     package var peers: [HostAndPort] = []
-    /// Nodes of the DHT to begin with; empty takes the well-known ones in public mode.
+    /// DHT bootstrap nodes. If empty, public mode uses the well-known nodes.
     package var dhtBootstrap: [HostAndPort] = []
     package var dns = DNSListen.overlay
-    /// `nil` means the machine's resolv.conf minus ourselves.
+    /// `nil` means the servers in resolv.conf, excluding this node.
     package var dnsUpstreams: [DNSUpstream]?
-    /// Who resolves the names below single suffixes.
+    /// Upstreams for specific domain suffixes (split DNS).
     package var dnsRoutes: [DNSRoute] = []
-    /// Who may ask this node beside its machine and the mesh.
+    /// The DNS clients that are allowed in addition to this machine and the mesh.
     package var dnsClients = DNSClientChoice.usual
-    /// Whether every answered question is a line of the log. Off: it is what people do all day.
+    /// Whether to log every answered query. Off by default, because queries reveal user activity.
     package var logsDNSQueries = false
-    /// Whether and how the machine's programs are made to ask this node; `nil` leaves it to the
-    /// node's age and to what is safe.
+    /// How to point the system resolver at this node. `nil` decides based on the node's stored
+    /// defaults and on whether the change is safe.
     package var dnsIntegration: DNSIntegrationChoice?
     /// `nil` means no API.
     package var api: APIAddress? = NodeConfig.defaultAPI
-    /// Who keeps the datastore's process.
+    /// What manages the datastore's process.
     package var initSystem = InitChoice.auto
-    /// A name looked up in the usual directories, or a path.
+    /// A path, or a name to look up in the standard directories.
     package var k3sBinary: String?
     package var k3sDataDirectory: String?
     package var k3sConfigDirectory: String?
-    /// Packet threads, 0...16; 0 leaves their number to the machine.
+    /// The number of packet threads, 0...16; 0 selects it automatically.
     package var shards = 0
-    /// Who encrypts packets; `nil` for the fastest on this machine.
+    /// The library that encrypts packets; `nil` selects the fastest on this machine.
     package var cipherLibrary: CipherLibrary?
-    /// Whether members whose network lets nothing else out may come by TLS on port 443.
+    /// Whether to accept TLS on port 443 from peers whose network blocks all other traffic.
     package var relaysByTLS = false
-    /// Whether the machine's firewall is told to accept what comes in by the device.
+    /// Whether to configure the host firewall to accept traffic from the mesh interface.
     package var opensFirewall = false
-    /// Whether packets from the mesh into offered networks get this machine's address there.
+    /// Whether to apply source NAT to traffic forwarded to advertised subnets.
     package var masqueradesRoutes = true
     package var proxy = ProxyChoices()
-    /// Where what happens to the founding is written down; `nil` for nowhere.
+    /// The path of the bootstrap log; `nil` disables it.
     package var foundingLog: String?
     package var logLevel = Logger.Level.info
 
@@ -86,7 +86,7 @@ package struct RedactedText: Hashable, Sendable, CustomStringConvertible,
     package var customMirror: Mirror { Mirror(self, children: [:]) }
 }
 
-/// A host by address or name, and a port.
+/// A hostname or IP address, and a port.
 package struct HostAndPort: Hashable, Sendable, CustomStringConvertible {
     package var host: String
     package var port: UInt16
@@ -101,7 +101,7 @@ package struct HostAndPort: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Where names are answered.
+/// Where the DNS server listens.
 package enum DNSListen: Hashable, Sendable {
     /// Port 53 of the node's own overlay addresses.
     case overlay
@@ -109,11 +109,11 @@ package enum DNSListen: Hashable, Sendable {
     case off
 }
 
-/// A resolver that is asked for names that are not the mesh's.
+/// An upstream DNS server for names outside the mesh.
 package struct DNSUpstream: Hashable, Sendable {
     package var address: SocketAddress
-    /// It is asked over TLS, and its certificate must be for this name; an empty one stands for its
-    /// address. `nil` for plain DNS.
+    /// The name that the server's certificate must match for DNS over TLS. An empty string means
+    /// its address, and `nil` means plain DNS.
     package var tlsName: String?
 
     package init(address: SocketAddress, tlsName: String? = nil) {
@@ -122,13 +122,13 @@ package struct DNSUpstream: Hashable, Sendable {
     }
 }
 
-/// A resolver for the names below a suffix; several routes with one suffix stand together.
+/// An upstream for a domain suffix. Routes with the same suffix are combined.
 package struct DNSRoute: Hashable, Sendable {
     package var suffix: String
     package var upstream: DNSUpstream
 }
 
-/// Who may ask a node for names beside its own machine and the members of its mesh.
+/// The DNS clients that are allowed in addition to this machine and the mesh.
 package struct DNSClientChoice: Hashable, Sendable {
     let clients: [DNSClient]
 
@@ -137,7 +137,7 @@ package struct DNSClientChoice: Hashable, Sendable {
     }
 
     package var networks: [IPPrefix] { clients.compactMap(\.network) }
-    /// The machine's own containers, wherever their networks are.
+    /// Whether containers on this machine are allowed, on any subnet.
     package var includesContainers: Bool { clients.contains(.containers) }
 
     package static let usual = DNSClientChoice([.containers])
@@ -161,22 +161,23 @@ enum DNSClient: Hashable, Sendable {
     var network: IPPrefix? { if case .network(let network) = self { network } else { nil } }
 }
 
-/// How the machine's programs are made to ask this node for names.
+/// How the system resolver is pointed at this node.
 package enum DNSIntegrationChoice: String, Hashable, Sendable, CaseIterable {
-    /// The first of the others, `off` aside, that the machine has.
+    /// The first of the methods below that the machine supports.
     case auto
     case off
-    /// systemd-resolved sends the names of the mesh here and no others.
+    /// systemd-resolved forwards only the mesh's names to this node.
     case resolved
     /// resolvconf or openresolv lists this node in resolv.conf.
     case resolvconf
-    /// A file of ours lies over /etc/resolv.conf while the node runs.
+    /// A file is mounted over /etc/resolv.conf while the node runs.
     case file
 }
 
-/// Who keeps the datastore's process.
+/// What manages the datastore's process.
 package enum InitChoice: String, Hashable, Sendable, CaseIterable {
-    /// systemd or OpenRC where they run and know the service, else a supervised child.
+    /// systemd or OpenRC if it is running and has the service; otherwise a supervised child
+    /// process.
     case auto
     case systemd
     case openrc

@@ -1,6 +1,6 @@
 import NetAddress
 
-/// What concerns the name server and the machine's resolver.
+/// Options for the DNS server and the system resolver.
 extension NodeOption {
     package static let dns = NodeOption(
         "dns", "address:port",

@@ -1,7 +1,7 @@
 import MeshNode
 import NetAddress
 
-/// What concerns the node and its ways to the others.
+/// Options for the node and its connectivity.
 extension NodeOption {
     package static let token = NodeOption(
         "token", nil,

@@ -1,9 +1,9 @@
 import ClusterPlan
 import Logging
 
-/// What concerns the datastore, the API and the log.
+/// Options for the datastore, the API and the log.
 extension NodeOption {
-    /// The help names no datastore: whoever knows them adds them.
+    /// The help lists no datastores; the caller that knows them adds them.
     package static let cluster = NodeOption(
         "cluster", nil, "Bootstrap or join a cluster of this type. (default: none)"
     ) { setting, config, datastores in
@@ -65,7 +65,7 @@ extension NodeOption {
         APIChoice.init
     ) { $0.api = $1.address }.saying(off: "off").called("APILISTEN")
 
-    /// Its files are read before the other options.
+    /// The cloud-config files are read before the other options.
     package static let cloudConfig = NodeOption.list(
         "cloud-config", "dir",
         "Apply the p2p, k3s and k0s sections of the Kairos cloud-config files in these "
@@ -80,7 +80,7 @@ extension NodeOption {
     ) { $0.logLevel = $1 }.called("EDGEVPNLOGLEVEL")
 }
 
-/// Where the API is, or that there is none.
+/// The API's address, or `nil` for `off`.
 private struct APIChoice {
     let address: APIAddress?
 
@@ -90,7 +90,7 @@ private struct APIChoice {
     }
 }
 
-/// A level by its name here or in edgevpn.
+/// Parses a log level, including edgevpn's level names.
 private func loggerLevel(_ text: String) -> Logger.Level? {
     switch text.lowercased() {
     case "warn": .warning

@@ -1,6 +1,6 @@
 import NetAddress
 
-/// What replaces a device where there is none (`--interface none`).
+/// Options for running without an interface (`--interface none`).
 extension NodeOption {
     package static let proxy = NodeOption(
         "proxy", "address:port",
@@ -32,7 +32,7 @@ extension NodeOption {
     ) { $0.proxy.servedPorts = $1 }
 }
 
-/// `nil` within for `off`.
+/// Returns `.some(nil)` for `off`.
 private func proxyAddress(_ text: String) -> SocketAddress?? {
     text == "off" ? .some(nil) : loopbackOrAddress(text).map { Optional($0) }
 }

@@ -1,37 +1,38 @@
 import ClusterPlan
 
-/// An option of `up`, described once: its names, what people read about it, the values that it takes, and
-/// where they go in ``NodeConfig``. The options themselves are in the files NodeOption+....swift.
+/// The definition of an option of `up`: its names, its help, its accepted values and how it sets
+/// ``NodeConfig``. The options are declared in the NodeOption+*.swift files.
 package struct NodeOption: Sendable {
-    /// What the flag (`--relay`), the configuration file (`relay:`) and, in capitals behind `EDGEVPN_`, the
-    /// environment (`EDGEVPN_RELAY`) share.
+    /// The name shared by the flag (`--relay`), the configuration key (`relay:`) and the
+    /// environment variable (`EDGEVPN_RELAY`).
     package let rawValue: String
-    /// For people, with the default; empty for an option that is not shown.
+    /// The help text, including the default. Empty for a hidden option.
     package let help: String
-    /// What stands for a value in the help; `nil` for the option's own name.
+    /// The placeholder for the value in the help; `nil` uses the option's name.
     package let valueName: String?
-    /// Whether it may be given more than once; the strongest source's list counts as a whole.
+    /// Whether the option can be repeated. Lists from different sources are not merged.
     package private(set) var isList = false
-    /// Whether the machines of one mesh usually have the same value, so that a new one is given it by a
-    /// member. The others are about one machine: its names, addresses, ports, files and load.
+    /// Whether the value is usually the same across a mesh, so that a member passes it to a new
+    /// machine. Other options are specific to one machine: its names, addresses, ports, files and
+    /// load.
     package private(set) var isShared = false
-    /// The accepted values, in words; `nil` if they depend on the datastores.
+    /// A description of the accepted values; `nil` if they depend on the datastores.
     package private(set) var acceptedValues: String?
     /// The name in an earlier release, which still works as a flag, a key and a variable.
     package private(set) var formerName: String?
     /// `nil` if the accepted values depend on the datastores.
     private var isValid: (@Sendable (String) -> Bool)?
-    /// How edgevpn calls it in the environment.
+    /// The name of edgevpn's equivalent environment variable.
     private var edgevpnName: String?
-    /// How the option itself says on and off. YAML and what writes it have several words for each, and turn
-    /// one into another.
+    /// The option's own values for on and off. YAML has several synonyms for each, and tools that
+    /// write YAML convert between them.
     private var switchWords: (on: String?, off: String)?
     private let read: Read
 
-    /// Reads the strongest setting of an option.
+    /// Applies the highest-precedence setting of an option.
     ///
-    /// - Parameter datastores: that the mesh can found.
-    /// - Returns: what is wrong with it.
+    /// - Parameter datastores: the supported cluster types.
+    /// - Returns: the errors in the setting.
     typealias Read =
         @Sendable (Setting, inout NodeConfig, _ datastores: [DatastoreKind]) -> [ConfigProblem]
 
@@ -42,9 +43,8 @@ package struct NodeOption: Sendable {
         self.read = read
     }
 
-    /// - Parameters:
-    ///   - expected: the values that it takes, for whoever gives another one.
-    ///   - parse: a value; `nil` for what it does not take.
+    /// - Parameter expected: describes the accepted values, for error messages.
+    /// - Parameter parse: returns `nil` for an invalid value.
     init<Value>(
         _ name: String, _ valueName: String? = nil, _ help: String, takes expected: String,
         _ parse: @escaping @Sendable (String) -> Value?,
@@ -60,7 +60,7 @@ package struct NodeOption: Sendable {
         isValid = { parse($0) != nil }
     }
 
-    /// An option that takes several values.
+    /// Creates an option that can be repeated.
     static func list<Value>(
         _ name: String, _ valueName: String, _ help: String, takes expected: String,
         _ parse: @escaping @Sendable (String) -> Value?,
@@ -77,7 +77,7 @@ package struct NodeOption: Sendable {
         return option
     }
 
-    /// An option that is on or off.
+    /// Creates a boolean option.
     static func flag(
         _ name: String, _ help: String, set: @escaping @Sendable (inout NodeConfig, Bool) -> Void
     ) -> NodeOption {
@@ -141,7 +141,7 @@ extension NodeOption: CaseIterable {
     /// The current name, then the former name.
     package var names: [String] { [rawValue] + (formerName.map { [$0] } ?? []) }
 
-    /// The project's own names first, then the one that edgevpn gave it.
+    /// This project's variable names, followed by edgevpn's.
     package var environmentNames: [String] {
         names.map { "EDGEVPN_" + $0.uppercased().replacing("-", with: "_") }
             + (edgevpnName.map { [$0] } ?? [])
@@ -161,7 +161,7 @@ extension NodeOption: CaseIterable {
     func spelled(_ text: String) -> String {
         let text = foldingCase(text)
         guard let words = switchWords, let isOn = switchValue(text) else { return text }
-        // Where no word stands for on, a single letter may be a name.
+        // If the option has no value for on, a single letter may be a name.
         if words.on == nil, text.utf8.count == 1 { return text }
         return isOn ? words.on ?? text : words.off
     }
@@ -179,7 +179,7 @@ extension NodeOption: CaseIterable {
 }
 
 extension Setting {
-    /// That the option does not take a value.
+    /// Returns the error for an invalid value.
     func problem(_ text: String, _ expected: String) -> ConfigProblem {
         problem("invalid value \(quoted(text)) for \(option.rawValue)", fix: "use \(expected)")
     }

@@ -3,9 +3,9 @@ import Cryptography
 import MeshNode
 import NetAddress
 
-// How values of options are written. Each function gives `nil` for what it does not take.
+// Parsers for option values. Each returns `nil` for invalid input.
 
-/// On or off in the words of YAML and of Go, whatever their case; `nil` for anything else.
+/// Parses a boolean as YAML or Go spells it, ignoring case.
 package func switchValue(_ text: String) -> Bool? {
     switch text.lowercased() {
     case "on", "yes", "true", "t", "1": true
@@ -14,13 +14,13 @@ package func switchValue(_ text: String) -> Bool? {
     }
 }
 
-/// A case by its name.
+/// Returns the enum case named `text`.
 func named<Choice: CaseIterable>(_ text: String, among choices: Choice.Type) -> Choice? {
     choices.allCases.first { "\($0)" == text }
 }
 
-/// `off`, `unlimited`, or bits a second: `500k`, `10M`, `1G`; at least 64k, so that a tunnel through it is
-/// of use.
+/// Parses `off`, `unlimited`, or bits per second: `500k`, `10M`, `1G`. The minimum is 64k, so that
+/// a relayed tunnel is usable.
 func relayBudget(_ text: String) -> RelayBudget? {
     switch text {
     case "off": return .off
@@ -60,10 +60,10 @@ extension [DatastoreKind] {
 func onOrOff(_ text: String) -> Bool? { ["on": true, "off": false][text] }
 func nonEmpty(_ text: String) -> String? { text.isEmpty ? nil : text }
 
-/// More packet threads than any card keeps busy.
+/// The maximum number of packet threads, more than any NIC can keep busy.
 package let shardLimit = 16
 
-/// A number of packet threads; 0 leaves it to the machine.
+/// Parses a number of packet threads; 0 means automatic.
 package func shardCount(_ text: String) -> Int? {
     guard text.utf8.allSatisfy({ (48...57).contains($0) }), let number = Int(text),
         number <= shardLimit
@@ -71,12 +71,12 @@ package func shardCount(_ text: String) -> Int? {
     return number
 }
 
-/// The library that encrypts packets; `.some(nil)` leaves it to what is the fastest.
+/// Parses the name of a cipher library; `.some(nil)` selects the fastest.
 package func cipherLibrary(_ text: String) -> CipherLibrary?? {
     text == "auto" ? .some(nil) : CipherLibrary(rawValue: text).map { $0 }
 }
 
-/// What ``cipherLibrary(_:)`` takes.
+/// The values that ``cipherLibrary(_:)`` accepts.
 package let cipherLibraryWords = "auto, ipsec-mb, boringssl or libsodium"
 
 func absolutePath(_ text: String) -> String? {
@@ -100,7 +100,7 @@ func hostLabel(_ text: String) -> String? {
     return fits && !label.hasPrefix("-") && !label.hasSuffix("-") ? label : nil
 }
 
-/// Labels with dots between them, at most 253 characters; a trailing dot is dropped.
+/// Parses a domain name of at most 253 characters, and drops a trailing dot.
 func domainName(_ text: String) -> String? {
     let name = text.hasSuffix(".") ? String(text.dropLast()) : text
     let labels = name.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
@@ -112,14 +112,14 @@ func domainName(_ text: String) -> String? {
 func hostAndPort(_ text: String) -> HostAndPort? {
     guard let (host, port) = splitHostPort(text) else { return nil }
     if IPAddress(host) != nil { return HostAndPort(host: host, port: port) }
-    // A name of digits and dots only is an address with a mistake in it.
+    // A name of only digits and dots is a mistyped IP address.
     guard let name = domainName(host), !name.allSatisfy({ $0.isNumber || $0 == "." }) else {
         return nil
     }
     return HostAndPort(host: name, port: port)
 }
 
-/// An IPv4 address of the overlay, and the length of the plan that the user has in mind.
+/// Parses a mesh IPv4 address with an optional prefix length for the address range.
 func overlayAddress(_ text: String) -> (address: IPAddress, length: Int?)? {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false)
     guard let first = parts.first, let address = IPAddress(String(first)), address.isIPv4,
@@ -152,12 +152,12 @@ func socketAddress(_ text: String, port: UInt16) -> SocketAddress? {
     IPAddress(text).map { SocketAddress(ip: $0, port: port) } ?? SocketAddress(text)
 }
 
-/// A network that can be offered to others.
+/// Parses a subnet that can be advertised.
 func offeredNetwork(_ text: String) -> IPPrefix? {
     IPPrefix(text).flatMap { RouteRules.refusalEverywhere(of: $0) == nil ? $0 : nil }
 }
 
-/// `off`, `all`, or a block.
+/// Parses `off`, `all`, or a prefix.
 func acceptedNetworks(_ text: String) -> [IPPrefix]? {
     switch text {
     case "off": []
@@ -172,7 +172,7 @@ func resolverRoute(_ text: String) -> DNSRoute? {
     return upstream(String(parts[1])).map { DNSRoute(suffix: suffix, upstream: $0) }
 }
 
-/// A name server on an offered network. It is asked in plain DNS.
+/// Parses a DNS server in an advertised subnet. It is queried over plain DNS.
 func networkResolver(_ text: String) -> NetworkResolver? {
     let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
     guard parts.count == 2, let suffix = domainName(String(parts[0])),
@@ -181,7 +181,7 @@ func networkResolver(_ text: String) -> NetworkResolver? {
     return NetworkResolver(suffix: suffix, server: server)
 }
 
-/// What the user wrote, short enough for one line and without control characters.
+/// Quotes user input for a message, truncated to one line and without control characters.
 package func quoted(_ text: String) -> String {
     let shown = text.unicodeScalars.prefix(60).map { scalar in
         scalar.properties.generalCategory == .control ? "?" : String(scalar)

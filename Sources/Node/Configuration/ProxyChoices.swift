@@ -1,31 +1,31 @@
 import NetAddress
 
-/// How programs of a machine without a device reach members, and members reach its programs.
+/// The proxy and port forwarding settings of a node without an interface.
 package struct ProxyChoices: Hashable, Sendable {
-    /// Where SOCKS5 and HTTP CONNECT are taken; `nil` for nowhere.
+    /// The listen address for SOCKS5 and HTTP CONNECT; `nil` disables the proxy.
     package var address: SocketAddress?
     /// A file with `USER:PASSWORD` for clients of ``address``.
     package var loginFile: String?
-    /// What is in it, once it was read.
+    /// The content of ``loginFile``, after it has been read.
     package var login: RedactedText?
     package var forwards: [PortForward] = []
-    /// TCP ports of this machine's loopback that members reach on its mesh addresses.
+    /// Loopback TCP ports that peers can reach at this machine's mesh addresses.
     package var servedPorts: [UInt16] = []
 
-    /// Whether anything is asked for that needs a TCP/IP stack in this process.
+    /// Whether any setting requires the userspace TCP/IP stack.
     package var isWanted: Bool {
         address != nil || !forwards.isEmpty || !servedPorts.isEmpty
     }
 }
 
-/// A port of this machine that leads to a port of a member.
+/// A local port that forwards to a peer's port.
 package struct PortForward: Hashable, Sendable, CustomStringConvertible {
     package var listen: SocketAddress
     package var target: HostAndPort
 
     package var description: String { "\(listen) to \(target)" }
 
-    /// `[ADDRESS:]PORT:HOST:HOSTPORT`, as `ssh -L` takes it; without an address it is 127.0.0.1.
+    /// Parses `[ADDRESS:]PORT:HOST:HOSTPORT`, like `ssh -L`. The default address is 127.0.0.1.
     init?(_ text: String) {
         // The last two parts are the target; an IPv6 address in brackets has colons of its own.
         guard let portColon = text.lastIndex(of: ":") else { return nil }
@@ -43,7 +43,7 @@ package struct PortForward: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// `ADDRESS:PORT`, or a port of 127.0.0.1.
+/// Parses `ADDRESS:PORT`, or a port on 127.0.0.1.
 func loopbackOrAddress(_ text: String) -> SocketAddress? {
     port(text).map { SocketAddress(ip: .v4(0x7F00_0001), port: $0) } ?? SocketAddress(text)
 }

@@ -20,7 +20,7 @@ struct SubnetRoute: Hashable, Sendable {
 
     private var text: String { isMapped ? "\(lan)=\(advertised)" : "\(lan)" }
 
-    /// What keeps the routes from being translated in both directions without ambiguity.
+    /// Returns the conflicts that would make translation ambiguous in either direction.
     static func conflicts(among routes: [SubnetRoute]) -> [(message: String, fix: String)] {
         var found: [(message: String, fix: String)] = []
         for (index, route) in routes.enumerated() {

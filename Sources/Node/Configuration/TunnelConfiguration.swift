@@ -4,7 +4,7 @@ import NetAddress
 
 /// A plain WireGuard tunnel: what `edgevpn-swift tunnel` runs, without mesh, ledger or state.
 package struct TunnelConfiguration: Sendable {
-    /// Zeros where a command of ``TunnelHooks/postUp`` sets the key by `wg set`.
+    /// All zeros if a ``TunnelHooks/postUp`` command sets the key with `wg set`.
     package var privateKey: StaticPrivateKey
     /// 0 lets the kernel choose.
     package var listenPort: UInt16
@@ -12,10 +12,10 @@ package struct TunnelConfiguration: Sendable {
     package var firewallMark: UInt32
     /// Addresses of the interface.
     package var addresses: [TunnelAddress]
-    /// Largest inner packet in bytes; `nil` follows the routes to the peers.
+    /// The largest inner packet in bytes; `nil` derives it from the routes to the peers.
     package var mtu: Int?
     package var routing: TunnelRouting
-    /// Name servers for the machine, and domains that names without dots are looked for in.
+    /// The DNS servers and search domains for the host.
     package var nameServers: [IPAddress]
     package var searchDomains: [String]
     package var hooks: TunnelHooks
@@ -24,19 +24,19 @@ package struct TunnelConfiguration: Sendable {
     package var hasPrivateKey: Bool { privateKey.publicKey != Self.noPrivateKey.publicKey }
     static let noPrivateKey = StaticPrivateKey(SecretBytes(.zero))
 
-    /// What an Ethernet path carries inside WireGuard over IPv6.
+    /// The inner MTU of WireGuard over IPv6 on an Ethernet path.
     package static let usualMTU = 1420
-    /// What the packet threads have tables for.
+    /// The capacity of the packet threads' peer tables.
     package static let peerLimit = 4096
 }
 
-/// `Table` of wg-quick(8): where blocks of peers are routed.
+/// `Table` in wg-quick(8): the routing table for the peers' allowed IPs.
 package enum TunnelRouting: Hashable, Sendable {
     case automatic, off
     case table(UInt32)
 }
 
-/// Lines for a shell around the life of the interface, whose name stands for `%i`.
+/// Shell commands that run when the interface goes up or down. `%i` expands to its name.
 package struct TunnelHooks: Hashable, Sendable {
     package var preUp: [String] = []
     package var postUp: [String] = []
@@ -44,7 +44,7 @@ package struct TunnelHooks: Hashable, Sendable {
     package var postDown: [String] = []
 }
 
-/// An address with the length of its on-link block.
+/// An address with its on-link prefix length.
 package struct TunnelAddress: Hashable, Sendable, CustomStringConvertible {
     package var ip: IPAddress
     /// 0...32 for IPv4, 0...128 for IPv6.
@@ -68,7 +68,7 @@ package struct TunnelPeerSettings: Sendable {
     }
 }
 
-/// Where a peer is reached: an address, or a name that is looked up until it has one.
+/// A peer's endpoint: an address, or a hostname that is retried until it resolves.
 package struct TunnelEndpoint: Hashable, Sendable, CustomStringConvertible {
     package var host: String
     package var port: UInt16
@@ -78,9 +78,8 @@ package struct TunnelEndpoint: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// - Parameters:
-    ///   - text: `HOST`, `HOST:PORT` or `[ADDRESS]:PORT`.
-    ///   - port: for a text that names none; 0 asks for one.
+    /// - Parameter text: `HOST`, `HOST:PORT` or `[ADDRESS]:PORT`.
+    /// - Parameter port: the default port; 0 requires `text` to have one.
     package init?(_ text: String, port: UInt16) {
         let isAddress = IPAddress(text) != nil
         if !isAddress, let (host, ownPort) = splitHostPort(text), isHost(host) {
@@ -96,15 +95,14 @@ package struct TunnelEndpoint: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension TunnelConfiguration {
-    /// The largest file that is read, in bytes: room for ``peerLimit`` peers.
+    /// The maximum file size in bytes, enough for ``peerLimit`` peers.
     package static let sizeLimit = 2 << 20
 
-    /// Reads a configuration in the format of wg(8) and wg-quick(8).
+    /// Parses a configuration in the format of wg(8) and wg-quick(8).
     ///
-    /// - Parameters:
-    ///   - bytes: the file's content.
-    ///   - path: its name, for the problems.
-    /// - Throws: every problem of the file, by line. Secrets are never quoted.
+    /// - Parameter bytes: the file's content.
+    /// - Parameter path: the file's name, for error messages.
+    /// - Throws: all errors in the file, by line. Secrets are never quoted.
     package init(parsing bytes: [UInt8], path: String) throws(ConfigProblems) {
         var parser = TunnelConfigurationParser(path: path)
         guard bytes.count <= TunnelConfiguration.sizeLimit else {

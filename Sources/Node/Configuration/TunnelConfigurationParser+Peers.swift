@@ -2,8 +2,9 @@ import Cryptography
 import NetAddress
 
 extension TunnelConfigurationParser {
-    /// The peers as wg(8) sets them one by one: a peer that comes again keeps what its later section does not say,
-    /// but for its blocks, and a block belongs to the last peer that names it.
+    /// The peers, merged as wg(8) does. A later section for the same peer overrides only the
+    /// settings that it has, but always replaces the allowed IPs. A prefix belongs to the last peer
+    /// that lists it.
     var mergedPeers: [TunnelPeerSettings] {
         var result: [TunnelPeerSettings] = []
         var places: [StaticPublicKey: Int] = [:]
@@ -27,7 +28,7 @@ extension TunnelConfigurationParser {
         }
         for place in result.indices {
             result[place].allowedIPs = result[place].allowedIPs.filter { prefix in
-                // Once, although it may stand there twice.
+                // Keep the prefix once, even if it is listed twice.
                 owners[prefix] == place && owners.removeValue(forKey: prefix) != nil
             }
         }

@@ -2,9 +2,9 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Reads a WireGuard configuration line by line and collects what is wrong with it.
+/// Parses a WireGuard configuration line by line and collects its errors.
 struct TunnelConfigurationParser {
-    /// The settings of one section as they are written, each with its line.
+    /// The settings of one section, with their line numbers.
     struct Section {
         var line: Int
         var privateKey: StaticPrivateKey?
@@ -114,7 +114,7 @@ struct TunnelConfigurationParser {
                 fix: "remove the line; valid keys are \(others)")
             return
         }
-        // Of repeated settings the last one counts, and lists grow.
+        // For a repeated setting, the last value wins and lists accumulate.
         section.seen[key.lowercased()] = number
         if let wrong = setter.apply(value, number, &section) {
             let shown = setter.isSecret ? "the value" : quoted(value)
@@ -123,7 +123,7 @@ struct TunnelConfigurationParser {
     }
 
     private mutating func complain(_ line: Int, _ message: String, fix: String) {
-        // A file of another kind would fill the screen; the first lines tell enough.
+        // A file in another format would fill the screen with errors.
         guard problems.count < 100 else { return }
         problems.append(ConfigProblem(path: path, line: line, message: message, fix: fix))
     }
@@ -132,7 +132,7 @@ struct TunnelConfigurationParser {
 // MARK: - Keys
 
 extension TunnelConfigurationParser {
-    /// What a value should have been.
+    /// Describes the expected value after a parse error.
     struct Wrong {
         var expected: String
         var fix: String
@@ -140,7 +140,7 @@ extension TunnelConfigurationParser {
 
     private struct Setter {
         var isSecret = false
-        /// Stores the value, or says what was expected.
+        /// Stores the value, or returns what was expected.
         var apply: @Sendable (Substring, Int, inout Section) -> Wrong?
     }
 
@@ -215,7 +215,7 @@ extension TunnelConfigurationParser {
         "postdown": Setter { value, _, section in add(value, to: &section.hooks.postDown) },
         // Nothing but the file changes this tunnel, so there is nothing to save.
         "saveconfig": Setter { _, _, _ in nil },
-        // The app for Android writes them; here all programs use the tunnel.
+        // The Android app writes these keys. Here, all applications use the tunnel.
         "includedapplications": Setter { _, _, _ in nil },
         "excludedapplications": Setter { _, _, _ in nil },
         "address": Setter { value, _, section in
@@ -232,7 +232,7 @@ extension TunnelConfigurationParser {
     ]
 
     private static let peerKeys: [String: Setter] = [
-        // Of a pair of keys people paste the wrong one, too.
+        // Treated as secret, because users sometimes paste the private key here.
         "publickey": Setter(isSecret: true) { value, _, section in
             guard let bytes = [UInt8](base64: value), let key = Bytes32(bytes) else {
                 return keyFormat
@@ -243,7 +243,7 @@ extension TunnelConfigurationParser {
         "presharedkey": Setter(isSecret: true) { value, _, section in
             if value.isEmpty { return nil }
             guard let secret = secretKey(value) else { return keyFormat }
-            // All zeros is how wg(8) writes that there is none.
+            // wg(8) writes all zeros for no key.
             let isZero = secret.withBytes { bytes in (0..<32).allSatisfy { bytes[$0] == 0 } }
             section.presharedKey = isZero ? nil : secret
             return nil
@@ -278,10 +278,10 @@ extension TunnelConfigurationParser {
     ]
 }
 
-// MARK: - The whole
+// MARK: - Validation
 
 extension TunnelConfigurationParser {
-    /// What no single line shows; then the configuration, if nothing was wrong.
+    /// Runs the checks that span several lines, and returns the configuration if it is valid.
     consuming func finish() throws(ConfigProblems) -> TunnelConfiguration {
         checkInterface()
         checkPeers()
@@ -303,7 +303,7 @@ extension TunnelConfigurationParser {
                 fix: "add [Interface] with a PrivateKey")
             return
         }
-        // wg-quick(8) has it in a file of its own by `PostUp = wg set %i private-key FILE`.
+        // wg-quick(8) can load the key from a file with `PostUp = wg set %i private-key FILE`.
         let isSetLater = interface.hooks.postUp.contains { $0.contains("private-key") }
         if interface.seen["privatekey"] == nil, !isSetLater {
             complain(

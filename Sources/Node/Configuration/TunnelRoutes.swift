@@ -1,26 +1,26 @@
 import NetAddress
 
-/// How what is for a tunnel's peers gets into it, by the rules of wg-quick(8).
+/// The routes that send traffic into a tunnel, following wg-quick(8).
 ///
-/// A default route, and any block that holds the way to a peer itself, would send the tunnel's own datagrams
-/// into the tunnel. Such blocks get a table of their own. Everything looks there after the more specific routes of the
-/// main table, but for datagrams that bear the tunnel's mark.
+/// A default route, or any prefix that contains a peer's endpoint, would route the tunnel's own
+/// datagrams into the tunnel. Such prefixes go into a separate table. All packets without the
+/// tunnel's mark use that table, after the main table's more specific routes.
 package struct TunnelRoutes: Hashable, Sendable {
-    /// Blocks in the main table.
+    /// Prefixes in the main table.
     package private(set) var main: [IPPrefix] = []
-    /// Blocks in the table ``number``.
+    /// Prefixes in the table ``number``.
     package private(set) var others: [IPPrefix] = []
     package private(set) var number: UInt32 = 0
     /// SO_MARK of the tunnel's datagrams; 0 for none.
     package private(set) var mark: UInt32
-    /// Whether rules lead to the table ``number``.
+    /// Whether policy rules select the table ``number``.
     package private(set) var hasRules = false
 
-    /// What wg-quick(8) begins with.
+    /// The first mark that wg-quick(8) tries.
     private static let usualMark: UInt32 = 51_820
     private static let mainTable: UInt32 = 254
 
-    /// - Parameter endpoints: where peers are, as far as it is known.
+    /// - Parameter endpoints: the peers' known endpoint addresses.
     package init(_ configuration: TunnelConfiguration, endpoints: [IPAddress]) {
         mark = configuration.firewallMark
         let blocks = configuration.peers.flatMap(\.allowedIPs)

@@ -10,8 +10,8 @@ func trimmed(_ text: Substring) -> Substring {
     return rest
 }
 
-/// At most 60 characters, so that a wrong file does not become the error message, and without words that may
-/// be a key: where a line break or a sign is missing, it stands where nobody expects it.
+/// Quotes at most 60 characters, so that a wrong file does not flood the error message. Redacts
+/// words that may be keys, which a missing line break or `=` can put in any position.
 func quoted(_ text: Substring) -> String {
     var result = ""
     var word = ""
@@ -28,7 +28,7 @@ func quoted(_ text: Substring) -> String {
     return "\"" + result.prefix(60) + (result.count > 60 ? "..." : "") + "\""
 }
 
-/// Half a key is 22 digits of base64.
+/// Redacts a word of 22 or more base64 digits, which is half a key.
 func shown(_ word: String) -> String { word.utf8.count < 22 ? word : "..." }
 
 func isBase64(_ byte: UInt8) -> Bool {
@@ -74,7 +74,7 @@ func interfaceAddress(_ text: Substring) -> TunnelAddress? {
     return TunnelAddress(ip: ip, prefixLength: length)
 }
 
-/// A number of bits, or a netmask as ip-address(8) takes one.
+/// Parses a prefix length, or a netmask as ip-address(8) accepts it.
 func prefixLength(_ text: Substring, of ip: IPAddress) -> Int? {
     if let length = decimal(text) { return length <= ip.bitWidth ? length : nil }
     guard ip.isIPv4, case .v4(let mask)? = IPAddress(String(text)), ~mask & (~mask &+ 1) == 0 else {
@@ -89,7 +89,7 @@ func maskedBlock(_ text: Substring) -> IPPrefix? {
     return prefixLength(parts[1], of: ip).flatMap { IPPrefix(ip, length: $0) }
 }
 
-/// An address, or a name of at most 253 characters that getaddrinfo(3) can be asked for.
+/// Whether `text` is an address, or a hostname of at most 253 characters for getaddrinfo(3).
 func isHost(_ text: String) -> Bool {
     if text.contains(":") {
         let bare = text.split(separator: "%", maxSplits: 1)

@@ -2,24 +2,26 @@ import Glibc
 import NIOCore
 import Synchronization
 
-/// Who may ask a node what.
+/// Authorizes API requests.
 ///
-/// - Unix socket: root and the node's own user may everything. Others, whom an operator let open
-///   the socket, may read. The kernel says who connected (`SO_PEERCRED`, unix(7)).
-/// - TCP: whoever sends the bearer token (RFC 6750 section 2.1) may everything, others nothing.
+/// On a unix socket, root and the user running the node have full access. Any other user who can
+/// open the socket has read-only access. The kernel reports the user (`SO_PEERCRED`, unix(7)).
+///
+/// On TCP, a request with the bearer token (RFC 6750 section 2.1) has full access. All other
+/// requests are rejected.
 final class APIAccess: Sendable {
     enum Level: Sendable {
         case everything, reading, nothing
     }
 
-    /// Empty until the node knows its own token; nobody passes before.
+    /// Empty until the node has loaded its token. Until then, all requests are rejected.
     private let bearer = Mutex<[UInt8]>([])
 
     func setBearer(_ text: String) {
         bearer.withLock { $0 = Array(text.utf8) }
     }
 
-    /// What the sender of these `Authorization` headers may.
+    /// Returns the access level that these `Authorization` headers grant.
     func level(ofHeaders headers: [String]) -> Level {
         guard headers.count == 1, let header = headers.first else { return .nothing }
         let words = header.split(separator: " ")
@@ -27,18 +29,18 @@ final class APIAccess: Sendable {
         let given = Array(words[1].utf8)
         return bearer.withLock { known in
             guard !known.isEmpty, known.count == given.count else { return .nothing }
-            // Takes as long for every wrong token.
+            // Compare in constant time.
             let difference = zip(known, given).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) }
             return difference == 0 ? .everything : .nothing
         }
     }
 
-    /// What the process at the other end of a unix socket may.
+    /// Returns the access level of a unix socket client.
     static func level(ofUser user: UInt32) -> Level {
         user == 0 || user == geteuid() ? .everything : .reading
     }
 
-    /// Why a request of this level is refused, or `nil`.
+    /// Returns the error for a request that `level` does not allow, or `nil`.
     static func problem(_ level: Level, method: String) -> ControlFailure? {
         switch level {
         case .everything: nil
@@ -65,7 +67,7 @@ private struct PeerCredentials {
 }
 
 extension Channel {
-    /// The user at the other end of a unix socket; nobody when the kernel does not say.
+    /// Returns the UID of a unix socket's peer, or `.max` if the kernel does not report it.
     func peerUser() async -> UInt32 {
         guard let provider = self as? any SocketOptionProvider else { return .max }
         let credentials: EventLoopFuture<PeerCredentials> = provider.unsafeGetSocketOption(

@@ -5,30 +5,29 @@ import NIOHTTP1
 import NIOPosix
 import NetAddress
 
-/// Why a question to a node got no proper answer.
+/// Why an API request failed.
 package enum APIClientFailure: Error, Hashable, Sendable {
-    /// Nobody listens there.
+    /// No server is listening at the address.
     case unreachable(APIAddress)
-    /// The socket is another user's.
+    /// The socket belongs to another user.
     case forbidden(APIAddress)
-    /// The node took the question and did not answer in time.
+    /// The node accepted the request but did not respond in time.
     case timedOut(APIAddress)
-    /// The answer is not what this program understands.
+    /// The response cannot be decoded.
     case unintelligible(String)
-    /// The node answered with an error of its own.
+    /// The node responded with an error.
     case answered(ControlFailure)
 }
 
-/// Asks one node through its API. Each call is a connection of its own.
+/// A client for a node's API. Each call opens a new connection.
 package struct APIClient: Sendable {
     package let address: APIAddress
-    /// How long one question may take altogether.
+    /// The total timeout of a request.
     package let timeout: Duration
-    /// Secret: what a TCP port asks for.
+    /// The secret bearer token, required over TCP.
     private let bearer: String?
 
-    /// Answers are lists of entries with at most 4 KiB each; 20,000 of them are the ledger's bound,
-    /// and no machine that runs a mesh prints more.
+    /// The largest response is the full ledger: at most 20,000 entries of 4 KiB each.
     private static let answerLimit = 128 << 20
 
     package init(
@@ -39,7 +38,7 @@ package struct APIClient: Sendable {
         self.timeout = timeout
     }
 
-    /// Has the node perform an operation.
+    /// Runs an operation on the node and returns its response.
     package func ask<Action: Operation>(_ operation: Action) async throws(APIClientFailure)
         -> Action.Answer
     {
@@ -65,7 +64,7 @@ package struct APIClient: Sendable {
         }
     }
 
-    /// One exchange over a connection of its own.
+    /// Sends one request over a new connection.
     package func send(_ request: APIRequest) async throws(APIClientFailure) -> APIResponse {
         do {
             return try await exchange(request)
@@ -80,8 +79,8 @@ package struct APIClient: Sendable {
 
     private typealias Connection = NIOAsyncChannel<HTTPClientResponsePart, HTTPClientRequestPart>
 
-    /// Connects again while the socket's queue is full, for which a unix socket has no other way to
-    /// wait (EAGAIN in connect(2)).
+    /// Retries while the listen backlog is full, because a unix socket offers no other way to wait
+    /// (EAGAIN in connect(2)).
     private func waitingForRoom(
         _ connect: () async throws -> Connection
     ) async throws -> Connection {

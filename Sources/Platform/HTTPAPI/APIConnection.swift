@@ -1,16 +1,16 @@
 import NIOCore
 import NIOHTTP1
 
-/// A complete request that waits for its answer.
+/// A complete request that is waiting for its response.
 struct APIExchange: Sendable {
     let connection: APIConnection
     let head: HTTPRequestHead
     let body: [UInt8]
 }
 
-/// One HTTP connection: collects a request, hands it over, and sends the answer.
+/// An HTTP connection that reads a request, hands it to the server and writes the response.
 ///
-/// Used on its event loop alone, apart from ``respond(_:to:)``.
+/// Confined to its event loop, except for ``respond(_:to:)``.
 final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = HTTPServerRequestPart
 
@@ -19,9 +19,9 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
     private var head: HTTPRequestHead?
     private var body: [UInt8] = []
     private var isClosing = false
-    /// Whether a request of it waits for its answer.
+    /// Whether a request is waiting for its response.
     private(set) var isAnswering = false
-    /// When bytes came from the client, or went to it, last.
+    /// When data was last sent or received.
     private(set) var lastUse = NIODeadline.now()
 
     init(_ channel: any Channel, in connections: APIConnections) {
@@ -62,11 +62,12 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A client that goes away in the middle is its own business.
+        // A client that disconnects mid-request is not a server error.
         context.close(promise: nil)
     }
 
-    /// Sends the answer from any thread; the connection ends behind it when the request says so.
+    /// Sends the response, then closes the connection unless the request is keep-alive. Safe to
+    /// call from any thread.
     func respond(_ response: APIResponse, to request: HTTPRequestHead) {
         channel.eventLoop.execute {
             self.write(
@@ -76,7 +77,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
 
     private func write(_ response: APIResponse, keepAlive: Bool, hasBody: Bool = true) {
         guard channel.isActive else { return }
-        // A client that asks on and reads nothing would have all its answers kept here.
+        // Otherwise, responses would pile up for a client that sends requests but never reads.
         guard channel.isWritable else { return channel.close(promise: nil) }
         isAnswering = false
         isClosing = !keepAlive

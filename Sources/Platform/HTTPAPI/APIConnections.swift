@@ -1,22 +1,22 @@
 import NIOCore
 
-/// The open connections of a server, which all live on one event loop, and what they ask.
+/// A server's open connections and their requests. All connections share one event loop.
 final class APIConnections: @unchecked Sendable {
     /// A dashboard, a few commands and some headroom.
     static let limit = 64
 
-    /// Complete requests in the order of their arrival; at most one of each connection.
+    /// Complete requests in arrival order, at most one per connection.
     let requests: AsyncStream<APIExchange>
     private let arrivals: AsyncStream<APIExchange>.Continuation
-    /// Touched on the event loop alone.
+    /// Accessed only on the event loop.
     private var open: [ObjectIdentifier: APIConnection] = [:]
 
     init() {
         (requests, arrivals) = AsyncStream.makeStream()
     }
 
-    /// Takes a new connection in. When there are too many, the one that was silent the longest ends,
-    /// rather one that asks nothing than one that waits for an answer: whoever comes gets in.
+    /// Adds a connection. At the limit, closes the one that has been idle longest, preferring those
+    /// without a pending request, so that a new client always gets in.
     func add(_ connection: APIConnection) {
         if open.count >= APIConnections.limit,
             let victim = open.values.min(by: {

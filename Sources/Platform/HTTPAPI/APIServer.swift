@@ -7,23 +7,23 @@ import NetAddress
 
 /// Why the API could not start listening.
 package struct APIListenFailure: Error, Hashable, Sendable, CustomStringConvertible {
-    /// One sentence: what is wrong.
+    /// What went wrong, in one sentence.
     package var message: String
-    /// One sentence: what to do about it.
+    /// How to fix it, in one sentence.
     package var fix: String
 
     package var description: String { "\(message); \(fix)" }
 }
 
-/// The HTTP server of one node, on a unix socket or a TCP port.
+/// The HTTP server of a node, on a unix socket or a TCP port.
 ///
-/// Bind first (a failure names the flag), then ``run(_:)`` until its task is cancelled; who asks before
-/// waits.
+/// Bind first, then call ``run(_:)``, which serves until its task is canceled. Requests that arrive
+/// in between wait.
 package struct APIServer: Sendable {
-    /// The longest a connection may be silent: longer than the longest probe (60 s).
+    /// The idle timeout, longer than the longest probe (60 s).
     private static let idleLimit = TimeAmount.seconds(75)
 
-    /// Where it listens; port 0 has become the real one.
+    /// The listen address, with port 0 replaced by the assigned port.
     package let address: APIAddress
     private let group: MultiThreadedEventLoopGroup
     private let listener: any Channel
@@ -32,8 +32,8 @@ package struct APIServer: Sendable {
 
     /// Starts listening.
     ///
-    /// A unix socket gets mode 0600 in a directory that is made with 0700 when it is missing; a
-    /// socket file that nobody listens on is replaced.
+    /// A unix socket gets mode 0600, and a missing directory is created with mode 0700. A stale
+    /// socket file is replaced.
     package static func bind(to address: APIAddress) async throws -> APIServer {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
@@ -69,7 +69,7 @@ package struct APIServer: Sendable {
         self.group = group
     }
 
-    /// From now on whoever sends this token over TCP may ask. Before, nobody may.
+    /// Sets the bearer token for TCP. Until then, all TCP requests are rejected.
     package func admit(bearer: String) {
         access.setBearer(bearer)
     }
@@ -98,7 +98,7 @@ package struct APIServer: Sendable {
         try await close()
     }
 
-    /// Closes every connection, gives the address back and removes the socket.
+    /// Closes the listener and all connections, and removes the socket file.
     package func close() async throws {
         listener.close(promise: nil)
         if case .unix(let path) = address { try? FileManager.default.removeItem(atPath: path) }
@@ -120,8 +120,8 @@ package struct APIServer: Sendable {
         connection.respond(response, to: head)
     }
 
-    /// - Parameter user: who is at the other end of a unix socket.
-    /// - Returns: `nil` for who may ask that.
+    /// - Parameter user: the UID of a unix socket's client.
+    /// - Returns: `nil` if the request is allowed.
     private func refusal(of head: HTTPRequestHead, user: UInt32?) -> APIResponse? {
         let level =
             user.map { APIAccess.level(ofUser: $0) }
@@ -139,13 +139,14 @@ package struct APIServer: Sendable {
         }
     }
 
-    /// A head is what GET answers, without its body.
+    /// HEAD is handled as GET, without the body.
     private func method(of head: HTTPRequestHead) -> String {
         head.method == .HEAD ? "GET" : head.method.rawValue
     }
 }
 
-/// Makes room for a socket at `path`: its directory exists and no live server is there.
+/// Creates the directory of `path` and removes a stale socket. Throws if a server is listening
+/// there.
 private func prepareSocket(_ path: String, _ group: any EventLoopGroup) async throws {
     let files = FileManager.default
     let directory = path.split(separator: "/").dropLast().joined(separator: "/")
@@ -178,7 +179,7 @@ private func prepareSocket(_ path: String, _ group: any EventLoopGroup) async th
     try? files.removeItem(atPath: path)
 }
 
-/// Turns a bind error into a sentence that names the flag.
+/// Converts a bind error to a message that mentions `--api`.
 private func naming<Result: Sendable>(
     _ address: APIAddress, _ body: () async throws -> Result
 ) async throws -> Result {

@@ -1,10 +1,11 @@
 import Glibc
 import NIOCore
 
-/// Stops watching a listener for a second when there is no descriptor for what waits there: it would
-/// wake the thread again and again.
+/// Pauses accepting for one second when file descriptors run out. Otherwise, the pending connection
+/// would wake the thread in a busy loop.
 ///
-/// NIO's `AcceptBackoffHandler` does not help (2.101): after a failed accept the read stays pending.
+/// NIO's `AcceptBackoffHandler` does not help (2.101): after a failed accept the read stays
+/// pending.
 final class AcceptPause: ChannelInboundHandler, Sendable {
     typealias InboundIn = any Channel
 

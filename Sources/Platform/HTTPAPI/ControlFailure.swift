@@ -1,21 +1,21 @@
-/// Why the node did not do what it was asked, in words for a person.
+/// An API error with a human-readable message.
 package struct ControlFailure: Error, Hashable, Sendable {
-    /// What kind of refusal it is; it decides the HTTP status and the exit code.
+    /// The category of the error, which determines the HTTP status and the exit code.
     package enum Kind: String, Hashable, Sendable, Codable, CaseIterable {
-        /// The request itself is wrong: 400, exit code 2.
+        /// The request is invalid: 400, exit code 2.
         case invalid
-        /// Nothing is known by that name: 404, exit code 2.
+        /// The resource does not exist: 404, exit code 2.
         case notFound
-        /// Doing it would be unsafe: 409, exit code 3.
+        /// The operation would be unsafe: 409, exit code 3.
         case refused
-        /// It cannot be done now: 503, exit code 1.
+        /// The operation is not possible now: 503, exit code 1.
         case unavailable
     }
 
     package var kind: Kind
-    /// One sentence: what is wrong.
+    /// What went wrong, in one sentence.
     package var message: String
-    /// One sentence: what to do about it.
+    /// How to fix it, in one sentence.
     package var fix: String
 
     package init(_ kind: Kind, _ message: String, fix: String) {
@@ -25,11 +25,11 @@ package struct ControlFailure: Error, Hashable, Sendable {
     }
 }
 
-/// Every error that the API answers.
+/// The body of every API error response.
 package struct ErrorModel: Codable, Hashable, Sendable {
-    /// One sentence: what is wrong.
+    /// What went wrong, in one sentence.
     package var error: String
-    /// One sentence: what to do about it.
+    /// How to fix it, in one sentence.
     package var fix: String
     package var kind: ControlFailure.Kind
 

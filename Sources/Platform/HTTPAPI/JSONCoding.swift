@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// JSON with sorted keys, so that the same answer is the same bytes.
+/// Encodes JSON with sorted keys, so that the output is deterministic.
 package func encodeJSON(_ value: some Encodable, pretty: Bool = false) throws -> [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting =

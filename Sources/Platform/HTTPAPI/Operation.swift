@@ -1,20 +1,20 @@
-/// One thing that a node can be asked for. A value of it holds the arguments, and its type is all that
-/// a command, a route of the API, a client's call and the node's answer share:
+/// An API operation. A value holds the arguments, and the type is the only thing that the command,
+/// the route, the client and the node share:
 ///
-///     command -> APIClient.ask(_:) -> HTTP -> Routes -> perform(on:) -> answer -> command
+///     command -> APIClient.ask(_:) -> HTTP -> Routes -> perform(on:) -> response -> command
 ///
-/// An operation that is `Codable` travels in the body as the JSON object that it is. Others say with
-/// ``arguments`` and ``init(_:)`` what stands in the path.
+/// A `Codable` operation is sent as a JSON body. Other operations define their path arguments with
+/// ``arguments`` and ``init(_:)``.
 package protocol Operation: Sendable {
-    /// What it is performed on.
+    /// The target of the operation.
     associatedtype Node: Sendable
     associatedtype Answer: Codable & Sendable
 
     static var route: Route { get }
 
-    /// Reads what a client sent.
+    /// Decodes the operation from a request.
     init(_ arguments: Arguments) throws(ControlFailure)
-    /// What a client sends.
+    /// The operation, encoded for a request.
     var arguments: Arguments { get throws }
 
     func perform(on node: Node) async throws(ControlFailure) -> Answer
@@ -34,16 +34,16 @@ extension Operation where Self: Codable {
     }
 }
 
-/// The answer of an operation that has nothing to tell: `{}`.
+/// The response of an operation without a result: `{}`.
 package struct EmptyAnswer: Codable, Hashable, Sendable {
     package init() {}
 }
 
-/// What a request says beside its route.
+/// The path arguments, query and body of a request.
 package struct Arguments: Hashable, Sendable {
-    /// What stands for the words in capitals of the route, in their order.
+    /// The values of the route's uppercase placeholders, in order.
     package var path: [String]
-    /// What stands behind the question mark: `after=7&timeoutMs=100`.
+    /// The query string, such as `after=7&timeoutMs=100`.
     package var query: String
     package var body: [UInt8]
     /// Path and query as the client wrote them, for messages.
@@ -55,7 +55,7 @@ package struct Arguments: Hashable, Sendable {
         self.body = body
     }
 
-    /// The body as the JSON object that the route takes.
+    /// Decodes the body as JSON.
     package func decodeBody<Value: Decodable>(as type: Value.Type) throws(ControlFailure) -> Value {
         do {
             return try decodeJSON(type, from: body)
@@ -66,7 +66,7 @@ package struct Arguments: Hashable, Sendable {
         }
     }
 
-    /// The numbers in the query; whatever is not `known` is an error.
+    /// Returns the numeric query parameters. Throws for a parameter that is not in `known`.
     package func numbers(_ known: [String]) throws(ControlFailure) -> [String: UInt64] {
         var result: [String: UInt64] = [:]
         for pair in query.split(separator: "&") {

@@ -1,18 +1,17 @@
 import NetAddress
 
-/// Keeps web pages of other origins away from an API on a TCP port.
+/// Blocks cross-origin browser requests to an API on a TCP port.
 ///
-/// A page in a browser on this machine can send requests to a loopback port. Two headers tell it
-/// apart from a command: `Origin`, and a `Host` that names a domain (DNS rebinding).
+/// A web page on this machine can send requests to a loopback port. Two headers distinguish it from
+/// a command: `Origin`, and a `Host` that is a domain name (DNS rebinding).
 package enum OriginCheck {
-    /// What is wrong with the headers, or `nil`.
+    /// Returns an error if the headers are not allowed, or `nil`.
     ///
-    /// - Parameters:
-    ///   - host: every `Host` header of the request.
-    ///   - origin: every `Origin` header.
-    ///   - listening: the address that the server listens on.
-    ///   - hasToken: whether the request proves that it may; no page of others can, so it may come by any
-    ///     name that leads here.
+    /// - Parameter host: every `Host` header of the request.
+    /// - Parameter origin: every `Origin` header.
+    /// - Parameter listening: the server's listen address.
+    /// - Parameter hasToken: whether the request has the bearer token. A foreign page cannot have
+    ///   it, so any `Host` is then accepted.
     package static func problem(
         host: [String], origin: [String], listening: SocketAddress, hasToken: Bool = false
     ) -> ControlFailure? {

@@ -1,6 +1,6 @@
-/// The method and the path of an operation, such as `DELETE /v1/names/records/NAME[/TYPE[/DATA]]`.
+/// The method and path of an operation, such as `DELETE /v1/names/records/NAME[/TYPE[/DATA]]`.
 ///
-/// Words in capitals stand for arguments; those in brackets may be missing.
+/// Uppercase segments are placeholders for arguments. Segments in brackets are optional.
 package struct Route: Hashable, Sendable, ExpressibleByStringLiteral, CustomStringConvertible {
     package let description: String
     let method: String
@@ -20,9 +20,9 @@ package struct Route: Hashable, Sendable, ExpressibleByStringLiteral, CustomStri
         counts = most - text.count { $0 == "[" }...most
     }
 
-    /// The arguments in a path; `nil` when it is another route's.
+    /// Returns the arguments in `path`, or `nil` if it does not match this route.
     ///
-    /// - Parameter path: its parts without their percent escapes.
+    /// - Parameter path: the percent-decoded segments.
     func arguments(in path: [String]) -> [String]? {
         guard path.starts(with: words), counts.contains(path.count - words.count) else {
             return nil

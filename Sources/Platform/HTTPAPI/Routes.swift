@@ -11,7 +11,7 @@ package struct APIRequest: Hashable, Sendable {
         self.body = body
     }
 
-    /// What a client sends to have an operation performed.
+    /// Creates the request for an operation.
     init<Action: Operation>(_ operation: Action) throws {
         let arguments = try operation.arguments
         self.init(
@@ -20,7 +20,7 @@ package struct APIRequest: Hashable, Sendable {
     }
 }
 
-/// One HTTP answer: a status code and JSON, or a text.
+/// An HTTP response: a status code and a JSON or text body.
 package struct APIResponse: Hashable, Sendable {
     package var status: Int
     package var body: [UInt8]
@@ -51,7 +51,7 @@ package struct APIResponse: Hashable, Sendable {
     }
 }
 
-/// Answers the requests of one route.
+/// Handles the requests for one route.
 package struct Endpoint: Sendable {
     package typealias Respond = @Sendable (Arguments) async throws(ControlFailure) -> APIResponse
 
@@ -71,7 +71,7 @@ package struct Endpoint: Sendable {
     }
 }
 
-/// Finds the endpoint that a request is for: by its path, then by its method.
+/// Dispatches a request to an endpoint by path, then by method.
 package struct Routes: Sendable {
     /// A ledger value has at most 4 KiB; base64 and JSON escapes fit well into this.
     package static let bodyLimit = 65_536

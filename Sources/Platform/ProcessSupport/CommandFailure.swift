@@ -1,7 +1,7 @@
 import Configuration
 import Glibc
 
-/// What the exit code says (docs/reference/exit-codes.md).
+/// The exit statuses (docs/reference/exit-codes.md).
 package enum CommandExit: Int32 {
     case done = 0
     case operatingFailure = 1
@@ -9,7 +9,7 @@ package enum CommandExit: Int32 {
     case refusedForSafety = 3
 }
 
-/// Why a command did not do what it was asked.
+/// A command's error message and exit status.
 package struct CommandFailure: Error, CustomStringConvertible {
     package var code: CommandExit
     package var description: String
@@ -19,12 +19,12 @@ package struct CommandFailure: Error, CustomStringConvertible {
         self.description = description
     }
 
-    /// Something in the world is not as it should be.
+    /// An operational failure.
     package static func operating(_ message: String, fix: String) -> CommandFailure {
         CommandFailure(code: .operatingFailure, description: "error: \(message); \(fix)")
     }
 
-    /// The user wrote something that cannot be meant; all of it is told at once.
+    /// Invalid user input. All errors are reported together.
     package static func mistakes(_ problems: [ConfigProblem]) -> CommandFailure {
         let lines = problems.map { "error: \($0)" }
         return CommandFailure(code: .userMistake, description: lines.joined(separator: "\n"))
@@ -34,7 +34,7 @@ package struct CommandFailure: Error, CustomStringConvertible {
         mistakes([ConfigProblem(path: path, message: message, fix: fix)])
     }
 
-    /// It could be done, and it would be dangerous.
+    /// A rejected operation that is possible but unsafe.
     package static func refused(_ message: String, fix: String) -> CommandFailure {
         CommandFailure(code: .refusedForSafety, description: "refused: \(message); \(fix)")
     }

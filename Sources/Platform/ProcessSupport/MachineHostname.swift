@@ -1,6 +1,6 @@
 import Glibc
 
-/// What the kernel calls this machine (gethostname(2)); empty when it does not say.
+/// Returns the kernel's hostname (gethostname(2)), or an empty string on failure.
 package func machineHostname() -> String {
     var name = [CChar](repeating: 0, count: 256)
     guard gethostname(&name, name.count - 1) == 0 else { return "" }

@@ -1,22 +1,21 @@
 import FoundationEssentials
 import Glibc
 
-/// What the process was started with, after every token was taken out of reach.
+/// A copy of the process's arguments and environment, whose originals are scrubbed of tokens.
 ///
-/// The argument list and the environment of a process can be read by others for as long as it
-/// runs, and children inherit the latter. So the first thing the program does is to copy both and
-/// to overwrite the tokens in place.
+/// Other processes can read both for as long as this one runs, and children inherit the
+/// environment. So the program first copies them and overwrites the tokens in place.
 package struct ProcessInput {
-    /// Without the program's own name.
+    /// Without the program name.
     package let arguments: [String]
-    /// As it was at the start: with the tokens.
+    /// The original environment, including the tokens.
     package let environment: [String: String]
-    /// Whether a token stood on the command line.
+    /// Whether a token was passed on the command line.
     package let hadTokenArgument: Bool
 
     private static let tokenVariables = ["EDGEVPN_TOKEN", "EDGEVPNTOKEN", "EDGEVPN_API_TOKEN"]
 
-    /// Taken at its first use, which is the first thing that the program does.
+    /// Captured on first use, which is at the start of the program.
     package static let current = take()
 
     private static func take() -> ProcessInput {

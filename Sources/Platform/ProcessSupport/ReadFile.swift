@@ -1,6 +1,6 @@
 import Glibc
 
-/// Why a file could not be read, in the system's words.
+/// The system's error message for a failed read.
 package struct ReadFailure: Error {
     package var reason: String
 

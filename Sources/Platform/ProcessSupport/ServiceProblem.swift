@@ -1,15 +1,15 @@
 import LinuxIO
 import Storage
 
-/// Why a node cannot start. Nothing was changed on disk, and what was opened is closed again.
+/// Why a node cannot start. The disk is unchanged, and everything that was opened is closed.
 package enum ServiceProblem: Error, CustomStringConvertible {
     case notRoot
     case missingCapability
-    /// Whether the kernel has the driver, and only its file is missing.
+    /// `hasDriver` is true if the driver is loaded and only the device file is missing.
     case noTunDevice(hasDriver: Bool)
     case interfaceTaken(String)
     case portTaken(UInt16)
-    /// What replaces the interface cannot start: why, and what to do.
+    /// The proxy cannot start, with the reason and a fix.
     case noProxy(String, fix: String)
     case otherMesh(path: String)
     case noIssuer
@@ -20,10 +20,10 @@ package enum ServiceProblem: Error, CustomStringConvertible {
     case noExit(String, fix: String)
     /// The datastore of a copied machine cannot be stopped or renamed, with the reason.
     case copiedDatastore(String)
-    /// The node was running and cannot go on.
+    /// The running node hit a fatal error.
     case failed(String)
 
-    /// One sentence: what is wrong.
+    /// What went wrong, in one sentence.
     package var description: String {
         switch self {
         case .notRoot: "creating a network interface requires root"
@@ -45,7 +45,7 @@ package enum ServiceProblem: Error, CustomStringConvertible {
         }
     }
 
-    /// One sentence: what to do.
+    /// How to fix it, in one sentence.
     package var fix: String {
         switch self {
         case .notRoot: "run as root, or use --interface none"
@@ -73,12 +73,12 @@ package enum ServiceProblem: Error, CustomStringConvertible {
         }
     }
 
-    /// Going on would be possible and unsafe.
+    /// Whether the node could continue, but doing so would be unsafe.
     package var isRefusal: Bool {
         if case .otherMesh = self { true } else { false }
     }
 
-    /// A disk that is not mounted yet may come.
+    /// Whether a retry may succeed, because a disk is not mounted yet.
     package var isWorthWaiting: Bool {
         if case .storage(.notMountedYet) = self { true } else { false }
     }
@@ -92,7 +92,7 @@ extension CommandFailure {
     }
 }
 
-/// Runs system calls and wraps their refusal.
+/// Wraps a system call error in a ``ServiceProblem``.
 package func wrapSystem<Result>(_ body: () throws(SystemCallError) -> Result) throws(ServiceProblem)
     -> Result
 {

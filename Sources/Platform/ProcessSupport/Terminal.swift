@@ -6,7 +6,7 @@ package func printError(_ message: String) {
     write(bytes: Array("\(forReader(message, on: STDERR_FILENO))\n".utf8), to: STDERR_FILENO)
 }
 
-/// Writes everything, also to a slow pipe; a reader that went away is no error of ours.
+/// Writes all bytes, even to a slow pipe. A closed pipe is not an error.
 package func write(bytes: [UInt8], to descriptor: Int32) {
     var rest = bytes[...]
     while !rest.isEmpty {
@@ -19,7 +19,7 @@ package func write(bytes: [UInt8], to descriptor: Int32) {
     }
 }
 
-/// For a person at a terminal in lines of 80 columns; for a program as it is, a line for each sentence.
+/// Wraps text to 80 columns on a terminal. Other output is unchanged, with one sentence per line.
 package func forReader(_ text: String, on descriptor: Int32) -> String {
     guard isatty(descriptor) == 1 else { return text }
     return text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
@@ -33,7 +33,7 @@ package func forReader(_ text: String, on descriptor: Int32) -> String {
 
 package let readerWidth = 80
 
-/// Where the text begins that stands behind a label and two spaces or more.
+/// Returns the column of the text after a label and at least two spaces.
 private func secondColumn(of line: Substring) -> Int {
     let indent = line.prefix { $0 == " " }.count
     guard indent == 0 else { return indent }
@@ -43,8 +43,8 @@ private func secondColumn(of line: Substring) -> Int {
 }
 
 extension String {
-    /// As it may be shown on a terminal: values that other machines wrote could otherwise move the
-    /// cursor, write lines of their own, or turn what stands behind them around.
+    /// The text, escaped for a terminal. Values from other machines could otherwise move the
+    /// cursor, inject lines or reverse the text direction.
     package var printable: String {
         var shown = ""
         for scalar in unicodeScalars {
@@ -78,7 +78,7 @@ package func table(_ header: [String], _ rows: [[String]]) -> String {
     }.joined(separator: "\n")
 }
 
-/// A byte count for people: `1.5 MiB`.
+/// Formats a byte count, such as `1.5 MiB`.
 package func byteCount(_ bytes: UInt64) -> String {
     var value = Double(bytes)
     for unit in ["B", "KiB", "MiB", "GiB"] {
@@ -88,7 +88,7 @@ package func byteCount(_ bytes: UInt64) -> String {
     return "\(rounded(value, 1)) TiB"
 }
 
-/// `value` with at most `digits` digits behind the point.
+/// Formats `value` with at most `digits` decimal places.
 package func rounded(_ value: Double, _ digits: Int) -> String {
     var scale = 1.0
     for _ in 0..<digits { scale *= 10 }
@@ -96,7 +96,7 @@ package func rounded(_ value: Double, _ digits: Int) -> String {
     return digits == 0 ? "\(Int(number))" : "\(number)"
 }
 
-/// The beginning of a node id that people compare.
+/// Returns the short form of a node ID.
 package func shortID(_ id: String) -> String { String(id.prefix(8)) }
 
 /// A number with its noun: `1 node`, `3 nodes`.

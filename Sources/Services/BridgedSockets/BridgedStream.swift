@@ -4,13 +4,13 @@ import NetAddress
 import PathDiscovery
 import Transport
 
-/// A TCP connection that carries datagrams, and the loopback socket whose address is the virtual
-/// address of its other end for the packet threads.
+/// A TCP connection that carries datagrams, paired with a loopback socket. The packet threads use
+/// that socket's address as the remote end's virtual address.
 final class BridgedStream {
     let socket: StreamSocket
     let loopback: DatagramSocket
     let remote: SocketAddress
-    /// `nil` for a connection that the other end opened.
+    /// `nil` for an inbound connection.
     let dialled: StreamKind?
     var tokens: (socket: UInt64, loopback: UInt64) = (0, 0)
     var watched: ReadinessPoller.Interest
@@ -18,20 +18,20 @@ final class BridgedStream {
     private var framing: StreamFraming
     private var output: [UInt8] = []
     private(set) var isConnected: Bool
-    /// Whether the node has answered: it does not answer strangers.
+    /// Whether the node has responded. It never responds to unauthenticated senders.
     private(set) var isProven: Bool
     private(set) var hasFailed = false
     private let openedAt: BootInstant
-    /// Since when the node's datagrams bring nothing back.
+    /// When the oldest unanswered datagram was sent.
     private var unansweredSince: BootInstant?
     private var lastUse: BootInstant
 
-    /// What a slow network has not taken is dropped beyond it, as a router would.
+    /// The send queue limit. Further datagrams are dropped, as a router would.
     private static let outputLimit = 256 << 10
     private static let chunk = 65_536
-    /// Within it a connection has to be made, and its opener to show itself.
+    /// The time allowed to connect, and for an inbound peer to authenticate.
     static let openingTimeout = Duration.seconds(5)
-    /// Probes go every few seconds at most when nothing comes back.
+    /// An unresponsive path is probed at least every few seconds.
     private static let answerTimeout = Duration.seconds(6)
     /// Idle paths are probed every 25 s.
     private static let idleTimeout = Duration.seconds(120)
@@ -61,7 +61,7 @@ final class BridgedStream {
         return output.isEmpty && isConnected ? .input : [.input, .output]
     }
 
-    /// Nothing more will come of it.
+    /// Whether the stream has failed, ended or timed out.
     func isOver(at now: BootInstant) -> Bool {
         if hasFailed || tls?.failure != nil || tls?.hasEnded == true { return true }
         if !isConnected || !isProven { return now - openedAt >= Self.openingTimeout }
@@ -69,7 +69,7 @@ final class BridgedStream {
         return now - lastUse >= Self.idleTimeout
     }
 
-    /// The socket became writable: it is connected, or the attempt failed.
+    /// Completes the connection attempt when the socket becomes writable.
     func connected(at now: BootInstant) {
         guard !isConnected else { return }
         guard socket.pendingError == 0 else {
@@ -80,10 +80,10 @@ final class BridgedStream {
         lastUse = now
     }
 
-    /// Network to node.
+    /// Forwards datagrams from the network to the node.
     ///
-    /// - Parameter admitsStranger: whether one more envelope from the other end may pass before the node has
-    ///   answered it.
+    /// - Parameter admitsStranger: rate-limits envelopes from a remote end that the node has not
+    ///   responded to yet.
     func receive(at now: BootInstant, admitsStranger: (SocketAddress) -> Bool) {
         var plain: [UInt8] = []
         var wire: [UInt8] = []
@@ -105,7 +105,7 @@ final class BridgedStream {
             case .incomplete: return
             case .broken: hasFailed = true
             case .datagram(let datagram):
-                // Before the node has answered nothing but first contact has a place here.
+                // Only first-contact envelopes are allowed until the node has responded.
                 guard isProven || datagram.starts(with: EnvelopeFormat.magic) else {
                     hasFailed = true
                     return
@@ -115,7 +115,7 @@ final class BridgedStream {
         }
     }
 
-    /// Node to network.
+    /// Forwards datagrams from the node to the network.
     func send(at now: BootInstant) {
         for _ in 0..<64 {
             guard case .datagram(let datagram) = loopback.receive(limit: 9_216) else { return }

@@ -2,8 +2,8 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// A UDP socket beside the node's own. Each remote address that answers at it has a flow: a
-/// loopback socket whose address is the virtual address of that remote for the packet threads.
+/// An additional UDP socket. Each remote address that responds to it gets a flow: a loopback socket
+/// whose address the packet threads use as that remote's virtual address.
 final class ExtraSocket {
     final class Flow {
         let remote: SocketAddress
@@ -24,15 +24,16 @@ final class ExtraSocket {
     private(set) var flows: [SocketAddress: Flow] = [:]
     private var contacted: Set<IPAddress> = []
 
-    /// The member that is sought and those who say how they see this socket, with all addresses.
+    /// Enough for all addresses of the target peer and of the peers that observe this socket's
+    /// endpoint.
     private static let hostLimit = 64
-    /// A NAT may show a member at several ports; the flow that was idle for longest makes room.
+    /// A NAT may map a peer to several ports. At the limit, the longest idle flow is evicted.
     private static let flowLimit = 16
 
     init(_ id: UInt32, firewallMark: UInt32) throws(SystemCallError) {
         self.id = id
         socket = try UDPSocket(port: 0, firewallMark: firewallMark, bufferBytes: 1 << 20)
-        // What is too large shall not arrive in pieces, so that the path's MTU is found.
+        // Path MTU discovery requires that oversized datagrams are not fragmented.
         socket.setFragmentation(isAllowed: false)
     }
 
@@ -46,10 +47,10 @@ final class ExtraSocket {
         }
     }
 
-    /// Whether datagrams from there are accepted: only hosts that were sent something may answer.
+    /// Whether to accept datagrams from `remote`. Only hosts that were contacted may respond.
     func admits(_ remote: SocketAddress) -> Bool { contacted.contains(remote.ip) }
 
-    /// - Returns: the flow that had to make room.
+    /// - Returns: the evicted flow, if any.
     func add(_ flow: Flow) -> Flow? {
         var replaced: Flow?
         if flows.count >= Self.flowLimit {
@@ -60,7 +61,7 @@ final class ExtraSocket {
         return replaced
     }
 
-    /// Sends what the packet threads have for the remote end of the flow.
+    /// Forwards datagrams from the packet threads to the flow's remote end.
     func forward(from flow: Flow, at now: BootInstant) {
         flow.lastUse = now
         for _ in 0..<64 {

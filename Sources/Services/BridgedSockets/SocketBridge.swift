@@ -3,15 +3,14 @@ import MeshBase
 import PathDiscovery
 import Synchronization
 
-/// Carries datagrams by other sockets than the node's UDP socket: by TCP and TLS, and from extra
-/// UDP sockets. Each stream and flow is a loopback socket to the packet threads, which need not
-/// know of it:
+/// Carries datagrams over TCP, TLS and additional UDP sockets. Each stream or flow appears to the
+/// packet threads as a loopback socket, so they need no special handling:
 ///
 ///     packet threads --- 127.86.80.1:n --- bridge --- stream --- another node's bridge
-///     packet threads --- 127.86.80.2:n --- bridge --- extra UDP socket --- member
+///     packet threads --- 127.86.80.2:n --- bridge --- extra UDP socket --- peer
 ///
-/// Commands and events pass through two mailboxes; the thread of the ``SocketBridgeLoop`` is the
-/// only one that touches a socket.
+/// Commands and events pass through two mailboxes. Only the ``SocketBridgeLoop`` thread uses the
+/// sockets.
 package final class SocketBridge: Sendable {
     private let commands = Mutex<[SocketCommand]>([])
     private let events = Mutex<[SocketEvent]>([])
@@ -20,10 +19,10 @@ package final class SocketBridge: Sendable {
     /// Readable when there are events.
     package let eventBell: Doorbell
 
-    /// Commands that the thread has not seen; what comes on top is lost like a datagram.
+    /// The maximum number of queued commands. Further commands are dropped, like datagrams.
     private static let commandLimit = 4_096
-    /// Events that the node has not seen, before remote ends may cause no more. Those that go on
-    /// must not be lost; there is at most one for each command, stream and flow.
+    /// The queue length at which remote ends may no longer cause events. Other events must not be
+    /// lost; there is at most one for each command, stream and flow.
     package static let eventLimit = 4_096
 
     package init() throws(SystemCallError) {
@@ -53,7 +52,7 @@ package final class SocketBridge: Sendable {
 
     // MARK: - For the thread
 
-    /// `nil` when it shall end.
+    /// Returns `nil` if the thread should exit.
     func takeCommands() -> [SocketCommand]? {
         commandBell.answer()
         if isStopping.withLock({ $0 }) { return nil }
@@ -72,15 +71,15 @@ package final class SocketBridge: Sendable {
     }
 }
 
-/// What a ``SocketBridgeLoop`` needs to know.
+/// The configuration of a ``SocketBridgeLoop``.
 package struct SocketBridgeSettings: Sendable {
-    /// The UDP port of the packet threads; members are admitted on the TCP port of this number.
+    /// The packet threads' UDP port. Peers connect to the TCP port with the same number.
     var port: UInt16
-    /// Whether members may come by TCP.
+    /// Whether to accept peers over TCP.
     var listens: Bool
-    /// Whether also by TLS on port 443.
+    /// Whether to also accept peers over TLS on port 443.
     var listensTLS: Bool
-    /// SO_MARK of everything that leaves; 0 for none.
+    /// SO_MARK of all outgoing packets; 0 for none.
     var firewallMark: UInt32
 
     package init(port: UInt16, listens: Bool, listensTLS: Bool, firewallMark: UInt32 = 0) {

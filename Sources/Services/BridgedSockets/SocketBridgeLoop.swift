@@ -5,7 +5,7 @@ import NetAddress
 import PathDiscovery
 import Transport
 
-/// Executes the commands of a ``SocketBridge``. Used by one thread alone.
+/// Executes the commands of a ``SocketBridge``. Used by one thread.
 package final class SocketBridgeLoop: @unchecked Sendable {
     private enum Endpoint {
         case listener(StreamListener, isTLS: Bool)
@@ -30,13 +30,13 @@ package final class SocketBridgeLoop: @unchecked Sendable {
     private lazy var serverContext = TLSAnonymousContext(isServer: true)
 
     private static let bellToken: UInt64 = 0
-    /// Members on networks without UDP; each costs two sockets and its buffers.
+    /// The maximum number of streams, for peers without UDP. Each uses two sockets and buffers.
     private static let streamLimit = 256
-    /// Connections that have not shown themselves: of all, and of one address, behind which there
-    /// may be a site.
+    /// Limits on unauthenticated connections: in total, and per address, which may be a whole
+    /// site's NAT.
     private static let strangerLimit = 64
     private static let strangersPerAddress = 8
-    /// Connections that are accepted before the other sockets have their turn.
+    /// Connections accepted before the other sockets are served.
     private static let acceptBurst = 64
 
     package init(
@@ -67,7 +67,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         }
     }
 
-    /// Members may come by both families; a machine without one of them has one listener.
+    /// Listens on both address families, or on the one that the machine has.
     private func listen(on port: UInt16, isTLS: Bool) {
         var count = 0
         var failure: SystemCallError?
@@ -104,7 +104,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
 
     private func handle(_ event: ReadinessPoller.Event) {
         let now = SystemClock.boot()
-        // What an earlier event of the same round closed is no longer here.
+        // An earlier event in the same batch may have closed the socket.
         switch endpoints[event.token] {
         case .listener(let listener, let isTLS):
             do throws(SystemCallError) {
@@ -207,7 +207,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         }
     }
 
-    /// Writes what waits, then decides whether the stream goes on.
+    /// Flushes the output, then closes the stream or updates its poller interest.
     private func flushOrClose(_ stream: BridgedStream, at now: BootInstant) {
         stream.flush()
         guard !stream.isOver(at: now) else { return close(stream) }

@@ -3,12 +3,12 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// The sockets of multicast DNS: port 5353 in both families, shared with other responders of the
-/// machine. It has no thread; the control loop watches ``descriptors``.
+/// The multicast DNS sockets: port 5353 in both families, shared with the machine's other
+/// responders. The control loop watches ``descriptors``.
 package final class MulticastService {
     private let sockets: [DiscoveryFamily: DatagramSocket]
     private var memberships: Set<Membership> = []
-    /// Why a family is missing, for a warning.
+    /// Why a family's socket could not be opened.
     package let problems: [SystemCallError]
 
     private struct Membership: Hashable {
@@ -21,18 +21,18 @@ package final class MulticastService {
         package let bytes: [UInt8]
         package let source: SocketAddress
         package let interface: UInt32
-        /// Sent to the multicast group, and not to this machine alone.
+        /// Whether the datagram was multicast rather than unicast.
         package let toGroup: Bool
     }
 
-    /// Datagrams taken in one go, so that a flood on the LAN leaves time for the tunnels.
+    /// Datagrams read per batch, so that a flood on the LAN does not starve the tunnels.
     private static let burst = 64
     /// RFC 6762 section 17.
     private static let maximumDatagram = 9000
 
-    /// Opens the sockets of the families that the machine has.
+    /// Opens a socket for each available address family.
     ///
-    /// - Throws: when there is none.
+    /// - Throws: if none can be opened.
     package init() throws(SystemCallError) {
         var sockets: [DiscoveryFamily: DatagramSocket] = [:]
         var problems: [SystemCallError] = []
@@ -52,13 +52,13 @@ package final class MulticastService {
         self.problems = problems
     }
 
-    /// Readable when ``receive()`` has something.
+    /// Readable when ``receive()`` has packets.
     package var descriptors: [Int32] {
         DiscoveryFamily.allCases.compactMap { sockets[$0]?.descriptor }
     }
 
-    /// Receives on exactly these interfaces. A group that cannot be joined (the kernel allows
-    /// twenty per socket) is tried again next time.
+    /// Joins the group on exactly these interfaces. A failed join (the kernel allows 20 per socket)
+    /// is retried on the next call.
     package func join(_ interfaces: [DiscoveryInterface]) {
         var wanted: Set<Membership> = []
         for interface in interfaces {
@@ -81,7 +81,7 @@ package final class MulticastService {
         }
     }
 
-    /// Takes what has arrived, without waiting.
+    /// Returns the pending packets without blocking.
     package func receive() -> [Packet] {
         var packets: [Packet] = []
         for family in DiscoveryFamily.allCases {
@@ -99,7 +99,7 @@ package final class MulticastService {
         return packets
     }
 
-    /// Sends from port 5353. What the kernel does not take is lost, as datagrams may be.
+    /// Sends from port 5353. A datagram that the kernel rejects is dropped.
     package func send(_ bytes: [UInt8], to destination: DiscoveryDestination) {
         switch destination {
         case .multicast(let interface, let family):

@@ -21,7 +21,7 @@ final class NameListener: Sendable {
     /// Binds `address` so that no other socket can.
     static func exclusive(_ address: SocketAddress) throws(SystemCallError) -> NameListener {
         let datagrams = try DatagramSocket(boundTo: address)
-        // With port 0 TCP takes the port that UDP got.
+        // With port 0, TCP uses the port that was assigned to UDP.
         return NameListener(datagrams, try StreamListener(boundTo: datagrams.localAddress), nil)
     }
 

@@ -4,32 +4,32 @@ import MeshBase
 import NetAddress
 import Synchronization
 
-/// What the name server of a node is told once.
+/// The static configuration of a node's DNS server.
 package struct NameServerConfiguration: Sendable {
-    /// Addresses to listen on at any time, beside those given to ``NameServer/listen(on:)``.
+    /// Addresses to always listen on, in addition to those passed to ``NameServer/listen(on:)``.
     package var fixedAddresses: [SocketAddress]
     /// The port on overlay addresses.
     package var port: UInt16
     package var upstreams: [SocketAddress]
-    /// Files in the form of resolv.conf that name the upstreams, instead of ``upstreams``; the first
-    /// that names others than this server counts, and changes are noticed.
+    /// Files in resolv.conf format that override ``upstreams``. The first file that lists a server
+    /// other than this one is used, and changes are reloaded.
     package var upstreamFiles: [String] = []
-    /// The upstreams, of routes too, that are asked over TLS, each with the name that its
-    /// certificate must be for; an empty one stands for the address.
+    /// The DNS over TLS upstreams, including those of routes, with the name that each certificate
+    /// must match. An empty name means the address.
     package var secureUpstreams: [SocketAddress: String] = [:]
-    /// Who may ask beside the overlay's machines; everybody who reaches the addresses when empty.
+    /// The clients allowed in addition to the mesh. If empty, all clients are allowed.
     package var clients: [IPPrefix]
-    /// Whether this machine's containers may ask as well.
+    /// Whether this machine's containers are also allowed.
     package var servesContainers = false
     package var cacheCapacity: Int
-    /// Upstreams of single suffixes.
+    /// Upstreams for specific suffixes.
     package var routes: [ResolverRoute]
-    /// Suffixes whose names may have private addresses, beside those with a route.
+    /// Suffixes whose names may resolve to private addresses, in addition to those with a route.
     package var localSuffixes: [DNSName]
-    /// Queries of one source that are answered per second; 0 for all.
+    /// The rate limit per source address; 0 means unlimited.
     package var queriesPerSecond: Int
-    /// Called on the server's thread for every answer; nobody by default, for it tells what people
-    /// do all day.
+    /// Called on the server's thread for every response. Off by default, because queries reveal
+    /// user activity.
     package var queryLog: (@Sendable (AnsweredQuery) -> Void)?
 
     package init(
@@ -50,10 +50,10 @@ package struct NameServerConfiguration: Sendable {
     }
 }
 
-/// Answers DNS queries over UDP and TCP on a thread of its own.
+/// Serves DNS over UDP and TCP on its own thread.
 ///
-/// Others hand it tables, addresses and upstreams through a mailbox and a doorbell; they never
-/// wait for a query, and a query never waits for them.
+/// Other threads pass tables, addresses and upstreams through a mailbox, so they and the queries
+/// never block each other.
 package final class NameServer: Sendable {
     private let configuration: NameServerConfiguration
     private let mailbox: NameServerMailbox
@@ -64,14 +64,13 @@ package final class NameServer: Sendable {
         var thread: WorkerThread?
         var listeners: [SocketAddress: NameListener] = [:]
         var upstreams: [SocketAddress]
-        /// What members say about names on their networks.
+        /// The DNS routes that peers advertise for their subnets.
         var offeredRoutes: [ResolverRoute] = []
     }
 
-    /// Starts the thread; nothing listens before ``listen(on:)`` except the fixed addresses.
+    /// Starts the thread. Until ``listen(on:)`` is called, only the fixed addresses are bound.
     ///
-    /// - Parameter warn: Called with one sentence when an address cannot be bound, on the thread
-    ///   that asked for it.
+    /// - Parameter warn: called on the requesting thread if an address cannot be bound.
     package init(
         _ configuration: NameServerConfiguration, table: NameTable,
         warn: @escaping @Sendable (String) -> Void
@@ -106,13 +105,13 @@ package final class NameServer: Sendable {
         stop()
     }
 
-    /// Replaces the names, from the next query on.
+    /// Replaces the DNS records, starting with the next query.
     package func publish(_ table: NameTable) {
         mailbox.post { $0.table = table }
     }
 
-    /// Listens on exactly `addresses` and the fixed ones, UDP and TCP; those that stay are not
-    /// interrupted. An address that cannot be bound is a warning, and tried again next time.
+    /// Listens on exactly `addresses` and the fixed addresses, over UDP and TCP. Existing listeners
+    /// are not interrupted. A bind failure is a warning, and is retried on the next call.
     package func listen(on addresses: [SocketAddress]) {
         let wanted = Set(addresses + configuration.fixedAddresses)
         let effective = state.withLock { state -> (listeners: [NameListener], Forwarding) in
@@ -120,7 +119,7 @@ package final class NameServer: Sendable {
                 state.listeners[address] = nil
             }
             for address in wanted where state.listeners[address] == nil {
-                // An address that the operator chose is the node's alone.
+                // An address that the operator configured is bound exclusively.
                 let isShared = address.port == 53 && !configuration.fixedAddresses.contains(address)
                 do throws(SystemCallError) {
                     state.listeners[address] =
@@ -144,14 +143,14 @@ package final class NameServer: Sendable {
         listen(on: addresses.map { SocketAddress(ip: $0, port: configuration.port) })
     }
 
-    /// Replaces what belongs to this machine.
+    /// Replaces the addresses and container subnets that count as local clients.
     package func setLocalClients(_ clients: LocalClients) {
         var clients = clients
         if !configuration.servesContainers { clients.containers = AccessList() }
         mailbox.post { [clients] in $0.localClients = clients }
     }
 
-    /// Replaces the upstreams for names that are not the mesh's.
+    /// Replaces the upstreams for names outside the mesh.
     package func setUpstreams(_ upstreams: [SocketAddress]) {
         let effective = state.withLock { state in
             state.upstreams = upstreams
@@ -160,10 +159,10 @@ package final class NameServer: Sendable {
         mailbox.post { $0.forwarding = effective }
     }
 
-    /// Replaces who resolves names on networks behind members. What the configuration says about a
-    /// suffix holds against them.
+    /// Replaces the DNS routes that peers advertise. A configured route for the same suffix takes
+    /// precedence.
     ///
-    /// - Returns: whether they are others than before.
+    /// - Returns: whether the routes changed.
     package func setOfferedRoutes(_ routes: [ResolverRoute]) -> Bool {
         let effective = state.withLock { state -> Forwarding? in
             guard state.offeredRoutes != routes else { return nil }
@@ -175,17 +174,18 @@ package final class NameServer: Sendable {
         return true
     }
 
-    /// The suffixes on networks behind members.
+    /// The suffixes that peers advertise.
     package var offeredSuffixes: [DNSName] {
         let offered = state.withLock { $0.offeredRoutes }
         return configuration.routes.adding(offered).dropFirst(configuration.routes.count)
             .map(\.suffix)
     }
 
-    /// Has other names asked at the member through which this machine reaches the Internet, where the
-    /// operator named no servers: those of the machine's own files may be on the local network.
+    /// Forwards queries to the exit node, unless the operator configured upstreams. The servers in
+    /// the machine's own files may be on the local network.
     ///
-    /// - Parameter servers: `nil` for the usual ones, none while the member is away.
+    /// - Parameter servers: `nil` for the default upstreams, or empty while the exit node is
+    ///   unreachable.
     package func setExit(_ servers: [SocketAddress]?) {
         guard !configuration.upstreamFiles.isEmpty else { return }
         mailbox.post { $0.exit = .some(servers) }
@@ -202,14 +202,14 @@ package final class NameServer: Sendable {
             })
     }
 
-    /// The upstreams that are not this server itself: asking those would be a loop.
+    /// Excludes this server from `upstreams`, to prevent a forwarding loop.
     private func others(
         _ upstreams: [SocketAddress], than own: [SocketAddress]
     ) -> [SocketAddress] {
         upstreams.filter { !isOwn($0, own) }
     }
 
-    /// Where the server listens now, with the ports that the kernel drew.
+    /// The current listen addresses, with the ports that the kernel assigned.
     package var addresses: [SocketAddress] {
         state.withLock { $0.listeners.values.map(\.localAddress) }
             .sorted { ($0.ip, $0.port) < ($1.ip, $1.port) }
@@ -217,10 +217,10 @@ package final class NameServer: Sendable {
 
     package var counters: ResolverCounters { mailbox.counters }
 
-    /// Who is asked for names that are not the mesh's.
+    /// The current upstreams for names outside the mesh.
     package var upstreams: [SocketAddress] { mailbox.upstreams }
 
-    /// Ends the thread and closes all sockets; further calls do nothing.
+    /// Stops the thread and closes all sockets. Idempotent.
     package func stop() {
         mailbox.post { $0.isStopping = true }
         let thread = state.withLock { state in
@@ -231,7 +231,7 @@ package final class NameServer: Sendable {
     }
 }
 
-/// Whether a server that listens on `own` would ask itself at `upstream`.
+/// Whether `upstream` is one of the server's own listen addresses.
 func isOwn(_ upstream: SocketAddress, _ own: [SocketAddress]) -> Bool {
     own.contains { listener in
         listener.port == upstream.port
@@ -239,20 +239,20 @@ func isOwn(_ upstream: SocketAddress, _ own: [SocketAddress]) -> Bool {
     }
 }
 
-/// Where names that are not the mesh's are asked.
+/// The upstreams for names outside the mesh.
 struct Forwarding {
     let upstreams: [SocketAddress]
     let routes: [ResolverRoute]
 }
 
-/// What others want from the server's thread, the latest word on each subject.
+/// Passes updates to the server's thread. Only the latest value of each is kept.
 final class NameServerMailbox: Sendable {
     struct Orders {
         var table: NameTable?
         var listeners: [NameListener]?
         var forwarding: Forwarding?
         var localClients: LocalClients?
-        /// Who is asked instead of the servers in the machine's files.
+        /// Overrides the servers in the machine's files.
         var exit: [SocketAddress]??
         var isStopping = false
     }

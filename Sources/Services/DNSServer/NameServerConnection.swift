@@ -4,8 +4,8 @@ import MeshBase
 import NetAddress
 import Transport
 
-/// A TCP connection that carries DNS messages behind two bytes of length (RFC 1035 section 4.2.2).
-/// Several queries may be under way at once, and replies go back in any order (RFC 7766).
+/// A TCP connection that carries DNS messages with a two-byte length prefix (RFC 1035 section
+/// 4.2.2). Queries can be pipelined, and replies can be sent in any order (RFC 7766).
 final class NameConnection {
     let socket: StreamSocket
     let peer: SocketAddress
@@ -14,22 +14,22 @@ final class NameConnection {
     /// Queries without a reply yet.
     var outstanding = 0
     var watched: ReadinessPoller.Interest = .input
-    /// Between the messages and the socket, towards upstreams that are asked so.
+    /// The TLS session, for DNS over TLS upstreams.
     private let tls: TLSSession?
     private var input = MessageStream()
     private var output: [UInt8] = []
     private(set) var hasEnded = false
     private(set) var hasFailed = false
 
-    /// RFC 7766 section 6.2.3 leaves the time to the server; a bound without a complete query.
+    /// The timeout without a complete query. RFC 7766 section 6.2.3 leaves it to the server.
     private static let idleLimit: Duration = .seconds(10)
     /// One message of the largest size and the start of the next.
     private static let inputLimit = 2 + 65_535 + 4096
-    /// Replies that a client does not take; then nothing more is read from it.
+    /// Reading pauses when this many bytes of replies are unsent.
     private static let outputLimit = 256 << 10
-    /// Replies to what was read before; then the connection ends.
+    /// The connection is closed when this many bytes of replies to earlier queries are unsent.
     private static let backlogLimit = 1 << 20
-    /// Bytes taken from the socket at a time.
+    /// Bytes read from the socket at a time.
     private static let chunk = 4096
 
     init(
@@ -44,7 +44,7 @@ final class NameConnection {
 
     var idleDeadline: BootInstant { lastActivity + NameConnection.idleLimit }
 
-    /// Nothing more can come of it.
+    /// Whether the connection can be closed.
     var isFinished: Bool {
         hasFailed || hasEnded && outstanding <= 0 && output.isEmpty
     }
@@ -57,7 +57,7 @@ final class NameConnection {
         return result
     }
 
-    /// Takes what has arrived, up to the bound.
+    /// Reads the available data, up to the input limit.
     func fill() {
         guard output.count < NameConnection.outputLimit else { return }
         while input.unreadCount < NameConnection.inputLimit {
@@ -107,7 +107,7 @@ final class NameConnection {
         if let tls { output += tls.takeOutput() }
     }
 
-    /// Sends what the kernel takes.
+    /// Writes as much as the kernel accepts.
     func flush() {
         takeSealed()
         while !output.isEmpty, !hasFailed {

@@ -4,12 +4,12 @@ import MeshBase
 import NetAddress
 import Transport
 
-/// The one connection to an upstream that is asked over TLS: handshakes cost more than questions,
-/// so questions share it while there are any (RFC 7858 section 3.4).
+/// The connection to a DNS over TLS upstream. Handshakes are expensive, so queries share one
+/// connection until it is idle (RFC 7858 section 3.4).
 final class SecureUpstream {
     let connection: NameConnection
     let address: SocketAddress
-    /// Questions without a reply, with the identifiers of their messages.
+    /// The message IDs of the outstanding queries, by exchange.
     private(set) var waiting: [UInt64: UInt16] = [:]
     private var lastUse: BootInstant
 
@@ -35,10 +35,10 @@ final class SecureUpstream {
         connection.enqueue(bytes)
     }
 
-    /// `nil` when the exchange is not one of these.
+    /// Returns `nil` if the exchange does not use this connection.
     func forget(_ exchange: UInt64) -> UInt16? { waiting.removeValue(forKey: exchange) }
 
-    /// The exchanges that `reply` may belong to: identifiers are random and may meet.
+    /// Returns the exchanges that `reply` may belong to. Message IDs are random and can collide.
     func exchanges(of reply: [UInt8]) -> [UInt64] {
         guard reply.count >= 2 else { return [] }
         let identifier = UInt16(reply[0]) << 8 | UInt16(reply[1])
@@ -47,7 +47,7 @@ final class SecureUpstream {
 }
 
 extension NameServerLoop {
-    /// Sends over the one connection to the upstream, which is made when there is none.
+    /// Sends a query over the upstream's shared connection, and opens it if necessary.
     func openSecure(
         _ exchange: UInt64, _ address: SocketAddress, _ bytes: [UInt8]
     ) throws(SystemCallError) {
@@ -90,7 +90,7 @@ extension NameServerLoop {
         settle(upstream)
     }
 
-    /// Writes what is waiting, then decides whether the connection goes on.
+    /// Flushes the output, then closes the connection or updates its poller interest.
     func settle(_ upstream: SecureUpstream) {
         upstream.connection.flush()
         guard upstream.isUsable else { return close(upstream) }
@@ -106,7 +106,7 @@ extension NameServerLoop {
         }
     }
 
-    /// Ends the connection; its questions go elsewhere, or over a new one.
+    /// Closes the connection. Its queries are retried on another upstream or a new connection.
     func close(_ upstream: SecureUpstream) {
         guard endpoints.removeValue(forKey: upstream.connection.token) != nil else { return }
         if secureUpstreams[upstream.address] === upstream {

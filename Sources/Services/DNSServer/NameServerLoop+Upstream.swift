@@ -3,10 +3,10 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// Questions to name servers outside, by UDP and TCP; ``SecureUpstream`` has those by TLS.
+/// Upstream queries over UDP and TCP. ``SecureUpstream`` handles TLS.
 extension NameServerLoop {
-    /// A socket of its own for every exchange: its random port is part of what a forger must
-    /// guess (RFC 5452 section 9.2).
+    /// Opens a new socket for each exchange, so that a spoofer must also guess the random source
+    /// port (RFC 5452 section 9.2).
     func open(
         _ exchange: UInt64, _ upstream: SocketAddress, _ transport: DNSTransport, _ bytes: [UInt8]
     ) {

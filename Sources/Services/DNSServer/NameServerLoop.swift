@@ -4,18 +4,18 @@ import MeshBase
 import NetAddress
 import Transport
 
-/// The thread of the name server: waits for sockets, feeds the ``Resolver``, carries out what it
-/// wants. Used by one thread alone.
+/// The DNS server's event loop. It polls the sockets, feeds the ``Resolver`` and executes its
+/// actions. Used by one thread.
 final class NameServerLoop: @unchecked Sendable {
     var resolver: Resolver
     private let mailbox: NameServerMailbox
     let poller: ReadinessPoller
     private var upstreamFile: UpstreamFile?
-    /// Who is asked instead of those in ``upstreamFile``.
+    /// Overrides the servers in ``upstreamFile``.
     private var exit: [SocketAddress]?
     private var ownAddresses: [SocketAddress] = []
     let certificateNames: [SocketAddress: String]
-    /// The connection to each upstream that is asked over TLS.
+    /// The connection to each DNS over TLS upstream.
     var secureUpstreams: [SocketAddress: SecureUpstream] = [:]
     var secureExchanges: [UInt64: SecureUpstream] = [:]
     lazy var secureContext = TLSClientContext()
@@ -32,7 +32,7 @@ final class NameServerLoop: @unchecked Sendable {
     private let batch = DatagramBatch()
     /// The listener whose replies wait in ``batch``.
     private var batched: NameListener?
-    /// The query that is being looked at, so that not every one needs memory of its own.
+    /// A reusable buffer for the current query, which avoids an allocation for each.
     private var query: [UInt8] = []
 
     enum Endpoint {
@@ -45,9 +45,9 @@ final class NameServerLoop: @unchecked Sendable {
     }
 
     private static let doorbellToken: UInt64 = 0
-    /// Queries taken from one socket before the others have their turn.
+    /// Queries read from one socket before the others are served.
     static let burst = 64
-    /// Connections of clients at once; the longest idle one makes room.
+    /// The maximum number of client connections. At the limit, the longest idle one is closed.
     private static let maximumConnections = 100
 
     init(
@@ -106,7 +106,7 @@ final class NameServerLoop: @unchecked Sendable {
 
     // MARK: Commands
 
-    /// False when the server shall stop.
+    /// Returns `false` if the server should stop.
     private func takeCommands() -> Bool {
         let commands = mailbox.take()
         if let table = commands.table { resolver.table = table }
@@ -161,7 +161,7 @@ final class NameServerLoop: @unchecked Sendable {
     // MARK: Sockets
 
     private func handle(_ event: ReadinessPoller.Event) {
-        // A socket that an earlier event of the same round closed is no longer here.
+        // An earlier event in the same batch may have closed the socket.
         switch endpoints[event.token] {
         case .datagrams(let listener): receiveQueries(listener, token: event.token)
         case .streams(let listener): acceptConnections(listener, token: event.token)
@@ -197,7 +197,7 @@ final class NameServerLoop: @unchecked Sendable {
         } while count == DatagramBatch.capacity && taken < NameServerLoop.burst
     }
 
-    /// At a socket for all addresses, each reply must name the one that was asked.
+    /// On a wildcard socket, each reply's source must be the query's destination address.
     private func receiveAnywhere(_ listener: NameListener, token: UInt64) {
         for _ in 0..<NameServerLoop.burst {
             guard case .datagram(let datagram) = listener.datagrams.receive() else { return }
@@ -228,7 +228,8 @@ final class NameServerLoop: @unchecked Sendable {
     }
 
     private func serve(_ connection: NameConnection, _ event: ReadinessPoller.Event) {
-        // Reading does not tell of a reset that follows the client's end, and epoll repeats it.
+        // A read does not report a reset that follows the client's FIN, and epoll would repeat the
+        // event.
         guard !event.hasFailed else { return close(connection) }
         if event.canRead { connection.fill() }
         while let query = connection.nextMessage() {
@@ -239,7 +240,7 @@ final class NameServerLoop: @unchecked Sendable {
             let before = actions.count
             resolver.receive(
                 query: query, from: client, at: now, random: &random, into: &actions)
-            // What is no query does not keep a connection open.
+            // Dropped messages do not reset the idle timer.
             if case .dropped? = actions.dropFirst(before).first {
                 connection.outstanding -= 1
             } else {
@@ -250,7 +251,7 @@ final class NameServerLoop: @unchecked Sendable {
         settle(connection)
     }
 
-    /// Writes what is waiting, then decides whether the connection goes on.
+    /// Flushes the output, then closes the connection or updates its poller interest.
     private func settle(_ connection: NameConnection) {
         connection.flush()
         guard !connection.isFinished else { return close(connection) }

@@ -4,13 +4,16 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// Asks the machine's name servers past the exit node, for addresses of members and of the DHT alone.
+/// Queries the machine's DNS servers directly, bypassing the exit node. Used only to resolve peers
+/// and DHT nodes.
 package enum OutsideLookup {
-    /// In milliseconds, for each question.
+    /// In milliseconds, per query.
     private static let answerTimeout: Int32 = 2_000
 
-    /// - Parameter firewallMark: that packets past the exit node bear.
-    /// - Returns: none when nobody answers. It blocks for seconds.
+    /// Resolves `host`. Can block for seconds.
+    ///
+    /// - Parameter firewallMark: the mark that bypasses the exit node.
+    /// - Returns: an empty array if no server responds.
     package static func addresses(of host: String, firewallMark: UInt32) -> [IPAddress] {
         guard let name = DNSName(host) else { return [] }
         var file = UpstreamFile(UpstreamFile.usualPaths)

@@ -4,12 +4,12 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// The upstreams that the machine's own configuration names, read again when it changed.
+/// The upstreams in the machine's resolver configuration, reloaded when it changes.
 ///
-/// It is looked at when a question comes, and not more often than every two seconds: a machine that
-/// asks nothing costs nothing, and the first question in a new network goes the new way.
+/// The files are checked when a query arrives, at most every two seconds. An idle machine does no
+/// work, and the first query on a new network uses the new upstreams.
 package struct UpstreamFile {
-    /// The first that names somebody counts.
+    /// The first file that lists a server is used.
     private let paths: [String]
     private var stamps: [FileStamp?] = []
     private var nextLook = BootInstant.zero
@@ -21,17 +21,18 @@ package struct UpstreamFile {
         self.paths = paths
     }
 
-    /// Where upstreams stand when resolv.conf itself leads to this node: NetworkManager keeps a
-    /// list that follows the networks, what the integration put aside is as old as the node.
+    /// The files to search, including fallbacks for when resolv.conf points to this node.
+    /// NetworkManager's list follows network changes, whereas the integration's backup dates from
+    /// the node's start.
     package static let usualPaths = [
         ResolvConf.path, "/run/NetworkManager/no-stub-resolv.conf",
         ResolvConfMount.originalFile, "/run/systemd/resolve/resolv.conf",
     ]
 
-    /// Looks whether the files changed, if it is time.
+    /// Reloads the files if the check interval has passed and they changed.
     ///
     /// - Parameter isOwn: whether an address is this server's.
-    /// - Returns: the upstreams, when they are others than before.
+    /// - Returns: the upstreams, if they changed.
     package mutating func look(at now: BootInstant, isOwn: (SocketAddress) -> Bool)
         -> [SocketAddress]?
     {
@@ -46,7 +47,8 @@ package struct UpstreamFile {
         return found
     }
 
-    /// The own addresses changed: what was left out because of them may count now.
+    /// Forces a reload after the server's own addresses changed, because excluded servers may now
+    /// be usable.
     mutating func forget() {
         stamps = []
         nextLook = .zero

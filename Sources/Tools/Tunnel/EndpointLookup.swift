@@ -5,11 +5,11 @@ import LinuxIO
 import NetAddress
 import Synchronization
 
-/// Looks up the names of peers on a thread of its own, again and again until each has an address.
+/// Resolves peers' hostnames on a separate thread, and retries until each has an address.
 ///
-/// A machine that boots may have no resolver yet, and addresses behind names move.
+/// A machine that is booting may have no resolver yet, and DNS records change.
 final class EndpointLookup: Sendable {
-    /// Rings when there is something to take.
+    /// Signaled when results are available.
     let bell: Doorbell
     private let state = Mutex(State())
 
@@ -19,7 +19,7 @@ final class EndpointLookup: Sendable {
         var isRunning = false
     }
 
-    /// Between two rounds, in seconds; a resolver that is there answers sooner.
+    /// The maximum delay between attempts, in seconds.
     private static let longestPause: UInt32 = 10
 
     init() throws(SystemCallError) {

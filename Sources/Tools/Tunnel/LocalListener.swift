@@ -1,12 +1,12 @@
 import Glibc
 import LinuxIO
 
-/// A unix socket of this machine that only root may use (unix(7)).
+/// A listening unix socket that only root may use (unix(7)).
 final class LocalListener: Sendable {
     let descriptor: Int32
     private let path: String
 
-    /// Listens at `path`; a socket that nobody listens on is replaced.
+    /// Listens at `path`, replacing a stale socket.
     ///
     /// - Parameter path: at most 107 bytes.
     init(path: String) throws(SystemCallError) {
@@ -16,7 +16,7 @@ final class LocalListener: Sendable {
         let opened = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue) | flags, 0)
         guard opened >= 0 else { throw SystemCallError(operation) }
         if LocalListener.isAbandoned(path) { unlink(path) }
-        // Nobody can connect before the last step, when the mode is right.
+        // Clients cannot connect until `listen`, by which time the mode is set.
         guard withLocalAddress(path, { bind(opened, $0, $1) }) == 0, chmod(path, 0o600) == 0,
             listen(opened, 8) == 0
         else {
@@ -32,12 +32,12 @@ final class LocalListener: Sendable {
         close(descriptor)
     }
 
-    /// Takes the socket out of the file system.
+    /// Removes the socket file.
     func remove() {
         unlink(path)
     }
 
-    /// Takes one waiting connection; `nil` when there is none or it is not root's.
+    /// Accepts a connection. Returns `nil` if none is pending or the client is not root.
     func accept() -> LocalConnection? {
         let accepted = Glibc.accept(descriptor, nil, nil)
         guard accepted >= 0 else { return nil }
@@ -54,7 +54,7 @@ final class LocalListener: Sendable {
     }
 }
 
-/// One program of this machine at the other end; it is waited for no longer than 2 s at a time.
+/// A connection from a local process. Each read or write times out after 2 s.
 final class LocalConnection: Sendable {
     private let descriptor: Int32
 
@@ -72,7 +72,7 @@ final class LocalConnection: Sendable {
         close(descriptor)
     }
 
-    /// Who connected; `nil` when the kernel does not say.
+    /// The client's UID; `nil` if the kernel does not report it.
     fileprivate var user: UInt32? {
         // `struct ucred`: process, user, group.
         var credentials: (Int32, UInt32, UInt32) = (0, 0, 0)
@@ -81,7 +81,7 @@ final class LocalConnection: Sendable {
         return status == 0 ? credentials.1 : nil
     }
 
-    /// Reads up to the first empty line, at most `limit` bytes; `nil` when it does not come.
+    /// Reads up to the first empty line. Returns `nil` if there is none within `limit` bytes.
     func readParagraph(limit: Int) -> String? {
         var bytes: [UInt8] = []
         var byte: UInt8 = 0
@@ -92,7 +92,7 @@ final class LocalConnection: Sendable {
         return nil
     }
 
-    /// Sends everything, or as much as the other end takes.
+    /// Sends all bytes, or stops at the first error.
     func write(_ bytes: [UInt8]) {
         bytes.withUnsafeBytes { buffer in
             var rest = buffer[...]

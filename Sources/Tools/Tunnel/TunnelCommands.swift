@@ -3,11 +3,11 @@ import Glibc
 import LinuxIO
 import Synchronization
 
-/// Lines for a shell from a tunnel's configuration, run one after the other as wg-quick(8) does.
+/// Runs a tunnel's hook commands in order in a shell, as wg-quick(8) does.
 ///
-/// They have a thread of their own: `wg` may ask the tunnel meanwhile.
+/// They run on a separate thread, so that `wg` can query the tunnel meanwhile.
 final class TunnelCommands: Sendable {
-    /// Rings when all have ended, or one has failed.
+    /// Signaled when all commands have finished, or one has failed.
     let bell: Doorbell
     private let problem = Mutex<TunnelProblem?>(nil)
 
@@ -25,7 +25,7 @@ final class TunnelCommands: Sendable {
         }
     }
 
-    /// Throws what went wrong, once the bell has rung.
+    /// Throws if a command failed. Call it after ``bell`` is signaled.
     func check() throws(TunnelProblem) {
         if let problem = problem.withLock({ $0 }) { throw problem }
     }

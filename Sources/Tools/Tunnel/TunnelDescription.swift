@@ -4,7 +4,7 @@ import DataPlane
 import MeshBase
 import NetAddress
 
-/// One moment of a tunnel, as WireGuard's cross-platform interface tells it
+/// A snapshot of a tunnel in the format of WireGuard's cross-platform interface
 /// (<https://www.wireguard.com/xplatform/>, "Configuration Protocol").
 package struct TunnelDescription: Sendable {
     package struct Peer: Sendable {
@@ -39,10 +39,11 @@ package struct TunnelDescription: Sendable {
         self.peers = peers
     }
 
-    /// The answer to `get=1`. It holds the private key and the preshared keys: the caller zeroes it.
+    /// Returns the response to `get=1`. It contains the private and preshared keys, so the caller
+    /// must zero it.
     package func encoded() -> [UInt8] {
         var text: [UInt8] = []
-        // An array that grows leaves copies of the keys behind.
+        // Reallocation would leave copies of the keys in memory.
         text.reserveCapacity(
             peers.reduce(256) { $0 + 640 + $1.settings.allowedIPs.count * 64 })
         if let privateKey { text.add("private_key", privateKey.secret) }
@@ -91,7 +92,8 @@ extension [UInt8] {
 }
 
 extension Now {
-    /// What the wall clock showed at an earlier instant, if nobody has set it since.
+    /// Returns the wall-clock time of an earlier instant, assuming that the clock has not been set
+    /// since.
     func wallTime(of instant: BootInstant) -> WallTime {
         let age = max(0, (boot - instant).clampedNanoseconds)
         let (seconds, rest) = age.quotientAndRemainder(dividingBy: 1_000_000_000)

@@ -1,16 +1,17 @@
 import Cryptography
 import MeshBase
 
-/// Keys that `wg set` gives to a running tunnel; everything else is what the tunnel's file says.
+/// The keys that `wg set` changes in a running tunnel. All other settings come from the tunnel's
+/// file.
 package struct TunnelKeyChange: Sendable {
     /// `nil` keeps the key. 32 zero bytes remove it, as in ``TunnelConfiguration/privateKey``.
     package private(set) var privateKey: StaticPrivateKey?
     /// By peer. A value of `nil` removes the key.
     package private(set) var presharedKeys: [StaticPublicKey: SecretBytes?] = [:]
 
-    /// Reads a request `set=1` of WireGuard's cross-platform interface.
+    /// Parses a `set=1` request of WireGuard's cross-platform interface.
     ///
-    /// - Returns: `nil` when it would change more than keys of this tunnel and of `peers`.
+    /// - Returns: `nil` if it would change anything but the keys of this tunnel and of `peers`.
     package init?(parsing request: String, peers: [StaticPublicKey]) {
         var peer: StaticPublicKey?
         for line in request.split(separator: "\n").dropFirst() {

@@ -13,10 +13,10 @@ struct TunnelControl {
     let routes: TunnelRoutes
     private(set) var configuration: TunnelConfiguration
     private let interface: TunnelInterface
-    /// For `wg show`; `nil` where there is no place for it.
+    /// Serves `wg show`; `nil` if the socket cannot be created.
     private let socket: TunnelSocket?
     private let lookup: EndpointLookup
-    /// Of peers that have a name.
+    /// The endpoints that are hostnames, by peer.
     private var names: [StaticPublicKey: TunnelEndpoint] = [:]
     private var device: TunnelDevice
     private var random = SystemRandom.generator()
@@ -27,7 +27,7 @@ struct TunnelControl {
     /// Whether `peers` differs from what was published last.
     private var isChanged = true
 
-    /// Everything is made here and the packet threads run when it returns.
+    /// Creates the tunnel and starts the packet threads.
     init(
         _ configuration: TunnelConfiguration, interfaceName: String, shards: Int,
         _ report: (TunnelReport) -> Void
@@ -89,7 +89,7 @@ struct TunnelControl {
         interface.remove()
     }
 
-    /// Runs commands of the configuration, and the tunnel meanwhile.
+    /// Runs hook commands while serving the tunnel.
     mutating func run(
         _ lines: [String], report: (TunnelReport) -> Void
     ) throws(TunnelProblem) {
@@ -99,7 +99,7 @@ struct TunnelControl {
         try commands.check()
     }
 
-    /// - Parameter stop: a descriptor that becomes readable when this is to return.
+    /// - Parameter stop: a descriptor that becomes readable when the loop should return.
     mutating func run(
         until stop: Int32, report: (TunnelReport) -> Void
     ) throws(TunnelProblem) {
@@ -121,7 +121,7 @@ struct TunnelControl {
                 device.timeout(at: now, random: &random, into: &actions)
             }
             let ready = poller.wait(until: device.deadline)
-            // First, since the command that sets a key may be the last one that is waited for.
+            // Apply key changes first, because the command that sets a key may be the last hook.
             if ready.contains(4) { socket?.takeChanges().forEach { take($0) } }
             if ready.contains(1) { return }
             if ready.contains(0) { drain(report) }
@@ -175,7 +175,7 @@ struct TunnelControl {
             })
     }
 
-    /// The peer's name leads elsewhere, or anywhere at all, now.
+    /// Handles a peer's hostname resolving to a new address.
     private mutating func move(
         _ peer: StaticPublicKey, to address: SocketAddress, _ report: (TunnelReport) -> Void
     ) {
@@ -210,13 +210,12 @@ struct TunnelControl {
                         localIndex: index, at: now, random: &random, into: &actions)
                 case .endpointMoved(let peer, let address):
                     device.endpointMoved(peer, to: address)
-                // A plain tunnel has no control frames; the peer is not one of ours, and cannot say
-                // what arrives.
+                // A plain WireGuard peer has no control frames, and cannot report what it receives.
                 case .controlFrame, .bulkSent: break
                 }
             }
-            // The packet threads follow the peer by themselves; what is published later must not
-            // send them back.
+            // The packet threads have already roamed; a later snapshot must not revert the
+            // endpoint.
             if case .endpointMoved(let key, let address) = event {
                 change(key) { $0.endpoint = address }
                 refreshPathLimits()
@@ -242,10 +241,11 @@ struct TunnelControl {
 
     private mutating func carryOut(_ action: TunnelAction, _ report: (TunnelReport) -> Void) {
         switch action {
-        // There is no place to keep it: the next start relies on the wall clock.
+        // Without a state directory, the next start relies on the wall clock.
         case .reserveTimestamp: break
         case .send(let datagram, let destination):
-            // The answer may come back before this list ends: its session must be known.
+            // The response may arrive before the remaining actions run, so publish its session
+            // first.
             if isChanged { publish() }
             plane.send(datagram: datagram, to: destination)
         case .installSession(let key, let session):
@@ -278,8 +278,8 @@ struct TunnelControl {
         isChanged = true
     }
 
-    /// Other implementations do not answer probes: what is known of a path is the MTU of the route
-    /// to the peer. Beyond it the network cuts datagrams, as it does for every WireGuard.
+    /// Sets each path limit from the route's MTU, because other implementations do not answer
+    /// probes. Larger datagrams are fragmented, as in any WireGuard implementation.
     private mutating func refreshPathLimits() {
         for position in peers.indices {
             guard let endpoint = peers[position].endpoint,
@@ -297,10 +297,10 @@ struct TunnelControl {
         isChanged = false
     }
 
-    /// What fits through the narrowest link towards a peer, with the heads of IPv6, UDP and the tunnel.
+    /// Returns the smallest link MTU to any peer, minus the IPv6, UDP and WireGuard headers.
     private static func mtu(to endpoints: [SocketAddress]) -> Int {
         let links = endpoints.compactMap { UDPSocket.routeMTU(to: $0) }
-        // Below 1,280 bytes there is no IPv6.
+        // IPv6 requires an MTU of at least 1,280 bytes.
         return links.min().map { min(max($0 - 80, 1280), 65_535) } ?? TunnelConfiguration.usualMTU
     }
 

@@ -6,7 +6,7 @@ import LinuxIO
 /// It lives as long as its descriptor, so a process that dies leaves nothing behind.
 struct TunnelInterface {
     let queues: [TunDevice]
-    /// As the kernel calls it.
+    /// The name that the kernel assigned.
     var name: String { queues[0].name }
     private let index: UInt32
 
@@ -27,7 +27,7 @@ struct TunnelInterface {
         }
     }
 
-    /// Removes the interface now, whoever else still holds the descriptor.
+    /// Removes the interface, even if another process still holds the descriptor.
     func remove() {
         guard let netlink = try? Netlink() else { return }
         try? netlink.removeLink(index)

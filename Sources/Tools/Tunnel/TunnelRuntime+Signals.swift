@@ -2,21 +2,21 @@ import Glibc
 import LinuxIO
 import Synchronization
 
-/// SIGTERM and SIGINT as a descriptor to poll, whichever thread the kernel gives them to.
+/// Exposes SIGTERM and SIGINT as a pollable descriptor, whichever thread receives them.
 ///
-/// A signalfd would need every thread of the process to block the signals before it starts, and
-/// the caller's runtime has threads already. Before and after, the signals do what they did.
+/// A signalfd would require every thread to block the signals before it starts, and the caller's
+/// runtime already has threads. The previous handlers are restored on deinit.
 struct StopSignals: ~Copyable {
     private let doorbell: Doorbell
     private let previous: [(number: Int32, action: sigaction)]
 
-    /// One at a time in a process.
+    /// Only one instance may exist at a time.
     init() throws(SystemCallError) {
         doorbell = try Doorbell()
         stopDescriptor.store(doorbell.descriptor, ordering: .sequentiallyConsistent)
         var action = sigaction()
         action.__sigaction_handler.sa_handler = { _ in
-            // write(2) is all that a handler may do here, and errno belongs to whom it interrupts.
+            // The handler must be async-signal-safe and must preserve errno.
             let saved = errno
             var one: UInt64 = 1
             _ = write(stopDescriptor.load(ordering: .relaxed), &one, 8)
@@ -38,9 +38,9 @@ struct StopSignals: ~Copyable {
         stopDescriptor.store(-1, ordering: .sequentiallyConsistent)
     }
 
-    /// Readable when a signal has come.
+    /// Readable after a signal has arrived.
     var descriptor: Int32 { doorbell.descriptor }
 }
 
-/// Where the signal handler writes; -1 for nowhere.
+/// The descriptor that the signal handler writes to, or -1.
 private let stopDescriptor = Atomic<Int32>(-1)

@@ -9,26 +9,24 @@ import NetAddress
 import ProcessSupport
 import WireGuard
 
-/// A plain WireGuard tunnel on this machine, from a configuration file to a signal.
+/// Runs a plain WireGuard tunnel from a configuration file until a signal arrives.
 ///
 ///     packet threads --doorbell--> events --> TunnelDevice --actions--> socket, forwarding table
 ///     timer, signals ------------^
 ///
-/// One thread, the caller's, runs all of it; packets pass on threads of their own. Without a state
-/// directory the handshake stamps rest on the wall clock alone, as they do in every WireGuard
-/// implementation: after a restart with a clock set back, peers wait until it has caught up.
+/// The control loop runs on the caller's thread, and packets on their own threads. Without a state
+/// directory, handshake timestamps rely on the wall clock, as in every WireGuard implementation:
+/// after a restart with the clock set back, peers wait until it has caught up.
 package enum TunnelRuntime {
-    /// The interface's name if the user gives none.
+    /// The default interface name.
     package static let usualInterfaceName = "edgevpn-wg0"
 
-    /// Makes the interface, runs the tunnel until SIGTERM or SIGINT arrives, and removes what it
-    /// made. Nothing outlives it: interface, addresses and routes go with the process even when
-    /// it is killed.
+    /// Creates the interface, runs the tunnel until SIGTERM or SIGINT, and cleans up. The
+    /// interface, addresses and routes disappear with the process, even if it is killed.
     ///
-    /// - Parameters:
-    ///   - interfaceName: at most 15 bytes; must not exist yet.
-    ///   - shards: packet threads; 0 leaves their number to the machine.
-    ///   - report: what the user may want to read, called on the calling thread.
+    /// - Parameter interfaceName: at most 15 bytes; must not exist yet.
+    /// - Parameter shards: the number of packet threads; 0 selects it automatically.
+    /// - Parameter report: receives status messages on the calling thread.
     package static func run(
         configuration: TunnelConfiguration, interfaceName: String = usualInterfaceName,
         shards: Int = 0, report: (TunnelReport) -> Void = { _ in }
@@ -66,20 +64,20 @@ package enum TunnelRuntime {
     }
 }
 
-/// What a running tunnel tells its user.
+/// A status message from a running tunnel.
 package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
     case listening(interface: String, port: UInt16, publicKey: StaticPublicKey)
-    /// A handshake completed, the first or one that renews the keys; packets flow.
+    /// An initial or rekeying handshake completed.
     case handshakeCompleted(StaticPublicKey, SocketAddress?)
-    /// The peer has not answered for 90 seconds.
+    /// The peer has not responded for 90 seconds.
     case unreachable(StaticPublicKey)
-    /// The peer's name has no address yet; it is looked up again.
+    /// The peer's hostname does not resolve yet; the lookup is retried.
     case unresolved(String)
-    /// The way to the peer leads into the tunnel itself.
+    /// The route to the peer's endpoint goes into the tunnel itself.
     case endpointInside(StaticPublicKey, SocketAddress)
-    /// Nobody on this machine takes name servers.
+    /// The machine has no service that can register DNS servers.
     case resolverUntouched([IPAddress])
-    /// `wg show` cannot ask this tunnel.
+    /// `wg show` cannot query this tunnel.
     case unseenByTools(SystemCallError)
     /// The tunnel runs, but a change to the host failed.
     case hostWarning(HostFinding)
@@ -106,7 +104,7 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Why a tunnel cannot start or go on. Everything that was made has been removed again.
+/// Why a tunnel cannot start or continue. Everything that was created has been removed.
 package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case notRoot
     case missingCapability
@@ -115,10 +113,10 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     case interfaceTaken(String)
     case portTaken(UInt16)
     case noProgram(String)
-    /// A command of the system, or a line of the configuration, ended with this code.
+    /// A system command or a hook exited with this status.
     case commandFailed(String, Int32)
     case badPeerKey(StaticPublicKey)
-    /// The file leaves it to PostUp.
+    /// The file relies on PostUp to set the key, and PostUp did not.
     case noPrivateKey
     case system(SystemCallError)
     case netlink(NetlinkError)
@@ -126,7 +124,7 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     /// The host's resolver rejected the tunnel's DNS servers, with its message.
     case resolver(String)
 
-    /// One sentence: what is wrong.
+    /// What went wrong, in one sentence.
     package var description: String {
         switch self {
         case .notRoot: "creating a network interface requires root"
@@ -146,7 +144,7 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// One sentence: what to do.
+    /// How to fix it, in one sentence.
     package var fix: String {
         switch self {
         case .notRoot: "run as root"

@@ -3,17 +3,17 @@ import Glibc
 import LinuxIO
 import Synchronization
 
-/// Where `wg show` finds a tunnel that no kernel module makes: WireGuard's cross-platform interface
-/// (<https://www.wireguard.com/xplatform/>).
+/// The socket through which `wg show` finds a userspace tunnel: WireGuard's cross-platform
+/// interface (<https://www.wireguard.com/xplatform/>).
 ///
-/// Only root gets an answer, since it holds the private key. Keys can be set, and nothing else: a
-/// tunnel is what its file says.
+/// Only root is served, because the response contains the private key. Only keys can be set; all
+/// other settings come from the tunnel's file.
 final class TunnelSocket: Sendable {
     static let directory = "/var/run/wireguard"
-    /// Programs that are answered at a time, each by a thread. More than a person opens.
+    /// The maximum number of concurrent clients, each served by a thread.
     private static let connectionLimit = 8
 
-    /// Rings when there are changes to take.
+    /// Signaled when key changes are pending.
     let bell: Doorbell
     private let listener: LocalListener
     private let connections = Mutex(0)
@@ -25,12 +25,12 @@ final class TunnelSocket: Sendable {
         listener = try LocalListener(path: "\(TunnelSocket.directory)/\(interface).sock")
     }
 
-    /// Readable when a program asks.
+    /// Readable when a client connects.
     var descriptor: Int32 { listener.descriptor }
 
     func remove() { listener.remove() }
 
-    /// Answers one program, without waiting for it here.
+    /// Accepts one client and serves it on a separate thread.
     func answer(_ describe: () -> TunnelDescription) {
         guard let connection = listener.accept() else { return }
         let isFree = connections.withLock { count in

@@ -154,15 +154,15 @@ struct DNSCommand: AsyncParsableCommand {
     }
 }
 
-/// The words of the command line as a record's text. The shell has taken the quotation marks of
-/// texts with blanks away.
+/// Joins command-line arguments into record data, restoring the quotes that the shell removed from
+/// strings with spaces.
 private func recordText(_ type: String, _ words: [String]) -> String {
     let holdsTexts = ["TXT", "CAA", "NAPTR"].contains(type.uppercased())
     return words.map { holdsTexts && !$0.hasPrefix("\"") ? quotedForZone($0) : $0 }
         .joined(separator: " ")
 }
 
-/// In the quotation marks of the presentation format, if it needs them.
+/// Quotes `text` for the zone file format, if necessary.
 func quotedForZone(_ text: String) -> String {
     guard text.isEmpty || text.contains(where: { $0 == " " || $0 == "\t" || $0 == "\"" }) else {
         return text
@@ -171,7 +171,7 @@ func quotedForZone(_ text: String) -> String {
     return "\"\(escaped)\""
 }
 
-/// Says on standard error which records lead nowhere.
+/// Prints warnings about unreachable record addresses to standard error.
 private func warn(about records: [NameRecordModel]) {
     for warning in records.compactMap(\.warning) { printError("warning: \(warning.printable)") }
 }

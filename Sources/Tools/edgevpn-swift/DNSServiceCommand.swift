@@ -2,7 +2,7 @@ import ArgumentParser
 import Operations
 import ProcessSupport
 
-/// Services that browsers find (DNS-SD, RFC 6763).
+/// Manages DNS-SD services (RFC 6763).
 struct DNSServiceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "service", abstract: "Manage services for DNS service discovery (DNS-SD).",
@@ -58,7 +58,7 @@ struct DNSServiceCommand: AsyncParsableCommand {
     }
 }
 
-/// Which service is meant.
+/// Identifies a service.
 struct ServiceOptions: ParsableArguments {
     @Argument(help: "The service type, for example _http._tcp.") var type: String
     @Option(name: .long, help: "Set the service's display name. (default: this node's hostname)")
@@ -76,7 +76,7 @@ struct ServiceOptions: ParsableArguments {
         }
     }
 
-    /// The name of the instance, with everything escaped that would not be one label.
+    /// Returns the instance name, with its first label escaped.
     func instance(_ hostname: String) -> String {
         let label = (name ?? hostname).utf8.reduce(into: "") { text, byte in
             switch byte {

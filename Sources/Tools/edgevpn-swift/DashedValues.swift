@@ -1,5 +1,5 @@
-/// Puts what a command writes behind `--` when some of it begins with a dash, as one ACME challenge in 64
-/// does: it would be taken for an option.
+/// Moves a write command's values after `--` if one starts with a dash, so that it is not parsed as
+/// an option. One ACME challenge in 64 starts with a dash.
 func protectingDashedValues(_ arguments: [String]) -> [String] {
     let writers = [["dns", "add"], ["dns", "rm"], ["ledger", "put"]]
     guard let command = writers.first(where: { arguments.starts(with: $0) }),

@@ -2,7 +2,7 @@ import HTTPAPI
 import Operations
 import ProcessSupport
 
-/// Whether the cluster works, and what each machine of it lacks.
+/// Checks the health of the cluster and its machines.
 struct ClusterSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let status = try? await client?.ask(ShowStatus()) else { return [] }

@@ -2,7 +2,7 @@ import HTTPAPI
 import Operations
 import ProcessSupport
 
-/// Whether the DHT can help this machine to be found.
+/// Checks whether peers can discover this machine through the DHT.
 struct DHTSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let status = try? await client?.ask(ShowStatus()), let dht = status.dht else {
@@ -30,7 +30,7 @@ struct DHTSection: DoctorSection {
                 .note, "private, with no known member to bootstrap from",
                 fix: "set --peer or --dht-bootstrap to the ADDRESS:PORT of a member")
         }
-        // On a network without Internet the members that are there need none.
+        // Without Internet access, peers that are already connected do not need the DHT.
         let isAlone = !status.peers.contains { $0.state == .alive }
         return finding(
             isAlone ? .problem : .note, "\(dht.mode), but no DHT node responds",
@@ -38,7 +38,7 @@ struct DHTSection: DoctorSection {
                 + "ADDRESS:PORT of a DHT node")
     }
 
-    /// Only in the open there is something to prove.
+    /// Reachability matters only in the public DHT.
     private func service(_ dht: DHTModel) -> DoctorFinding? {
         guard dht.mode == "public" else { return nil }
         return dht.reachable

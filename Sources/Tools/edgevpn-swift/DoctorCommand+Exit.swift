@@ -2,7 +2,7 @@ import HTTPAPI
 import HostNetwork
 import Operations
 
-/// The exit node in use. What is wrong on a machine that is one is a warning of its node.
+/// Checks the selected exit node. Problems on an exit node itself are reported as node warnings.
 struct ExitSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }

@@ -1,7 +1,7 @@
 import HTTPAPI
 import Operations
 
-/// Ports of this machine's loopback that members reach.
+/// Checks the exposed ports.
 struct ExposedSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }

@@ -1,7 +1,7 @@
 import HTTPAPI
 import Operations
 
-/// Devices that are no members.
+/// Checks the guests.
 struct GuestsSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }

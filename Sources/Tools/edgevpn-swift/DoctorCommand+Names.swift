@@ -5,7 +5,7 @@ import NetAddress
 import Operations
 import Runtime
 
-/// Who owns the machine's resolver, and whether the mesh's names get through it.
+/// Checks what manages the system resolver, and whether it resolves mesh names.
 struct NamesSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         var findings = [machine(ResolverReport())]
@@ -87,7 +87,7 @@ struct NamesSection: DoctorSection {
         }
     }
 
-    /// Asks as any program of this machine would.
+    /// Resolves this node's name through the system resolver, as an application would.
     private func getsThrough(_ own: NameModel) -> DoctorFinding {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)

@@ -2,7 +2,7 @@ import DataPlane
 import HTTPAPI
 import Operations
 
-/// Who encrypts packets, and how fast: what the node chose, or would choose.
+/// Reports the cipher libraries that the node uses or would use, and their speed.
 struct PacketsSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         let ciphers: [PacketCipherModel]?

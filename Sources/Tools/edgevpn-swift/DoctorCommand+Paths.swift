@@ -2,7 +2,7 @@ import HTTPAPI
 import Operations
 import ProcessSupport
 
-/// How the node gets through to the others, and what stands in its way.
+/// Checks the node's connectivity to its peers.
 struct PathsSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }
@@ -14,7 +14,7 @@ struct PathsSection: DoctorSection {
         return findings
     }
 
-    /// Whether joined datagrams are lost on the way out of this machine.
+    /// Reports if segmented UDP sends from this machine are lost.
     private func segmentation(_ status: StatusModel) -> DoctorFinding? {
         let peers = status.peers.filter { $0.refusesJoined == true }
         guard !peers.isEmpty else { return nil }
@@ -59,12 +59,12 @@ struct PathsSection: DoctorSection {
         return finding(.note, "no port mapping on the gateway (--port-mapping auto requests one)")
     }
 
-    /// Whether UDP goes through at all.
+    /// Checks whether UDP works at all.
     private func reach(_ status: StatusModel) -> [DoctorFinding] {
         let alive = status.peers.filter { $0.path != nil && $0.state == .alive }
         if status.peers.isEmpty {
             return [
-                // The first machine of a mesh is well.
+                // This is normal for a mesh's first machine.
                 finding(
                     .note, "no peers discovered",
                     fix:

@@ -1,7 +1,7 @@
 import HTTPAPI
 import Operations
 
-/// How pods of the cluster are reached from this machine.
+/// Checks the routes to the cluster's pod subnets.
 struct PodsSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }

@@ -1,7 +1,7 @@
 import HTTPAPI
 import Operations
 
-/// What replaces the mesh's interface on a machine without one.
+/// Checks the proxy and port forwards of a node without an interface.
 struct ProxySection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let client, let proxy = try? await client.ask(ShowStatus()).proxy,

@@ -1,7 +1,8 @@
 import HTTPAPI
 import Operations
 
-/// Networks behind machines. What is wrong with those that this machine offers is a warning of the node.
+/// Checks subnet routes. Problems with this machine's advertised routes are reported as node
+/// warnings.
 struct RoutesSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }

@@ -3,7 +3,7 @@ import HTTPAPI
 import Operations
 import ProcessSupport
 
-/// Looks at this machine and its node, and explains what it sees. Each section is a file of its own.
+/// Diagnoses this machine and its node. Each section is in its own file.
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
@@ -16,7 +16,7 @@ struct DoctorCommand: AsyncParsableCommand {
     @OptionGroup var node: NodeOptions
     @OptionGroup var output: OutputOptions
 
-    /// In the order in which they are shown.
+    /// In display order.
     private static let sections: [any DoctorSection] = [
         PathsSection(), RoutesSection(), ExitSection(), PodsSection(), GuestsSection(),
         ProxySection(), ExposedSection(), PacketsSection(), NamesSection(), DHTSection(),
@@ -64,13 +64,13 @@ struct DoctorCommand: AsyncParsableCommand {
     }
 }
 
-/// One subject that the doctor knows about.
+/// A group of related checks.
 protocol DoctorSection: Sendable {
-    /// - Parameter client: reaches the node; `nil` when none answers.
+    /// - Parameter client: `nil` if the node is unreachable.
     func examine(_ client: APIClient?) async -> [DoctorFinding]
 }
 
-/// One sentence about the machine, and what to do about it.
+/// The result of a check, with an optional fix.
 struct DoctorFinding: Encodable, Sendable {
     enum Level: String, Encodable, Sendable {
         case good, note, problem

@@ -9,7 +9,7 @@ import MeshNode
 import ProcessSupport
 import Runtime
 
-/// The program: one file per subcommand beside this one.
+/// The root command. Each subcommand is in its own file.
 struct EdgeVPNCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "edgevpn-swift",
@@ -59,7 +59,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
 
 @main
 enum Program {
-    /// Runs the command that the arguments name and turns its outcome into an exit code.
+    /// Runs the selected command and maps its result to an exit status.
     static func main() async {
         if CommandLine.arguments.dropFirst().first == supervisorArgument {
             exit(superviseDatastore(CommandLine.arguments))

@@ -6,8 +6,8 @@ import MeshBase
 import Operations
 import ProcessSupport
 
-/// Makes the key of a guest, lets it in, and shows its configuration once. The private key leaves this
-/// process by the terminal or the file alone.
+/// Generates a guest's key, adds the guest and prints its configuration once. The private key is
+/// written only to the terminal or the file.
 struct GuestAddCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Add a guest and print its WireGuard configuration.",
@@ -33,7 +33,7 @@ struct GuestAddCommand: AsyncParsableCommand {
     @OptionGroup var node: NodeOptions
 
     func run() async throws {
-        // What is wrong with the options is said before anything is changed.
+        // Validate the options before changing anything.
         try endpoint.check()
         let target = try file.map(makeFile)
         var isWritten = false

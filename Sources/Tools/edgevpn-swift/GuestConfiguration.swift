@@ -3,7 +3,7 @@ import Configuration
 import Operations
 import ProcessSupport
 
-/// Where a guest's app finds the machine that serves it.
+/// The endpoint that a guest's client connects to.
 struct GuestEndpointOption: ParsableArguments {
     @Option(
         name: .long,
@@ -13,12 +13,12 @@ struct GuestEndpointOption: ParsableArguments {
             valueName: "host[:port]"))
     var endpoint: String?
 
-    /// Refuses what is no place on a network, before anything is changed.
+    /// Validates the endpoint before anything is changed.
     func check() throws(CommandFailure) {
         if let endpoint { _ = try place(endpoint, port: 1) }
     }
 
-    /// `HOST:PORT`, with the port of the machine where the option has none.
+    /// Returns `HOST:PORT`, with the node's port if the option has none.
     func value(for access: GuestAccessModel) throws(CommandFailure) -> String {
         let port = access.endpoints.first?.split(separator: ":").last.flatMap { UInt16($0) }
         if let endpoint { return "\(try place(endpoint, port: port ?? 0))" }
@@ -40,14 +40,14 @@ struct GuestEndpointOption: ParsableArguments {
     }
 }
 
-/// A WireGuard configuration as stock apps read it.
+/// A WireGuard configuration for standard clients.
 struct GuestConfiguration {
     private let access: GuestAccessModel
     private let endpoint: String
 
-    /// Every path carries it, and apps choose no more by themselves.
+    /// Works on every path, and the apps do not choose a larger MTU by default.
     private static let mtu = 1_280
-    /// Seconds; routers forget silent flows after 30 and more.
+    /// In seconds. NATs expire idle flows after 30 seconds or more.
     private static let keepalive = 25
 
     init(_ access: GuestAccessModel, endpoint: String) {
@@ -55,14 +55,14 @@ struct GuestConfiguration {
         self.endpoint = endpoint
     }
 
-    /// The file, with comments that say what it is.
+    /// Returns the configuration file, with descriptive comments.
     func text(privateKey: String) -> String {
         "# \(access.guest.name) in the mesh \(access.zone), via \(access.member)\n"
             + exitComment + "[Interface]\n"
             + lines(interface(privateKey), separator: " = ") + "\n" + peerSection + "\n"
     }
 
-    /// The same with as few characters as possible.
+    /// Returns the shortest equivalent text, for a QR code.
     func shortText(privateKey: String) -> String {
         "[Interface]\n" + lines(interface(privateKey), separator: "=") + "[Peer]\n"
             + lines(peer, separator: "=")

@@ -25,7 +25,7 @@ struct IdentityCommand: AsyncParsableCommand {
             let location = try StateLocation.find(chosen: stateDir)
             id = "\(try MachineIdentity.node(in: StateDirectory(location)))"
         } catch .locked {
-            // A running node holds the directory and knows the answer.
+            // A running node has locked the directory, so ask it for the ID.
             id = try await node.ask(ShowStatus()).node.id
         } catch {
             throw CommandFailure.operating("\(error)", fix: error.fix)

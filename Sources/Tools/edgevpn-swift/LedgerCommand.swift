@@ -58,7 +58,7 @@ struct LedgerCommand: AsyncParsableCommand {
             try output.show(entry) { "\(entry.bucket)/\(entry.key) version \(entry.version)" }
         }
 
-        /// Everything on standard input, up to `limit` bytes: one more than a value may have.
+        /// Reads standard input up to `limit` bytes, which is one more than the maximum value size.
         private func readInput(limit: Int) -> [UInt8] {
             var result: [UInt8] = []
             var chunk = [UInt8](repeating: 0, count: limit)
@@ -129,7 +129,7 @@ struct LedgerCommand: AsyncParsableCommand {
             }
         }
 
-        /// The next state; a node that is not there is asked again every second.
+        /// Waits for the next revision, and retries every second while the node is unreachable.
         private func next(after held: LedgerWatchModel, from client: APIClient) async throws
             -> LedgerWatchModel
         {

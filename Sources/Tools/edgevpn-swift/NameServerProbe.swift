@@ -2,20 +2,20 @@ import Glibc
 import LinuxIO
 import NetAddress
 
-/// Asks name servers a question to which each has an answer.
+/// Probes DNS servers with a query that every server can answer.
 enum NameServerProbe {
-    /// The name servers of the root, with the wish for recursion (RFC 1035 section 4.1).
+    /// A recursive query for the root's NS records (RFC 1035 section 4.1).
     private static let question: [UInt8] =
         [0x45, 0x56, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0] + [0] + [0, 2, 0, 1]
-    /// A lost datagram is no silence.
+    /// Tolerates one lost datagram.
     private static let tries = 2
     /// Milliseconds for each try.
     private static let pollTimeout: Int32 = 1_000
-    /// As many as a resolver uses.
+    /// The number of upstreams that a resolver uses.
     private static let limit = 4
 
-    /// - Parameter servers: `ADDRESS:PORT` each; those that are asked over TLS are left out.
-    /// - Returns: those that did not answer.
+    /// - Parameter servers: each as `ADDRESS:PORT`; DNS over TLS servers are skipped.
+    /// - Returns: the servers that did not respond.
     static func silent(_ servers: [String]) -> [String] {
         servers.prefix(limit).filter { server in
             guard let address = SocketAddress(server), address.port != 853 else { return false }

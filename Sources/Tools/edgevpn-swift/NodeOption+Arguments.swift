@@ -1,10 +1,10 @@
 import ArgumentParser
 import Configuration
 
-// Options of `up` on the command line, with the names and the help that NodeOption gives them.
+// Creates the command-line options of `up` from their NodeOption definitions.
 
 extension NodeOption {
-    /// - Parameter choices: what the help does not know.
+    /// - Parameter choices: accepted values to insert into the help.
     fileprivate func argumentHelp(choices: String? = nil) -> ArgumentHelp {
         guard !help.isEmpty else { return .hidden }
         return ArgumentHelp(

@@ -11,9 +11,9 @@ struct OutputOptions: ParsableArguments {
     @Flag(name: .long, help: "Print JSON instead of text.")
     var json = false
 
-    /// Prints `value` as JSON, or the text that `text` makes of it.
+    /// Prints `value` as JSON, or else the result of `text`.
     ///
-    /// - Parameter isProse: whether the text has sentences, which are broken for a terminal.
+    /// - Parameter isProse: whether to wrap the text on a terminal.
     func show(_ value: some Encodable, isProse: Bool = false, text: () -> String) throws {
         if json {
             write(bytes: try encodeJSON(value, pretty: true) + [10], to: STDOUT_FILENO)
@@ -33,7 +33,7 @@ struct NodeOptions: ParsableArguments {
             valueName: "address"))
     var api: String?
 
-    /// A client for the node that the user means.
+    /// Returns a client for the selected node.
     func client(timeout: Duration = .seconds(10)) throws -> APIClient {
         let fromEnvironment = getenv("EDGEVPN_API").map { String(cString: $0) } ?? ""
         let path = api == nil ? "EDGEVPN_API" : "--api"
@@ -45,7 +45,7 @@ struct NodeOptions: ParsableArguments {
         return APIClient(address, timeout: timeout, bearer: try APIToken.forClient(of: address))
     }
 
-    /// Has the node that the user means perform an operation.
+    /// Runs an operation on the selected node.
     func ask<Action: Operation>(_ operation: Action) async throws -> Action.Answer {
         try await client().ask(operation)
     }

@@ -3,12 +3,12 @@ import HTTPAPI
 import Operations
 import ProcessSupport
 
-/// The list of peers, again and again until the user has enough.
+/// Refreshes the peer list until interrupted.
 struct PeersWatch {
     let client: APIClient
     let json: Bool
 
-    /// Often enough to see a path change, and little to read for the node.
+    /// Short enough to show path changes, with little load on the node.
     private static let pause = Duration.seconds(1)
 
     func run() async throws {
@@ -22,7 +22,7 @@ struct PeersWatch {
                     ? String(decoding: try line(peers), as: UTF8.self)
                     : PeerTable.text(peers, on: STDOUT_FILENO)
             } catch {
-                // It may be restarting; what is over is over only when the user says so.
+                // The node may be restarting, so keep watching until interrupted.
                 guard isScreen else { throw CommandFailure(error) }
                 shown = "\(error)"
             }
@@ -40,8 +40,8 @@ struct PeersWatch {
         }
     }
 
-    /// From the top left corner (ECMA-48): each line clears what was behind it, and the end what was
-    /// below, so that nothing flickers.
+    /// Redraws from the top left (ECMA-48), clearing the rest of each line and of the screen to
+    /// avoid flicker.
     private func screen(_ text: String) -> String {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         return "\u{1B}[H" + lines.map { "\($0)\u{1B}[K\n" }.joined() + "\u{1B}[J"

@@ -25,7 +25,7 @@ struct PeersCommand: AsyncParsableCommand {
             return try await PeersWatch(client: client, json: output.json).run()
         }
         let peers = try await client.ask(ListPeers())
-        // Programs read the table of peers alone, and a node of an earlier release knows no guests.
+        // Scripts expect only the peer table, and nodes of earlier releases do not support guests.
         let showsGuests = !output.json && isatty(STDOUT_FILENO) == 1
         let guests = showsGuests ? (try? await client.ask(ListGuests())) ?? [] : []
         try output.show(peers) {
@@ -35,8 +35,8 @@ struct PeersCommand: AsyncParsableCommand {
     }
 }
 
-/// Peers as a table: a line each for a program, three for a person at a terminal, where the
-/// endpoint and the reason for a path do not fit behind the other columns.
+/// Formats peers as a table: one line per peer for scripts, and three on a terminal, where the
+/// endpoint and the path's reason do not fit in the row.
 enum PeerTable {
     static func text(_ peers: [PeerModel], on descriptor: Int32) -> String {
         if peers.isEmpty { return "no peers yet" }
@@ -77,7 +77,7 @@ enum PeerTable {
         ]
     }
 
-    /// The path on one line, what passes on the next.
+    /// Returns one line for the path and one for the traffic.
     private static func details(_ peer: PeerModel) -> [String] {
         let path: [String?] = [
             peer.endpoint ?? peer.relay.map { "via \($0)" }, peer.pathReason.map { "(\($0))" },

@@ -4,7 +4,7 @@ import Glibc
 import ProcessSupport
 import Simulator
 
-/// For those who change the protocols: worlds in which everything goes wrong, from a number.
+/// Runs seeded fault simulations, for developers who change the protocols.
 struct SimulateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
@@ -182,7 +182,7 @@ struct SimulateCommand: AsyncParsableCommand {
 
     private func contents(of file: String, option: String) throws -> [UInt8] {
         do throws(ReadFailure) {
-            // A long run's log has some megabytes.
+            // The log of a long run is several megabytes.
             return try readFile(file, limit: 1 << 28)
         } catch {
             throw CommandFailure.mistake(
@@ -196,7 +196,7 @@ struct SimulateCommand: AsyncParsableCommand {
 
     // MARK: - Many runs
 
-    /// A part takes some seconds, so that little is lost when the machine stops.
+    /// A batch takes a few seconds, so an interruption loses little work.
     private static let partSize: UInt64 = 1_000
 
     private func campaign(_ seeds: UInt64) async throws {
@@ -213,7 +213,7 @@ struct SimulateCommand: AsyncParsableCommand {
                     fix: "specify another file")
             }
             done = found
-            // What was cut off in the middle of a line is written anew.
+            // Drop an incomplete last line; its batch runs again.
             let whole = text.utf8.lastIndex(of: 10).map {
                 text.utf8.distance(from: text.startIndex, to: $0) + 1
             }
@@ -249,20 +249,20 @@ extension WorldKind: ExpressibleByArgument {
     }
 }
 
-/// One run as it is shown.
+/// The report of one run.
 private struct SimulatedStory: Encodable {
     var headline: String
     var lines: [String]
     var standing: [String] = []
     var events: Int
     var violation: String?
-    /// Whether a replay came to the state that its log ends with.
+    /// Whether a replay reached the log's final state.
     var replaysExactly: Bool?
-    /// Where a node's log is not what its replay would have written.
+    /// The first line at which a node's log differs from its replay.
     var difference: Difference?
 
     struct Difference: Encodable {
-        /// From 1.
+        /// 1-based.
         var line: Int
         var written: String
         var replayed: String
@@ -309,14 +309,14 @@ extension SimulatedStory {
     }
 }
 
-/// A campaign as it is shown.
+/// The summary of a run of many seeds.
 private struct CampaignSummary: Encodable {
     var world: String
     var seeds: UInt64
     var events: UInt64
     var decided: UInt64
     var whole: UInt64
-    /// Seeds that broke a rule.
+    /// The seeds that violated an invariant.
     var broken: [UInt64]
 
     init(_ progress: SeedProgress) {

@@ -54,7 +54,7 @@ struct StatusCommand: AsyncParsableCommand {
         if let age = status.cluster.snapshotAgeSeconds {
             rows.append(["snapshot", "\(describe(seconds: age)) old"])
         }
-        // Findings say the same, and what to do.
+        // Findings include the reason, and add a fix.
         let findings = status.cluster.findings ?? []
         if findings.isEmpty, let reason = status.cluster.reason, !reason.isEmpty {
             rows.append(["", reason])
@@ -75,7 +75,7 @@ struct StatusCommand: AsyncParsableCommand {
     }
 }
 
-/// Each finding with what to do about it, for a table of two columns.
+/// Returns each finding and its fix as rows of a two-column table.
 func findingRows(_ findings: [FindingModel]) -> [[String]] {
     findings.flatMap { finding in
         [[finding.level == .note ? "note" : "PROBLEM", finding.text], ["", finding.fix]]

@@ -114,7 +114,7 @@ extension TokenCommand {
     }
 }
 
-/// What a token says, without anything that would let its reader in.
+/// A token's settings, without its secrets.
 struct TokenSummary: Codable {
     struct Policy: Codable {
         var mode: String
@@ -134,14 +134,15 @@ struct TokenSummary: Codable {
     var dht: String
     var epoch: Int
     var peers: [String]
-    /// `voter` and `member`: what its holder may become.
+    /// The roles that the token grants: `member` and `voter`.
     var grants: [String]
-    /// The public keys of the issuers in the token, the strongest first, as `withdraw` takes them.
+    /// The public keys of the token's issuers, most privileged first, in the format that `revoke`
+    /// accepts.
     var issuers: [String]
-    /// The node ids that the mesh root named voters; absent unless the mode is `voters`.
+    /// The node IDs that the admin key authorized as voters; absent unless the mode is `voters`.
     var voters: [String]?
     var policy: Policy?
-    /// The node id of the machine that founds alone; absent where machines elect the founder.
+    /// The node ID of the sole founder; absent if the founder is elected.
     var founder: String?
     /// Present for a token of edgevpn or Kairos.
     var isPredecessors: Bool?

@@ -6,7 +6,7 @@ import MeshBase
 import MeshNode
 import ProcessSupport
 
-/// `--token` and `--token-file`, for the commands that look at a token.
+/// `--token` and `--token-file`, for commands that read a token.
 struct TokenOptions: ParsableArguments {
     @Option(
         name: .long,
@@ -23,7 +23,7 @@ struct TokenOptions: ParsableArguments {
     )
     var tokenFile: String?
 
-    /// The token that the user means, from the flags or the environment.
+    /// Reads the token from the flags or the environment.
     func read() throws(CommandFailure) -> NetworkToken {
         let environment = ProcessInput.current.environment
         var text = token

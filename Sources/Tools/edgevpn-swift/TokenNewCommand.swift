@@ -128,7 +128,7 @@ struct TokenNewCommand: ParsableCommand {
 
     func run() throws {
         var problems: [ConfigProblem] = []
-        // Where it is about this machine, nothing is made here before all else is right.
+        // Create nothing on this machine until all options are valid.
         let namesFounder = nodes == nil && genesis == nil && edgevpnToken == nil && !noFound
         let request = request(&problems, isFounder: namesFounder && geteuid() == 0)
         if edgevpnToken != nil, adminKey != nil {
@@ -181,7 +181,7 @@ struct TokenNewCommand: ParsableCommand {
         return token
     }
 
-    /// This machine, when the token shall name it the founder.
+    /// Returns this machine as the founder, or `nil` if it cannot be one.
     private func founder() throws -> LocalFounder? {
         do throws(LocalFounder.Obstacle) {
             return try LocalFounder.find(stateDirectory: stateDir)
@@ -198,7 +198,7 @@ struct TokenNewCommand: ParsableCommand {
         }
     }
 
-    /// Says what hangs on this machine, and keeps the wish that the token has no room for.
+    /// Stores the server count, which the token cannot hold, and explains the founder role.
     private func announce(_ founder: LocalFounder, of token: NetworkToken) throws {
         let count = servers.flatMap { Int($0) } ?? NetworkToken.usualServers
         do throws(StorageError) {
@@ -235,7 +235,7 @@ struct TokenNewCommand: ParsableCommand {
                     "use a range such as 10.1.0.0/16")
             }
         } else if edgevpnToken == nil {
-            // Everybody derives the same from a token of edgevpn.
+            // A mesh derived from an edgevpn token must be deterministic.
             var random = SystemRandomNumberGenerator()
             request.ipv4Plan = AddressPlans.draw(
                 besides: (try? OutsideNetwork.current()) ?? [], random: &random)
@@ -264,7 +264,7 @@ struct TokenNewCommand: ParsableCommand {
         return request
     }
 
-    /// With one founder nobody else votes: what a vote needs has no meaning.
+    /// Rejects the election options, which do not apply to a sole founder.
     private func checkFounderOptions(_ problems: inout [ConfigProblem]) {
         if let servers, Int(servers).map({ [1, 3, 5, 7].contains($0) }) != true {
             problems.append(
@@ -378,7 +378,7 @@ struct TokenNewCommand: ParsableCommand {
         }
     }
 
-    /// Writes the root key where the user wants it, or warns that it is gone.
+    /// Saves the admin key to `--admin-key`, or warns that it is discarded.
     private func keep(_ rootKey: SigningKey, of token: NetworkToken) throws {
         guard let adminKey else {
             printError(
@@ -405,11 +405,11 @@ struct TokenNewCommand: ParsableCommand {
     }
 }
 
-/// The file that `--admin-key` makes; docs/development/protocols/token.md has its layout.
+/// The file that `--admin-key` creates; docs/development/protocols/token.md has its layout.
 enum AdminKeyFile {
     private static let prefix = "evpnadmin1"
 
-    /// The root key in a file, for the mesh that it belongs to.
+    /// Reads the admin key and the ID of its mesh.
     static func read(_ path: String, option: String = "--admin-key") throws(CommandFailure)
         -> (rootKey: SigningKey, meshID: [UInt8])
     {

@@ -6,7 +6,7 @@ import ProcessSupport
 import Runtime
 import Tunnel
 
-/// Runs on the main thread from start to end: the tunnel waits for its signals on that thread.
+/// Runs entirely on the main thread, where the tunnel waits for its signals.
 struct TunnelCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "tunnel",

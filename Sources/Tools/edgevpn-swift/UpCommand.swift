@@ -80,7 +80,7 @@ struct UpCommand: AsyncParsableCommand {
 
     var loader: SettingsLoader { SettingsLoader(flags: flags, configFile: config) }
 
-    /// What stood on the command line.
+    /// The options that were passed on the command line.
     var flags: [NodeOption: [String]] {
         var result: [NodeOption: [String]] = [:]
         for (option, value) in [(.token, token.token), (.tokenFile, token.tokenFile)]
@@ -95,7 +95,7 @@ struct UpCommand: AsyncParsableCommand {
         ] as [(NodeOption, Bool?)] {
             if let isOn { result[option] = ["\(isOn)"] }
         }
-        // The others say themselves which option they are.
+        // The remaining settings identify their own option.
         for property in Mirror(reflecting: self).children {
             let single = (property.value as? Option<Setting?>)?.wrappedValue
             let several = (property.value as? Option<[Setting]>)?.wrappedValue

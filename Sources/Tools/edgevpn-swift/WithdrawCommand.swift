@@ -7,7 +7,7 @@ import MeshNode
 import Operations
 import ProcessSupport
 
-/// Takes membership back, with the root key that `token new --admin-key` kept.
+/// Revokes membership with the admin key that `token new --admin-key` saved.
 struct WithdrawCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke",
@@ -113,7 +113,7 @@ struct WithdrawCommand: AsyncParsableCommand {
         }
     }
 
-    /// A machine that the node knows, or any by its full id.
+    /// Resolves a known peer's hostname or ID prefix, or any full node ID.
     private func resolve(_ name: String, in status: StatusModel) throws(CommandFailure) -> NodeID {
         if name.utf8.count == 64 { return try nodeID(name, option: "revoke") }
         guard name.lowercased() != status.node.hostname.lowercased() else {

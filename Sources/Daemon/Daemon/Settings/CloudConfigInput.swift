@@ -7,12 +7,12 @@ import MeshBase
 import MeshNode
 import ProcessSupport
 
-/// The cloud-configs of this machine, as `up --cloud-config` and the provider take them.
+/// This machine's cloud-config files, as read by `up --cloud-config` and the Kairos provider.
 package struct CloudConfigInput {
     package let settings: KairosSettings
     package let boot: BootKind
 
-    /// - Throws: every mistake in the files, with its line.
+    /// - Throws: all errors in the files, with their line numbers.
     package init(_ files: [CloudConfigFile]) throws(CommandFailure) {
         boot = .present
         do throws(ConfigProblems) {
@@ -28,7 +28,7 @@ package struct CloudConfigInput {
         }
     }
 
-    /// Reads what `--cloud-config` names: files, and directories with all that is below them.
+    /// Reads the files in `--cloud-config`, and its directories recursively.
     package init(_ places: Setting) throws(CommandFailure) {
         var files: [CloudConfigFile] = []
         for place in places.values {
@@ -69,10 +69,10 @@ package struct CloudConfigInput {
         ])
     }
 
-    /// As Kairos does (kairos-sdk, `collector.Scan`): in the order of their names, directories at the place of
-    /// theirs, `.yaml` and `.yml` alone, and only what says that it is a cloud-config.
+    /// Scans a directory as Kairos does (kairos-sdk, `collector.Scan`): depth first in name order,
+    /// and only `.yaml` and `.yml` files with the cloud-config header.
     private static func files(in directory: String, depth: Int) -> [CloudConfigFile] {
-        // Links that lead in circles are not followed; this is for what is deeper than any such place.
+        // Symlinked directories are not followed, so this only guards against unreasonable depth.
         guard depth < 16 else { return [] }
         return directoryEntries(directory).flatMap { name -> [CloudConfigFile] in
             let path = "\(directory)/\(name)"
@@ -88,7 +88,7 @@ package struct CloudConfigInput {
         }
     }
 
-    /// Kairos passes over files of 2 MiB and more.
+    /// Kairos skips files of 2 MiB or more.
     private static let limit = 1 << 21
 
     private static func read(_ path: String) throws(ReadFailure) -> CloudConfigFile {
@@ -100,7 +100,7 @@ package struct CloudConfigInput {
 }
 
 extension CloudConfigInput {
-    /// What is weaker than the program's own settings.
+    /// The cloud-config's options, which have the lowest precedence.
     package var presets: [NodeOption: Setting] {
         var presets = settings.options
         if let token = settings.token {
@@ -109,7 +109,7 @@ extension CloudConfigInput {
         return presets
     }
 
-    /// Prints what has no effect under `up --cloud-config`.
+    /// Warns about settings that have no effect with `up --cloud-config`.
     package func warn() {
         for warning in settings.warnings { printError("warning: \(warning)") }
         guard settings.plainK3s != nil || settings.plainK0s != nil else { return }
@@ -171,8 +171,8 @@ extension CloudConfigInput {
         }
     }
 
-    /// On a machine that was started for repairs, or from a medium, the node has an identity of its own for as long
-    /// as that lasts, whatever else it is told: the usual one may have voted.
+    /// After a recovery or live boot, forces a temporary identity and no cluster, regardless of
+    /// other settings. The machine's regular identity may have voted.
     func restrain(_ config: inout NodeConfig) {
         guard boot != .installed else { return }
         config.clusterKind = .none
@@ -192,13 +192,13 @@ extension DatastoreRole {
 }
 
 extension BootKind {
-    /// How the running system was started.
+    /// The boot mode of the running system.
     package static var present: BootKind {
         func text(_ path: String) -> String? {
             (try? readFile(path, limit: 65_536)).map { String(decoding: $0, as: UTF8.self) }
         }
         let variables = "/sys/firmware/efi/efivars/"
-        // The boot loader interface of systemd: UTF-16 behind four bytes of attributes.
+        // systemd's boot loader interface: four bytes of attributes, followed by UTF-16.
         let vendor = "4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
         let partition = text("\(variables)LoaderDevicePartUUID-\(vendor)")
         let entry = text("\(variables)LoaderEntrySelected-\(vendor)")

@@ -4,9 +4,9 @@ import MeshBase
 import MeshNode
 import ProcessSupport
 
-/// What people who know edgevpn type and have in their files.
+/// Supports edgevpn's command line and configuration files.
 package enum EdgeVPNCompatibility {
-    /// The arguments in this program's own words; ends the program where they ask for a new network.
+    /// Translates edgevpn's arguments. If they request a new network, prints it and exits.
     package static func arguments(_ input: ProcessInput) -> [String] {
         guard
             let translated = EdgeVPNArguments(input.arguments, environment: input.environment)
@@ -25,7 +25,7 @@ package enum EdgeVPNCompatibility {
         }
     }
 
-    /// One warning for everything of edgevpn's that has no effect.
+    /// Prints one warning for all edgevpn settings that have no effect.
     package static func warn(ofIdle names: [String]) {
         guard !names.isEmpty else { return }
         printError(
@@ -38,7 +38,7 @@ package enum EdgeVPNCompatibility {
         return Array(PredecessorToken.newFile(random: &random).utf8).base64
     }
 
-    /// The token that a configuration file of edgevpn stands for; `nil` for any other file.
+    /// Returns the token for an edgevpn configuration file, or `nil` for any other file.
     package static func token(inFile text: String, at path: String) throws(CommandFailure)
         -> String?
     {

@@ -52,7 +52,7 @@ package struct SettingsLoader: Sendable {
         return (config, token)
     }
 
-    /// What the flags, the environment and the files come to.
+    /// Resolves the configuration from the flags, the environment and the files.
     package func resolve() throws -> NodeConfig { try resolveAll().config }
 
     private func resolveAll() throws -> (config: NodeConfig, cloud: CloudConfigInput?) {
@@ -97,9 +97,9 @@ package struct SettingsLoader: Sendable {
         }
     }
 
-    /// The token from the configuration, else from a systemd credential of the name
-    /// `edgevpn-token` (systemd.exec(5), LoadCredential=), else the installed one: systemd before 247,
-    /// and some containers, give a service no credentials.
+    /// Reads the token from the configuration, or else from the systemd credential `edgevpn-token`
+    /// (systemd.exec(5), LoadCredential=), or else from the installed file. systemd before 247 and
+    /// some containers do not provide credentials.
     private func readToken(_ config: NodeConfig) throws -> NetworkToken {
         if let text = config.token { return try parseToken(text.text, path: "token") }
         if let file = config.tokenFile { return try parseToken(inFile: file, path: "token-file") }

@@ -3,7 +3,7 @@ import MeshBase
 import MeshNode
 import ProcessSupport
 
-/// Parses a token; `path` says where it stood.
+/// Parses a token. `path` identifies its source in error messages.
 package func parseToken(
     _ text: String, path: String, fix: String = "copy the whole line that `token new` printed"
 ) throws(CommandFailure) -> NetworkToken {
@@ -24,7 +24,8 @@ package func parseToken(inFile file: String, path: String) throws(CommandFailure
         fix: "copy the file from a machine that has it: `scp MACHINE:\(file) \(file)`")
 }
 
-/// Reads a token from a file or a pipe, which gives it once; `path` says where the file was named.
+/// Reads a token from a file or a pipe, which can be read only once. `path` identifies the option
+/// in error messages.
 package func tokenText(inFile file: String, path: String) throws(CommandFailure) -> String {
     do throws(ReadFailure) {
         return String(decoding: savedText(try readFile(file, limit: 65_536)), as: UTF8.self)

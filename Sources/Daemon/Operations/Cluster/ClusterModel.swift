@@ -1,30 +1,30 @@
 import ClusterPlan
 import MeshNode
 
-/// Where the founding and the datastore stand, as a node knows it: a part of `status` and of
-/// `cluster status`.
+/// The status of the cluster bootstrap and the datastore, as shown by `status` and `cluster
+/// status`.
 package struct ClusterModel: Codable, Hashable, Sendable {
     package enum Phase: String, Codable, Hashable, Sendable, CaseIterable {
         /// `--cluster none`.
         case none
-        /// The mesh works and founding is refused; `reason` names the fix.
+        /// The mesh works, but bootstrap is not allowed; `reason` has the fix.
         case refused
         case waiting
         case claiming
         case starting
-        /// This node founded and the outcome is certified.
+        /// This node bootstrapped the cluster, and the outcome is certified.
         case ready
         case joining
-        /// This node joined what another one founded.
+        /// This node joined a cluster that another node bootstrapped.
         case joined
-        /// This node lost its right to found and stopped what it had started.
+        /// This node lost its right to bootstrap and stopped its datastore.
         case fenced
         case alarm
     }
 
     package var phase: Phase
     package var generation: Int?
-    /// The founder's node id; equal on every node.
+    /// The founder's node ID, which is the same on every node.
     package var founder: String?
     /// `server`, `agent` or `none`.
     package var role: String?
@@ -32,51 +32,51 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     package var voters: [String]?
     /// How many voters must agree.
     package var quorum: Int?
-    /// Words for a person: why the phase is what it is, and what would change it.
+    /// A human-readable explanation of the phase, and of what would change it.
     package var reason: String?
     /// The datastore's members by node id, known to every node.
     package var members: [String]?
     /// The agents by node id.
     package var agents: [String]?
-    /// Who decides about leases (`elect`, `lock`), by node id; absent before there is a cluster.
+    /// The node IDs of the lease voters (`elect`, `lock`); absent until the cluster exists.
     package var leaseVoters: [String]?
-    /// Of the newest snapshot of the datastore on any machine; absent while there is none.
+    /// The age of the newest datastore snapshot on any machine; absent if there is none.
     package var snapshotAgeSeconds: UInt64?
-    /// What is wrong with the cluster, the worst first; absent when nothing is.
+    /// The cluster's problems, most severe first; absent if there are none.
     package var findings: [FindingModel]?
 
-    /// Whether there is a cluster that works and this machine has its part in it. A server that is
-    /// down does not matter while the others have the quorum.
+    /// Whether the cluster is available and this machine has joined it. A failed server does not
+    /// matter while the others have a quorum.
     package var works: Bool {
         (phase == .ready || phase == .joined)
             && !(findings ?? []).contains { $0.level == .outage }
     }
 }
 
-/// Something that a person should know about the cluster.
+/// A diagnostic about the cluster.
 package struct FindingModel: Codable, Hashable, Sendable {
     package enum Level: String, Codable, Hashable, Sendable, CaseIterable {
-        /// Nothing has to be done now.
+        /// No action is needed now.
         case note
-        /// Something is broken, and the cluster goes on without it.
+        /// Something is broken, but the cluster is still available.
         case problem
-        /// The cluster does not work, or this machine has no part in it.
+        /// The cluster is unavailable, or this machine is not part of it.
         case outage
     }
 
-    /// What it is, for programs, such as `quorum-lost` or `server-down`.
+    /// A machine-readable code, such as `quorum-lost` or `server-down`.
     package var code: String
     package var level: Level
-    /// The machine's node id; absent when it is about no single machine of the mesh.
+    /// The affected node's ID; absent if the finding is not about a single node.
     package var machine: String?
-    /// The machine's host name.
+    /// The affected node's hostname.
     package var hostname: String?
     package var text: String
     package var fix: String
 }
 
 extension RunningNode {
-    /// The cluster in `status`, with what the machines say of their snapshots and firewalls.
+    /// Returns the cluster section of `status`, including the nodes' snapshot and firewall reports.
     func clusterModel(_ status: NodeStatus) async -> ClusterModel {
         var model = ClusterModel(status)
         let upkeep = await runtime.upkeep()
@@ -90,7 +90,7 @@ extension RunningNode {
 }
 
 extension ClusterModel {
-    /// - Parameter status: judged, or there are no findings.
+    /// - Parameter status: has findings only if it comes from `judgedStatus()`.
     package init(_ status: NodeStatus) {
         let founding = status.founding
         let cluster = status.cluster
@@ -115,7 +115,7 @@ extension ClusterModel {
         if !cluster.findings.isEmpty { findings = cluster.findings.map(FindingModel.init) }
     }
 
-    /// A machine that has its part tells first what is broken elsewhere.
+    /// On a machine that has joined, the most severe problem elsewhere comes first.
     private static func reason(_ cluster: ClusterView) -> String {
         guard cluster.phase == .ready || cluster.phase == .joined,
             let worst = cluster.findings.first, worst.level > .note
@@ -139,7 +139,7 @@ extension FindingModel {
         fix = finding.remedy
     }
 
-    /// Something that will need an operator soon.
+    /// Creates a note about maintenance that is due soon.
     init(_ finding: UpkeepFindingModel) {
         self.init(code: "upkeep", level: .note, text: finding.problem, fix: finding.remedy)
     }

@@ -3,22 +3,22 @@ import HTTPAPI
 import MeshBase
 import MeshNode
 
-/// Has the founding do what an operator decides where no quorum can; answers with what came of it at
-/// once.
+/// Applies an operator's decision to the cluster bootstrap, for cases that no quorum can decide.
+/// Responds with the immediate result.
 package struct CommandFounding: NodeOperation, Codable {
     package static let route: Route = "POST /v1/cluster"
 
     package enum Order: String, Codable, Hashable, Sendable, CaseIterable {
-        /// Found on this machine.
+        /// Bootstrap the cluster on this machine.
         case found = "init"
-        /// Give up on the founder that has the claim.
+        /// Replace the founder that holds the claim.
         case takeover
-        /// Void everything that was founded, or choose between two clusters; needs `resetBase64`.
+        /// Discard the cluster, or choose between two clusters; requires `resetBase64`.
         case reset
     }
 
     let order: Order
-    /// A reset or a choice that the mesh's root key signed, standard base64.
+    /// A reset or choice signed with the admin key, in standard base64.
     let resetBase64: String?
 
     package init(_ order: Order) {

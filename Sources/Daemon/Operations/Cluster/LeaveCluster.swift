@@ -1,7 +1,7 @@
 import ClusterPlan
 import HTTPAPI
 
-/// Begins to take this machine out of the datastore for good.
+/// Starts removing this machine from the datastore permanently.
 package struct LeaveCluster: NodeOperation {
     package static let route: Route = "POST /v1/cluster/leave"
 

@@ -1,12 +1,12 @@
 import ClusterPlan
 import HTTPAPI
 
-/// Orders the removal of a dead machine from the datastore. It is done when the machine is unknown
-/// there: asking again does no harm.
+/// Requests the removal of a failed machine from the datastore. The request is idempotent, and the
+/// removal is complete when the machine is no longer found.
 package struct RemoveMachine: NodeOperation {
     package static let route: Route = "DELETE /v1/cluster/machines/NAME"
 
-    /// Its name in the datastore, or a host name that one machine bears.
+    /// The machine's name in the datastore, or a unique hostname.
     let machine: String
 
     package init(_ machine: String) { self.machine = machine }

@@ -5,8 +5,8 @@ import MeshBase
 import MeshNode
 import Runtime
 
-/// Asks for a lease on behalf of a piece of work, or gives it back. Whoever wants a lease asks again
-/// within seconds, or it is given up.
+/// Acquires, renews or releases a lease for a session. The client must repeat the request within
+/// seconds, or the lease is released.
 package struct RequestLease: NodeOperation {
     package static let route: Route = "POST /v1/leases/NAME"
 
@@ -15,9 +15,9 @@ package struct RequestLease: NodeOperation {
     private let work: Work
 
     package struct Work: Codable, Hashable, Sendable {
-        /// A random number that no other piece of work uses, 16 hexadecimal digits.
+        /// A random, unique session ID of 16 hexadecimal digits.
         var session: String
-        /// The work has ended; absent means no.
+        /// Whether the session has ended; defaults to false.
         var isOver: Bool?
     }
 
@@ -47,16 +47,16 @@ package struct RequestLease: NodeOperation {
     }
 }
 
-/// How a piece of work stands.
+/// The lease status of a session.
 package struct LeaseModel: Codable, Hashable, Sendable {
     package enum State: String, Codable, Hashable, Sendable, CaseIterable {
         case held
         case waiting
-        /// It cannot be decided, or it was held and is lost.
+        /// The lease cannot be decided, or it was held and is lost.
         case unavailable
     }
 
-    /// What the work waits for, or why it does not. Later nodes may know more causes.
+    /// The reason for the state. Newer nodes may report other causes.
     package struct Cause: RawRepresentable, Codable, Hashable, Sendable {
         package let rawValue: String
 
@@ -67,22 +67,22 @@ package struct LeaseModel: Codable, Hashable, Sendable {
     }
 
     package var state: State
-    /// The fencing number: larger than that of every earlier holder.
+    /// The fencing token, which is larger than that of every earlier holder.
     package var number: UInt64?
-    /// The holder's node id, when another one has it.
+    /// The holder's node ID, if another node holds the lease.
     package var holder: String?
-    /// How long the work may go on, counted from before the question.
+    /// How long the lease remains valid, measured from before the request was sent.
     package var validMs: Double?
     package var reason: String
-    /// Absent in answers of the first release.
+    /// Absent in responses from the first release.
     package var cause: Cause?
-    /// Who decides, by node id; absent before there is a cluster.
+    /// The node IDs of the lease voters; absent until the cluster exists.
     package var voters: [String]?
-    /// How many of them answered the last question.
+    /// How many voters responded to the last request.
     package var answering: Int?
-    /// How many of them must agree.
+    /// How many voters must agree.
     package var quorum: Int?
-    /// How long earlier holders may still keep this one out, at most.
+    /// The longest time that earlier holders can still block this session.
     package var waitMs: Double?
 
     init(_ report: LeaseReport) {
@@ -103,8 +103,8 @@ package struct LeaseModel: Codable, Hashable, Sendable {
 }
 
 extension LeaseModel {
-    /// Whether the work had the lease and has it no more. Nodes of the first release name no cause, and
-    /// always gave this reason.
+    /// Whether the session held the lease and lost it. Nodes of the first release report no cause,
+    /// and always used this reason.
     package var isLost: Bool { cause == .lost || cause == nil && reason == "the lease is lost" }
 }
 
@@ -136,19 +136,19 @@ extension LeaseModel.Cause {
     }
 }
 
-/// How a piece of work stands, in durations from now on instead of moments of this machine's clock.
+/// The lease status of a session, with relative durations instead of local timestamps.
 struct LeaseReport: Sendable {
     var status: LeaseStatus
-    /// For a person.
+    /// A human-readable status.
     var text: String
-    /// How long the work may go on; `nil` while it does not hold the lease.
+    /// How long the lease remains valid; `nil` if the session does not hold it.
     var validity: Duration?
-    /// How long earlier holders may still keep it out, at most; `nil` when none does.
+    /// The longest time that earlier holders can still block the session; `nil` if none does.
     var wait: Duration?
 }
 
 extension NodeRuntime {
-    /// A piece of work wants a lease, or has ended.
+    /// Requests a lease for a session, or ends the session.
     func lease(_ name: String, session: UInt64, isOver: Bool) -> LeaseReport {
         let status = perform { state, now, actions in
             state.lease(name, session: session, isOver: isOver, at: now, into: &actions)

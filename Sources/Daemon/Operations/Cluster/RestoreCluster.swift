@@ -5,7 +5,7 @@ import HTTPAPI
 package struct RestoreCluster: NodeOperation, Codable {
     package static let route: Route = "POST /v1/cluster/restore"
 
-    /// An absolute path on the node's machine; absent for the data that is there.
+    /// An absolute path on the node's machine; absent to use the current data.
     let snapshot: String?
     /// Servers that are stopped or lost, by host name or by their name in the datastore.
     let without: [String]
@@ -38,22 +38,22 @@ package struct ShowRestore: NodeOperation {
     }
 }
 
-/// How far a long piece of work on the cluster is.
+/// The progress of a long-running cluster operation.
 package struct ProgressModel: Codable, Hashable, Sendable {
     package enum State: String, Codable, Hashable, Sendable, CaseIterable {
-        /// Nothing was begun since the node started.
+        /// No operation has started since the node started.
         case none
         case running, done, failed
     }
 
     package var state: State
-    /// What was done, in order, for a person.
+    /// Human-readable descriptions of the completed steps, in order.
     package var steps: [String] = []
     /// Why it failed.
     package var problem: String?
 }
 
-/// What works on a K3s cluster for its operator.
+/// The services that manage a K3s cluster.
 package struct K3sServices: Sendable {
     package let upgrade: UpgradeService
 

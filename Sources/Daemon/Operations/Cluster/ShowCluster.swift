@@ -3,7 +3,7 @@ import HTTPAPI
 import MeshBase
 import MeshNode
 
-/// Shows the founding and the datastore with the certificates that prove them.
+/// Shows the status of the bootstrap and the datastore, with the decision certificates.
 package struct ShowCluster: NodeOperation {
     package static let route: Route = "GET /v1/cluster"
 
@@ -15,16 +15,16 @@ package struct ShowCluster: NodeOperation {
     }
 }
 
-/// The answer of `cluster status`.
+/// The response of `cluster status`.
 package struct ClusterStatusModel: Codable, Hashable, Sendable {
     package var cluster: ClusterModel
-    /// The policy from the token, in words such as `count, 5 machines, 3 servers, 1 disk loss`.
+    /// A description of the token's policy, such as `count, 5 machines, 3 servers, 1 disk loss`.
     package var policy: String?
     /// The newest decision certificates of this generation.
     package var certificates: [DecisionModel]
-    /// Node ids of `cluster` to hostnames, for people.
+    /// Hostnames for the node IDs in `cluster`.
     package var hostnames: [String: String]
-    /// Where the datastore answers, such as `https://10.1.7.9:2379`.
+    /// The datastore's client URLs, such as `https://10.1.7.9:2379`.
     package var endpoints: [String]?
     /// The mesh id in hexadecimal digits, for signing a reset.
     package var meshID: String?
@@ -47,12 +47,12 @@ package struct ClusterStatusModel: Codable, Hashable, Sendable {
     }
 }
 
-/// One decision of the quorum and who signed it.
+/// A quorum decision and its signers.
 package struct DecisionModel: Codable, Hashable, Sendable {
     /// `claim` or `outcome`.
     package var register: String
     package var generation: Int
-    /// The decided value in words: the owner's id, or `ready ...`/`abandoned`.
+    /// The decided value as text: the owner's ID, `ready ...` or `abandoned`.
     package var value: String
     package var ballot: UInt64?
     /// The signers' node ids, sorted.
@@ -77,11 +77,11 @@ package struct DecisionModel: Codable, Hashable, Sendable {
     }
 }
 
-/// The founding in words for a person.
+/// A human-readable explanation of the bootstrap status.
 package struct ExplanationModel: Codable, Hashable, Sendable {
-    /// How things stand, sentence by sentence.
+    /// The current status, one sentence per element.
     package var facts: [String]
-    /// What a person can do next, sentence by sentence; empty when nothing needs doing.
+    /// The operator's next steps, one sentence per element; empty if no action is needed.
     package var next: [String]
 
     package init(facts: [String] = [], next: [String] = []) {

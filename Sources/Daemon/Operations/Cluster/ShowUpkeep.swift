@@ -14,21 +14,21 @@ package struct ShowUpkeep: NodeOperation {
     package func perform(on node: RunningNode) async -> UpkeepModel { await node.runtime.upkeep() }
 }
 
-/// What the datastore's machines will need an operator for.
+/// The maintenance status of the datastore's machines.
 package struct UpkeepModel: Codable, Hashable, Sendable {
     /// Sorted by host name.
     package var machines: [MachineUpkeepModel] = []
-    /// What is wrong now or soon, and what to do.
+    /// Current and upcoming problems, with their fixes.
     package var findings: [UpkeepFindingModel] = []
 }
 
 package struct MachineUpkeepModel: Codable, Hashable, Sendable {
     package var hostname: String
-    /// Of the newest snapshot; absent while there is none, and on agents.
+    /// The age of the newest snapshot; absent if there is none, and on agents.
     package var snapshotAgeSeconds: UInt64?
-    /// Until the first certificate ends that a start of K3s renews.
+    /// Days until the first expiry among the certificates that K3s renews at startup.
     package var certificateDays: Int?
-    /// Of K3s.
+    /// The K3s version.
     package var version: String?
 
     init(_ report: UpkeepReport, hostname: String, at now: UInt64) {
@@ -45,7 +45,7 @@ package struct UpkeepFindingModel: Codable, Hashable, Sendable {
 }
 
 extension NodeRuntime {
-    /// What all machines of the datastore say about themselves.
+    /// Collects the maintenance reports of the datastore's machines.
     func upkeep() async -> UpkeepModel {
         let now = SystemClock.wallSeconds
         let status = status()
@@ -58,7 +58,7 @@ extension NodeRuntime {
             model.machines.append(MachineUpkeepModel(report, hostname: name, at: now))
             for finding in report.findings(at: now, host: name) {
                 let shown = UpkeepFindingModel(problem: finding.problem, remedy: finding.remedy)
-                // All servers have the same authority.
+                // All servers share one CA, so they report the same finding.
                 if !model.findings.contains(shown) { model.findings.append(shown) }
             }
         }
@@ -73,6 +73,6 @@ extension NodeRuntime {
 }
 
 extension SystemClock {
-    /// Since 1970.
+    /// Unix time in seconds.
     static var wallSeconds: UInt64 { UInt64(max(0, now().wall.seconds)) }
 }

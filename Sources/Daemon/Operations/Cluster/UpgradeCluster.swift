@@ -1,13 +1,13 @@
 import HTTPAPI
 
-/// Begins to move all machines to another K3s; ``ShowUpgrade`` tells how far it is. A refusal comes
-/// before anything has changed.
+/// Starts upgrading K3s on all machines; ``ShowUpgrade`` reports the progress. A request is
+/// rejected before anything changes.
 package struct UpgradeCluster: NodeOperation, Codable {
     package static let route: Route = "POST /v1/cluster/upgrade"
 
     /// An absolute path, the same on every machine.
     let file: String
-    /// Also when Kubernetes does not support the step.
+    /// Whether to allow a version change that Kubernetes does not support.
     let anyVersion: Bool
 
     package init(file: String, anyVersion: Bool) {

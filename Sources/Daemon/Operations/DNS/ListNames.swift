@@ -2,7 +2,7 @@ import HTTPAPI
 import MeshNode
 import NetAddress
 
-/// Lists the machines' names in the mesh's zone, sorted.
+/// Lists the nodes' DNS names, sorted.
 package struct ListNames: NodeOperation {
     package static let route: Route = "GET /v1/names"
 
@@ -22,9 +22,9 @@ package struct ListNames: NodeOperation {
     }
 }
 
-/// One name of the mesh zone.
+/// A node's DNS name in the mesh's zone.
 package struct NameModel: Codable, Hashable, Sendable {
-    /// Fully qualified, without the last dot.
+    /// Fully qualified, without the trailing dot.
     package var name: String
     package var addresses: [String]
     /// The owner's node id.

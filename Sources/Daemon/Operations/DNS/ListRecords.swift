@@ -22,11 +22,11 @@ package struct NameRecordModel: Codable, Hashable, Sendable {
     package var data: String
     /// Seconds.
     package var ttl: UInt32
-    /// The node id of the author; nobody else can change or withdraw the record.
+    /// The node ID of the owner, which alone can change or delete the record.
     package var owner: String
-    /// Whether questions are answered with it now.
+    /// Whether the record is currently served.
     package var served: Bool
-    /// Why members may not get to what it says, and what to do.
+    /// Why members may be unable to reach the record's address, and how to fix it.
     package var warning: String?
 
     init(_ record: NameRecord) {
@@ -40,7 +40,7 @@ package struct NameRecordModel: Codable, Hashable, Sendable {
 }
 
 extension RunningNode {
-    /// The records with what speaks against their addresses.
+    /// Returns the records, with warnings about their addresses.
     func models(of records: [NameRecord]) async -> [NameRecordModel] {
         let doubts = await runtime.doubts(about: records)
         return zip(records, doubts).map { record, doubt in
@@ -65,7 +65,7 @@ extension AddressDoubt {
 }
 
 extension ControlFailure {
-    /// Why a record was not published or withdrawn.
+    /// Creates the API error for a failure to publish or delete a record.
     init(_ problem: NameProblem, zone: String) {
         self =
             switch problem {

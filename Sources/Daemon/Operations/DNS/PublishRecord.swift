@@ -1,7 +1,7 @@
 import HTTPAPI
 import MeshNode
 
-/// Publishes a record as this node's; it is durable when the answer comes.
+/// Publishes a DNS record from this node, and persists it before responding.
 package struct PublishRecord: NodeOperation, Codable {
     package static let route: Route = "POST /v1/names/records"
 
@@ -19,7 +19,7 @@ package struct PublishRecord: NodeOperation, Codable {
         self.ttl = ttl
     }
 
-    /// - Returns: everything that this node publishes under the name.
+    /// - Returns: all records that this node publishes for the name.
     package func perform(on node: RunningNode) async throws(ControlFailure) -> [NameRecordModel] {
         let (name, type, data, ttl) = (name, type, data, ttl)
         let records = try await node.write { state, now, actions throws(NameProblem) in

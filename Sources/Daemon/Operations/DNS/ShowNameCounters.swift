@@ -3,7 +3,7 @@ import HTTPAPI
 import NetAddress
 import Runtime
 
-/// Shows what the name server counted since it started.
+/// Shows the DNS server's counters since it started.
 package struct ShowNameCounters: NodeOperation {
     package static let route: Route = "GET /v1/names/counters"
 
@@ -19,12 +19,12 @@ package struct ShowNameCounters: NodeOperation {
     }
 }
 
-/// It tells how much was asked, never what.
+/// The DNS server's counters. They never include query names.
 package struct NameCountersModel: Codable, Hashable, Sendable {
     package var queries: UInt64
-    /// Of the queries, those over TCP.
+    /// Queries received over TCP.
     package var streamQueries: UInt64
-    /// Malformed, or of a kind that is not answered.
+    /// Malformed or unsupported queries.
     package var rejected: UInt64
     package var rateLimited: UInt64
     /// Answered from the zone.
@@ -37,7 +37,7 @@ package struct NameCountersModel: Codable, Hashable, Sendable {
     package var filteredReplies: UInt64
     package var failures: UInt64
     package var dropped: UInt64
-    /// Where other names are asked now.
+    /// The current upstream servers.
     package var upstreams: [String]
 
     init(_ counters: ResolverCounters, upstreams: [SocketAddress]) {
@@ -59,7 +59,7 @@ package struct NameCountersModel: Codable, Hashable, Sendable {
 }
 
 extension RunningNode {
-    /// `nil` when there is no name server.
+    /// `nil` if the DNS server is not running.
     func nameCounters() async -> NameCountersModel? {
         guard let counters = await runtime.nameCounters else { return nil }
         return NameCountersModel(counters, upstreams: await runtime.nameUpstreams)

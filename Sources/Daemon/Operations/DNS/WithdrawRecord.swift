@@ -1,11 +1,11 @@
 import HTTPAPI
 import MeshNode
 
-/// Withdraws this node's own records under a name, and answers with them.
+/// Deletes this node's records for a name, and responds with them.
 package struct WithdrawRecord: NodeOperation {
     package static let route: Route = "DELETE /v1/names/records/NAME[/TYPE[/DATA]]"
 
-    /// The name, and which of its records: the type, then the data.
+    /// The name, optionally followed by the type and the data.
     private let path: [String]
 
     package init(_ name: String, type: String? = nil, data: String? = nil) {

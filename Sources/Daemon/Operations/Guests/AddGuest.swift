@@ -3,13 +3,13 @@ import HTTPAPI
 import MeshBase
 import MeshNode
 
-/// Lets a device with the stock WireGuard app in; every member hears of it.
+/// Adds a guest, which connects with a standard WireGuard client, and replicates it to all members.
 package struct AddGuest: NodeOperation, Codable {
     package static let route: Route = "POST /v1/guests"
 
     /// One DNS label.
     let name: String
-    /// In standard base64. The private one stays with whoever made it.
+    /// In standard base64. The private key is never sent.
     let publicKey: String
     /// Whether the guest may use an exit node. Absent means no.
     let allowExit: Bool?

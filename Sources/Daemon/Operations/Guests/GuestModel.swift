@@ -2,28 +2,30 @@ import HTTPAPI
 import MeshBase
 import MeshNode
 
-/// A device that is no member, and where it is.
+/// A guest and its connection status.
 package struct GuestModel: Codable, Hashable, Sendable {
-    /// In the mesh's zone.
+    /// The hostname in the mesh's zone.
     package var name: String
     package var ipv4: String?
     package var ipv6: String
     /// In standard base64, as WireGuard's tools write it.
     package var publicKey: String
-    /// The machine that has its latest handshake, by hostname or id; absent before the first.
+    /// The hostname or ID of the node with the guest's latest handshake; absent before the first
+    /// handshake.
     package var member: String?
-    /// The machine that let it in.
+    /// The node that added the guest.
     package var addedBy: String
     /// Whether it may use an exit node. Nodes of earlier releases omit this field.
     package var allowExit: Bool?
-    /// The rest is told by the machine where the guest is.
+    /// This field and the following ones are reported only by the node that the guest is connected
+    /// to.
     package var lastHandshakeSeconds: Double?
     /// `address:port`.
     package var endpoint: String?
     package var rxBytes: UInt64?
     package var txBytes: UInt64?
 
-    /// - Parameter names: by which machines are called.
+    /// - Parameter names: hostnames by node ID.
     init(_ status: GuestStatus, names: [NodeID: String]) {
         let name = { (machine: NodeID) in names[machine] ?? machine.short }
         self.name = status.name
@@ -39,7 +41,7 @@ package struct GuestModel: Codable, Hashable, Sendable {
         txBytes = status.sentBytes
     }
 
-    /// The guest and where it is, in a few words.
+    /// A one-line summary.
     package var words: String {
         let address = ipv4 ?? ipv6
         guard let member else { return "\(name) (\(address)) has not connected yet" }
@@ -47,24 +49,24 @@ package struct GuestModel: Codable, Hashable, Sendable {
     }
 }
 
-/// What the app of a guest has to know. Its private key is not there: no member ever has it.
+/// The settings for a guest's WireGuard client, except its private key, which no member ever has.
 package struct GuestAccessModel: Codable, Hashable, Sendable {
     package var guest: GuestModel
-    /// The machine that the app speaks with, by hostname or id.
+    /// The hostname or ID of the node that the client connects to.
     package var member: String
-    /// That of the machine.
+    /// That node's public key.
     package var publicKey: String
-    /// Where the machine may be, as `address:port`, the one that is reached from most places first.
+    /// That node's endpoints as `address:port`, most widely reachable first.
     package var endpoints: [String]
-    /// Whether the first of them is reached from its own network alone.
+    /// Whether the first endpoint is reachable only from its own network.
     package var isLocal: Bool
-    /// What the guest reaches through it, such as `10.1.0.0/16`.
+    /// The guest's allowed IPs, such as `10.1.0.0/16`.
     package var networks: [String]
-    /// Empty where this machine answers no names.
+    /// Empty if this node runs no DNS server.
     package var nameServers: [String]
     /// The mesh's zone.
     package var zone: String
-    /// Machines of earlier releases: a guest does not reach them.
+    /// Nodes of earlier releases, which a guest cannot reach.
     package var unreached: [String]
     /// Whether the guest reaches the Internet through the machine; `networks` then has the default routes.
     package var usesExit: Bool?
@@ -107,7 +109,7 @@ extension RunningNode {
 }
 
 extension ControlFailure {
-    /// Why a guest was not let in or not removed.
+    /// Creates the API error for a failure to add or remove a guest.
     init(_ problem: GuestProblem) {
         self =
             switch problem {

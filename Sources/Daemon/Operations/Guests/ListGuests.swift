@@ -1,7 +1,7 @@
 import HTTPAPI
 import MeshNode
 
-/// Lists the devices that are no members and may come in, by name.
+/// Lists the guests, sorted by name.
 package struct ListGuests: NodeOperation {
     package static let route: Route = "GET /v1/guests"
 

@@ -1,7 +1,8 @@
 import HTTPAPI
 import MeshNode
 
-/// Removes a guest, whoever let it in. It is out at once where members hear of it.
+/// Removes a guest that any node added. Each member rejects the guest as soon as it receives the
+/// removal.
 package struct RemoveGuest: NodeOperation {
     package static let route: Route = "DELETE /v1/guests/NAME"
 

@@ -1,7 +1,7 @@
 import HTTPAPI
 import MeshNode
 
-/// Shows what a guest's app has to know to come in by a member: this machine, or another one.
+/// Shows the settings that a guest needs to connect through this node or another member.
 package struct ShowGuest: NodeOperation {
     package static let route: Route = "GET /v1/guests/NAME[/MEMBER]"
 

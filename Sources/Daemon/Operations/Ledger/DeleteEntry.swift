@@ -2,7 +2,7 @@ import HTTPAPI
 import Ledger
 import MeshNode
 
-/// Withdraws this node's own entry; those of other owners under the same key stay.
+/// Deletes this node's entry. Other owners' entries with the same key remain.
 package struct DeleteEntry: NodeOperation {
     package static let route: Route = "DELETE /v1/ledger/BUCKET/KEY"
 

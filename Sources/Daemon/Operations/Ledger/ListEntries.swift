@@ -9,7 +9,7 @@ import Runtime
 package struct ListEntries: NodeOperation {
     package static let route: Route = "GET /v1/ledger[/BUCKET[/KEY]]"
 
-    /// The bucket and the key, as far as they are given.
+    /// The optional bucket and key.
     private let path: [String]
 
     package init(bucket: String? = nil, key: String? = nil) {
@@ -53,7 +53,7 @@ package struct LedgerEntryModel: Codable, Hashable, Sendable {
 }
 
 extension NodeRuntime {
-    /// - Parameter path: the bucket and the key, as far as they are given.
+    /// - Parameter path: the optional bucket and key.
     func entries(at path: [String]) -> [LedgerEntryModel] {
         ledgerEntries(bucket: path.first).filter { path.count < 2 || $0.key == path[1] }
             .map(LedgerEntryModel.init)

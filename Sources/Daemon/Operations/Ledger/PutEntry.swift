@@ -3,7 +3,7 @@ import Ledger
 import MeshBase
 import MeshNode
 
-/// Writes this node's entry under a bucket and a key; it is durable when the answer comes.
+/// Writes this node's entry for a bucket and key, and persists it before responding.
 package struct PutEntry: NodeOperation {
     package static let route: Route = "PUT /v1/ledger/BUCKET/KEY"
 
@@ -71,7 +71,7 @@ extension RunningNode {
     }
 }
 
-/// Users write into users' buckets.
+/// Throws unless users may write to `bucket`.
 func checkUsersMayWrite(into bucket: String) throws(ControlFailure) {
     switch BucketPolicy.of(bucket).writer {
     case .user: return
@@ -88,7 +88,7 @@ func checkUsersMayWrite(into bucket: String) throws(ControlFailure) {
 }
 
 extension ControlFailure {
-    /// Why an entry was not written or withdrawn.
+    /// Creates the API error for a failure to write or delete an entry.
     init(_ problem: LedgerProblem) {
         self =
             switch problem {

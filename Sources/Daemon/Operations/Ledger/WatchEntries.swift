@@ -1,13 +1,13 @@
 import HTTPAPI
 
-/// Waits for a change of the ledger, and lists the entries of a bucket and a key.
+/// Waits for the ledger to change, then lists the entries of a bucket and key.
 package struct WatchEntries: NodeOperation {
     package static let route: Route = "GET /v1/watch[/BUCKET[/KEY]]"
 
-    /// The bucket and the key, as far as they are given.
+    /// The optional bucket and key.
     private let path: [String]
-    /// What an earlier answer said; `nil` for an answer at once. Revisions of one run of the node only
-    /// compare for equality.
+    /// The revision of an earlier response; `nil` responds immediately. Revisions can only be
+    /// compared for equality, within one run of the node.
     private let revision: UInt64?
     /// 0...60,000.
     private let timeoutMilliseconds: UInt64
@@ -45,25 +45,25 @@ package struct WatchEntries: NodeOperation {
     }
 }
 
-/// Everything that was asked for, and where to go on.
+/// The matching entries, and the revision for the next request.
 package struct LedgerWatchModel: Codable, Hashable, Sendable {
     package var revision: UInt64
     package var entries: [LedgerEntryModel]
 }
 
-/// One step of `ledger watch --json`, a line each.
+/// One line of `ledger watch --json`.
 package struct LedgerChangeModel: Codable, Hashable, Sendable {
     package enum Event: String, Codable, Hashable, Sendable {
-        /// Written, or there when the watch began.
+        /// The entry was written, or existed when the watch started.
         case put
-        /// Withdrawn, or ended with its owner.
+        /// The entry was deleted, or expired with its owner.
         case delete
     }
 
     package var event: Event
     package var entry: LedgerEntryModel
 
-    /// What leads from `former` to `present`, sorted by name: puts first.
+    /// Returns the changes from `former` to `present`, puts first, sorted by name.
     package static func changes(from former: [LedgerEntryModel], to present: [LedgerEntryModel])
         -> [LedgerChangeModel]
     {

@@ -3,24 +3,25 @@ import MeshNode
 /// The exit node through which this machine reaches the Internet.
 package struct ExitModel: Codable, Hashable, Sendable {
     package enum State: String, Codable, Hashable, Sendable, CaseIterable {
-        /// The member carries what no more specific route covers.
+        /// The exit node forwards all traffic that has no more specific route.
         case carrying
-        /// No machine of the mesh has the name.
+        /// No node has this name.
         case unknown
-        /// The member does not answer.
+        /// The exit node is unreachable.
         case unreached
-        /// It answers and carries nothing; ``ExitModel/reason`` says why.
+        /// The node is reachable but does not forward traffic; see ``ExitModel/reason``.
         case refused
     }
 
-    /// The member, by hostname or as it was named.
+    /// The exit node's hostname, or the configured name.
     package var node: String
     package var state: State
-    /// `IPv4` and `IPv6`, as far as the member carries them. Nothing of the others leaves meanwhile.
+    /// The families that the exit node forwards: `IPv4` and `IPv6`. Traffic of any other family is
+    /// blocked meanwhile.
     package var families: [String]
-    /// `block` or `direct`: what happens to packets while the member is away.
+    /// `block` or `direct`: what happens to traffic while the exit node is unreachable.
     package var fallback: String
-    /// Why nothing is carried.
+    /// Why no traffic is forwarded.
     package var reason: String?
     /// Present while `exit-node bypass` has lifted the kill switch.
     package var bypassed: Bool?
@@ -43,7 +44,7 @@ package struct ExitModel: Codable, Hashable, Sendable {
         if state != .carrying { reason = exit.state.text(name: exit.name) }
     }
 
-    /// The member and what it carries, in a few words.
+    /// A one-line summary.
     package var words: String {
         guard let reason else {
             return "through \(node), " + families.joined(separator: " and ")

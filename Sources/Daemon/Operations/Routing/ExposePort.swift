@@ -4,17 +4,17 @@ import HTTPAPI
 import PortForwarding
 import Runtime
 
-/// Lets members reach a port of this machine's loopback, until it is removed.
+/// Exposes a loopback port to the mesh until it is removed.
 package struct ExposePort: NodeOperation, Codable {
     package static let route: Route = "POST /v1/ports"
 
     /// `tcp` or `udp`.
     let transport: String
-    /// What members ask for.
+    /// The port that peers connect to.
     let port: UInt16
-    /// Where the program listens; absent for the same port.
+    /// The local server's port; defaults to `port`.
     let target: UInt16?
-    /// Whether each connection begins with a line of the PROXY protocol.
+    /// Whether each connection starts with a PROXY protocol header.
     let proxyProtocol: Bool?
 
     package init(_ port: ExposedPort) {

@@ -6,32 +6,33 @@ import MeshNode
 import PortForwarding
 import Runtime
 
-/// A port at which members reach a program on this machine's loopback.
+/// A mesh port that forwards to a local server on loopback.
 package struct ExposedPortModel: Codable, Hashable, Sendable {
     package enum State: String, Codable, Hashable, Sendable, CaseIterable {
-        /// Members reach a program there.
+        /// Peers can reach the local server.
         case open
-        /// No program listens behind it now.
+        /// Nothing is listening on the target port.
         case idle
-        /// Another program has the port at the mesh's addresses, or at all, and members reach that one.
+        /// Another process has bound the port on the mesh addresses or on all addresses, and peers
+        /// reach that process.
         case taken
-        /// ``ExposedPortModel/reason`` says why members do not get there.
+        /// The port cannot be opened; see ``ExposedPortModel/reason``.
         case failed
     }
 
     /// `tcp` or `udp`.
     package var transport: String
     package var port: UInt16
-    /// The port of the loopback behind it.
+    /// The target port on loopback.
     package var target: UInt16
-    /// Whether a line of the PROXY protocol tells the program who connects.
+    /// Whether a PROXY protocol header passes the client's address to the server.
     package var proxyProtocol: Bool?
-    /// Where members reach it: `alpha.lab.internal:80`.
+    /// The address that peers use, such as `alpha.lab.internal:80`.
     package var address: String
     package var state: State
     package var reason: String?
 
-    /// Where it leads, in a few words.
+    /// A one-line summary.
     package var words: String {
         let way = "\(transport)/\(port) forwards to loopback port \(target)"
         switch state {
@@ -47,7 +48,7 @@ package struct ExposedPortModel: Codable, Hashable, Sendable {
 }
 
 extension RunningNode {
-    /// What members reach of this machine's loopback, by transport and number.
+    /// Returns the exposed ports, sorted by transport and number.
     func exposedPorts(_ status: NodeStatus) -> [ExposedPortModel] {
         guard let exposure = runtime.exposure else { return [] }
         let ports = exposure.ports
@@ -71,7 +72,7 @@ extension RunningNode {
         }
     }
 
-    /// - Throws: where nothing can be exposed.
+    /// - Throws: if the node has no interface.
     func exposure() throws(ControlFailure) -> PortExposure {
         guard let exposure = runtime.exposure else {
             throw ControlFailure(
@@ -83,7 +84,7 @@ extension RunningNode {
 }
 
 extension ControlFailure {
-    /// Why a port is not exposed, or not removed.
+    /// Creates the API error for a failure to expose or remove a port.
     init(_ problem: PortExposureProblem, _ port: ServicePort) {
         self =
             switch problem {

@@ -1,6 +1,6 @@
 import HTTPAPI
 
-/// Lists the ports at which members reach programs on this machine's loopback.
+/// Lists the loopback ports that are exposed to the mesh.
 package struct ListExposedPorts: NodeOperation {
     package static let route: Route = "GET /v1/ports"
 

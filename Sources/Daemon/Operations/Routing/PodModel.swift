@@ -1,31 +1,30 @@
 import MeshBase
 import MeshNode
 
-/// A network of a cluster's pods, and what becomes of packets from this machine to it.
+/// A pod subnet, and how this machine routes to it.
 package struct PodModel: Codable, Hashable, Sendable {
     package enum State: String, Codable, Hashable, Sendable, CaseIterable {
         /// The pods are on this machine.
         case own
-        /// Packets go through the tunnel as they are.
+        /// Packets go through the tunnel without further encapsulation.
         case direct
-        /// Packets go through another tunnel inside, such as flannel's VXLAN; ``PodModel/device``
-        /// names it.
+        /// Packets are also encapsulated by ``PodModel/device``, such as flannel's VXLAN.
         case wrapped
-        /// Packets do not arrive; ``PodModel/reason`` says why.
+        /// The subnet is unreachable; see ``PodModel/reason``.
         case unreached
     }
 
     /// Such as `10.42.1.0/24`.
     package var network: String
-    /// Whose pods they are, by hostname or id.
+    /// The hostname or ID of the node that hosts the pods.
     package var machine: String
     package var state: State
     package var device: String?
     package var reason: String?
-    /// What to do about it.
+    /// How to fix the problem.
     package var fix: String?
 
-    /// - Parameter names: by which machines are called.
+    /// - Parameter names: hostnames by node ID.
     init(_ pods: PodStatus, names: [NodeID: String]) {
         network = "\(pods.network)"
         let machine = names[pods.machine] ?? pods.machine.short
@@ -62,7 +61,7 @@ package struct PodModel: Codable, Hashable, Sendable {
         }
     }
 
-    /// The network and how it is reached, in a few words.
+    /// A one-line summary.
     package var words: String {
         switch state {
         case .own: "\(network) on this machine"

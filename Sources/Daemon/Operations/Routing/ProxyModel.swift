@@ -2,16 +2,16 @@ import Configuration
 import PortForwarding
 import Runtime
 
-/// What replaces the mesh's interface on a machine without one.
+/// The proxy and port forwards of a node without an interface.
 package struct ProxyModel: Codable, Hashable, Sendable {
-    /// Where programs reach members by SOCKS5 and HTTP, as `address:port`.
+    /// The listen address of the SOCKS5 and HTTP proxy, as `address:port`.
     package var address: String?
-    /// Whether they have to give a user and a password there.
+    /// Whether the proxy requires a username and password.
     package var hasLogin: Bool
     package var forwards: [ForwardModel]
-    /// TCP ports of the machine's loopback that members reach on its mesh addresses.
+    /// Loopback TCP ports that peers can reach at the machine's mesh addresses.
     package var servedPorts: [Int]
-    /// That lead somewhere now, or are about to.
+    /// The number of established and pending connections.
     package var connections: Int
 
     init(_ proxy: MeshProxy) {
@@ -25,7 +25,7 @@ package struct ProxyModel: Codable, Hashable, Sendable {
         connections = proxy.connectionCount
     }
 
-    /// A sentence for each part.
+    /// One summary line for each part.
     package var words: [String] {
         let login = hasLogin ? ", with a password" : ""
         let ports = servedPorts.map(String.init).joined(separator: ", ")
@@ -35,12 +35,12 @@ package struct ProxyModel: Codable, Hashable, Sendable {
     }
 }
 
-/// A port of the machine that leads to a member's.
+/// A local port that forwards to a peer's port.
 package struct ForwardModel: Codable, Hashable, Sendable {
     /// As `address:port`.
     package var listen: String
     /// As `host:port`.
     package var target: String
-    /// The member's name or address alone.
+    /// The peer's hostname or address, without the port.
     package var host: String
 }

@@ -4,7 +4,7 @@ import HTTPAPI
 import PortForwarding
 import Runtime
 
-/// Closes a port of this machine's loopback to members, and ends their connections.
+/// Stops exposing a loopback port and closes its connections.
 package struct RemoveExposedPort: NodeOperation {
     package static let route: Route = "DELETE /v1/ports/TRANSPORT/PORT"
 

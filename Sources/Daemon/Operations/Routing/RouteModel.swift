@@ -1,20 +1,20 @@
 import MeshBase
 import MeshNode
 
-/// A network behind machines of the mesh.
+/// A subnet route.
 package struct RouteModel: Codable, Hashable, Sendable {
     package enum State: String, Codable, Hashable, Sendable, CaseIterable {
-        /// This machine offers it to the others.
+        /// This machine advertises the subnet.
         case offered
-        /// It would, and has lost its own route there.
+        /// This machine is configured to advertise the subnet, but has lost its own route to it.
         case detached
-        /// It is reached through ``RouteModel/carrier``.
+        /// The subnet is routed through ``RouteModel/carrier``.
         case accepted
-        /// It is accepted, and nobody carries it yet.
+        /// The route is accepted, but no node forwards it yet.
         case unreached
-        /// It is accepted and cannot be taken; ``RouteModel/reason`` says why.
+        /// The route is accepted, but cannot be used; see ``RouteModel/reason``.
         case refused
-        /// Others offer it, and this machine does not accept it.
+        /// Peers advertise the subnet, but this machine does not accept it.
         case ignored
     }
 
@@ -23,17 +23,17 @@ package struct RouteModel: Codable, Hashable, Sendable {
     /// The real LAN, if ``network`` is another prefix that it is advertised under (1:1 NAT).
     package var lan: String?
     package var state: State
-    /// The machines that offer it, by hostname or id.
+    /// The hostnames or IDs of the nodes that advertise the subnet.
     package var offeredBy: [String]
-    /// The machines that accept it, of a network that this one offers.
+    /// The nodes that accept the route, if this machine advertises it.
     package var acceptedBy: [String]?
-    /// The machine through which packets go, by hostname or id.
+    /// The hostname or ID of the active subnet router.
     package var carrier: String?
     package var reason: String?
-    /// Name servers on it, as `SUFFIX=ADDRESS:PORT`.
+    /// DNS servers in the subnet, as `SUFFIX=ADDRESS:PORT`.
     package var resolvers: [String]?
 
-    /// - Parameter names: by which machines are called.
+    /// - Parameter names: hostnames by node ID.
     init(_ route: RouteStatus, names: [NodeID: String]) {
         let name = { (machine: NodeID) in names[machine] ?? machine.short }
         network = "\(route.network)"
@@ -52,7 +52,7 @@ package struct RouteModel: Codable, Hashable, Sendable {
         }
     }
 
-    /// The network and how it is reached, in a few words.
+    /// A one-line summary.
     package var words: String {
         let network = lan.map { "\(self.network) (mapped to LAN \($0))" } ?? self.network
         let machines = offeredBy.joined(separator: ", ")

@@ -4,7 +4,7 @@ import MeshBase
 import MeshNode
 import Runtime
 
-/// What a machine says in the ledger bucket `cluster`.
+/// A node's entry in the ledger bucket `cluster`.
 struct ClusterFactEntry: Sendable {
     var owner: NodeID
     var value: [UInt8]
@@ -16,7 +16,7 @@ extension NodeRuntime {
             .map { ClusterFactEntry(owner: $0.owner, value: $0.value) }
     }
 
-    /// Says something to all machines, also to those that come later; nothing when it stands already.
+    /// Publishes a value to all current and future nodes, unless it is unchanged.
     func publish(_ key: String, _ value: [UInt8], _ logger: Logger) {
         let own = status().id
         if clusterFacts(key).contains(where: { $0.owner == own && $0.value == value }) { return }

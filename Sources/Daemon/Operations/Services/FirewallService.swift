@@ -9,28 +9,28 @@ import Runtime
 import ServiceLifecycle
 import Synchronization
 
-/// Looks again and again whether this machine's firewall lets members in, and reports it if not. With
-/// `--open-firewall`, it then has the reconciler open the firewall.
+/// Periodically checks whether the host firewall accepts traffic from the mesh, and reports it if
+/// not. With `--open-firewall`, it then has the reconciler open the firewall.
 package actor FirewallService: Service {
     private let runtime: NodeRuntime
     private let probe: InputProbe
     private let interface: String
     private let config: NodeConfig
     private let logger: Logger
-    /// What has not been tried yet, the narrowest first.
+    /// The policies that have not been tried yet, narrowest first.
     private var openings: [OpeningPolicy] = [.defaultDeny, .possibleDrop]
 
-    /// What this machine's own `status` says of it.
+    /// The finding for this machine's `status`.
     fileprivate nonisolated let finding = Mutex<FindingModel?>(nil)
 
-    /// Firewalls change seldom; whoever mends one wants to see that it helped.
+    /// Firewalls rarely change, but an operator who fixes one needs quick feedback.
     private static let interval = Duration.seconds(60)
     private static let blockedInterval = Duration.seconds(5)
     private static let addressInterval = Duration.seconds(1)
     /// Time for the reconciler to add its rules.
     private static let openingInterval: Duration = .seconds(2)
 
-    /// `nil` without a device.
+    /// `nil` without an interface.
     package init?(_ config: NodeConfig, _ service: NodeService, _ logger: Logger) {
         guard let interface = config.interfaceName, let probe = service.inputProbe else {
             return nil
@@ -51,15 +51,15 @@ package actor FirewallService: Service {
         }
     }
 
-    /// - Returns: after which time to look again.
+    /// - Returns: the delay until the next check.
     private func look() async -> Duration {
         guard let (own, unused) = await runtime.probeAddresses() else {
             return FirewallService.addressInterval
         }
-        // A datagram of the probe would reach the program, so only TCP is tried.
+        // A UDP probe would be delivered to the application, so only TCP is probed.
         let exposed = (runtime.exposure?.ports ?? []).map(\.port).filter { $0.transport == .tcp }
         let services = await datastorePorts() + exposed
-        // Without a datastore the port of our own name server stands for all.
+        // Without a datastore, the DNS server's port represents all ports.
         let ports = services.isEmpty ? [.udp(53)] : services
         guard let dropped = await probe.dropped(ports, at: own, from: unused) else {
             return FirewallService.interval
@@ -74,8 +74,8 @@ package actor FirewallService: Service {
         return dropped.isEmpty ? FirewallService.interval : FirewallService.blockedInterval
     }
 
-    /// Where this machine's part of the datastore has to be reached. Before it has one, it may become what
-    /// it is allowed to.
+    /// Returns the datastore ports that must be reachable on this machine. Until a role is
+    /// assigned, assumes the role that the configuration allows.
     private func datastorePorts() async -> [ServicePort] {
         guard config.clusterRole != .none else { return [] }
         let present = await runtime.status().cluster.role
@@ -84,7 +84,7 @@ package actor FirewallService: Service {
             usesVXLAN: access("/sys/class/net/flannel.1", F_OK) == 0)
     }
 
-    /// Says what changed.
+    /// Updates the finding and logs any change.
     private func report(_ dropped: [ServicePort]) async {
         var found: FindingModel?
         if !dropped.isEmpty {
@@ -116,7 +116,7 @@ package actor FirewallService: Service {
             : "run `\(remedies.joined(separator: "; "))`"
     }
 
-    /// For the other machines; nothing where there never was anything to say.
+    /// Publishes the result to peers, unless no port has ever been blocked.
     private func publish(_ dropped: [ServicePort]) async {
         let id = await runtime.status().id
         let wasPublished = await runtime.clusterFacts(FirewallReport.key).contains {
@@ -129,7 +129,7 @@ package actor FirewallService: Service {
 }
 
 extension RunningNode {
-    /// What is known of the firewalls of all machines that are there, this one first.
+    /// Returns the firewall findings of all live nodes, this node first.
     func firewallFindings(_ status: NodeStatus) async -> [FindingModel] {
         let present = Set(status.peers.filter { $0.state == .alive }.map(\.id))
         let others = await runtime.clusterFacts(FirewallReport.key).compactMap {

@@ -6,7 +6,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 
-/// The restore that was said on this machine.
+/// Coordinates a restore that was started on this machine.
 extension RestoreService {
     var state: ProgressModel {
         guard let current else { return ProgressModel(state: .none) }
@@ -19,7 +19,7 @@ extension RestoreService {
         }
     }
 
-    /// Checks everything that can be checked before anything stops, then begins.
+    /// Runs every check that is possible before anything stops, then starts the restore.
     func begin(_ request: RestoreCluster) async throws(ControlFailure) -> ProgressModel {
         guard !isChecking else {
             throw ControlFailure(
@@ -50,12 +50,12 @@ extension RestoreService {
             orders[fact.owner] = try? RestoreOrder(decoding: fact.value)
         }
         let number = host.lastNumber(among: orders)
-        // Nobody reaches the last number by restoring; a wrong entry must not end the node.
+        // Real restores never reach the maximum, but a bad entry must not crash the node.
         guard number < .max else {
             throw ControlFailure(
                 .refused, "the restore counter is exhausted", fix: "bootstrap a new cluster")
         }
-        // What was touched by a restore that broke off has to be finished.
+        // An interrupted restore that already modified the data must be completed.
         let mustFinish = host.note?.stage == .resetting
         if let note = host.note, note.stage != .stopping {
             heldFor = note.stage == .held ? note : nil
@@ -91,7 +91,7 @@ extension RestoreService {
         await announce(.stop)
     }
 
-    /// The servers of the datastore besides this one.
+    /// Returns the datastore's other servers.
     private func machines(
         without names: [String]
     ) async throws(ControlFailure) -> [RestoreRun.Machine] {
@@ -141,7 +141,7 @@ extension RestoreService {
         return machines
     }
 
-    /// Another machine in the middle of a restore must have ended it, or be excluded.
+    /// Throws if another machine is restoring the cluster and is not excluded.
     private func checkRivals(_ machines: [RestoreRun.Machine]) async throws(ControlFailure) {
         for fact in await facts(RestoreKey.order) {
             guard let order = try? RestoreOrder(decoding: fact.value), order.phase == .stop,
@@ -156,7 +156,7 @@ extension RestoreService {
 
     // MARK: - Steps
 
-    /// Goes on or back after a crash of the node.
+    /// Resumes or rolls back a restore after a crash.
     func goOn() async {
         let own = await runtime.status().id
         guard let note = host.note, note.restorer == own else { return }
@@ -173,12 +173,12 @@ extension RestoreService {
         }
     }
 
-    /// Remembered before it is told: what was remembered is told again after a crash.
+    /// Persists the stage before announcing it, so that it is announced again after a crash.
     private func finish(
         _ note: RestoreNote, _ stage: RestoreNote.Stage, _ phase: RestoreOrder.Phase
     ) async {
         if stage == .resumed, let heldFor {
-            // As before: another machine decides when the datastore starts here.
+            // Return to the earlier hold: another machine decides when the datastore starts here.
             remember(heldFor)
             return await announce(phase)
         }
@@ -236,7 +236,7 @@ extension RestoreService {
                 fact.owner == status.id
                     && (try? RoleFact(decoding: fact.value))?.isReady == true
             }
-            // The fact may be from before.
+            // The role fact may predate the restore.
             guard isMember else { return }
             let isReady = try? await runBlocking { [host] () throws(HostFailure) in host.isReady }
             if isReady == true { current?.serves() }
@@ -252,7 +252,7 @@ extension RestoreService {
         case .reset:
             note.stage = .resetting
             do throws(HostFailure) {
-                // From here on only the reset, or putting the data back, lets the datastore start.
+                // From here on, the datastore can start only after the reset or a rollback.
                 try await executor.pause(
                     DatastorePause(.held, reason: "the datastore is being restored here"))
                 try host.remember(note)
@@ -262,7 +262,7 @@ extension RestoreService {
             }
             let source = note.snapshot.isEmpty ? "this machine's data" : note.snapshot
             current?.say("resetting the datastore to \(source)")
-            // Not awaited: a node that ends meanwhile stops the reset, too.
+            // Not awaited: if the node exits meanwhile, the reset stops too.
             Task { await self.reset(note) }
         }
     }

@@ -8,23 +8,23 @@ import NetAddress
 import Runtime
 import ServiceLifecycle
 
-/// Interprets ``RestoreRun`` and ``RestoreStep`` for any ``DatastoreRestore``: orders and answers are facts in the
-/// ledger, so they also reach a server that comes back later.
+/// Executes ``RestoreRun`` and ``RestoreStep`` for any ``DatastoreRestore``. Requests and responses
+/// are ledger entries, so they also reach a server that comes back later.
 package actor RestoreService: Service {
     let runtime: NodeRuntime
     let executor: ClusterExecutor
     let host: any DatastoreRestore
     let logger: Logger
-    /// The restore that was said on this machine.
+    /// The restore that was started on this machine.
     var current: RestoreRun?
-    /// What the others were told last; its phase changes.
+    /// The request last published to the other servers; only its phase changes.
     var order: RestoreOrder?
-    /// For whose restore the datastore was stopped when the own one began.
+    /// The other server's restore that had stopped the datastore when this one started.
     var heldFor: RestoreNote?
-    /// Whether a request is being looked at.
+    /// Whether a request is being validated.
     var isChecking = false
     private var seenRevision: UInt64?
-    /// The order for which this life of the node has stopped the datastore.
+    /// The number of the restore for which this process has stopped the datastore.
     private var heldNumber: UInt32?
 
     init(
@@ -36,7 +36,7 @@ package actor RestoreService: Service {
         self.host = host
     }
 
-    /// An order is heard within two seconds; a restore in progress looks more often.
+    /// A request is noticed within two seconds. A restore in progress polls more often.
     private var interval: Duration { current?.isOver ?? true ? .seconds(2) : .milliseconds(500) }
 
     package func run() async throws {
@@ -55,7 +55,7 @@ package actor RestoreService: Service {
 
     private func look() async {
         let revision = await runtime.ledgerRevision(after: nil, timeout: .zero)
-        // In the middle of its own reset the data here is nobody else's concern.
+        // Ignore other servers' requests while the local data is being reset.
         if revision != seenRevision, current?.stage != .resetting {
             seenRevision = revision
             await obeyOthers()
@@ -77,7 +77,7 @@ package actor RestoreService: Service {
         }
     }
 
-    // MARK: - Orders of others
+    // MARK: - Requests from other servers
 
     private func obeyOthers() async {
         let own = await runtime.status().id
@@ -143,7 +143,7 @@ package actor RestoreService: Service {
         if current?.giveWay(to: name) == .cancel { await announce(.cancelled) }
     }
 
-    /// Tells the other servers how the own restore stands.
+    /// Publishes the phase of this machine's restore to the other servers.
     func announce(_ phase: RestoreOrder.Phase) async {
         guard var order else { return }
         order.phase = phase

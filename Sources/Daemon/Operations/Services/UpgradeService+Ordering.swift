@@ -6,11 +6,11 @@ import MeshBase
 import MeshNode
 import Runtime
 
-/// The upgrade that was said on this machine.
+/// Coordinates an upgrade that was started on this machine.
 extension UpgradeService {
-    /// One upgrade in the mesh at a time.
+    /// The lease that allows only one upgrade in the mesh at a time.
     private static let lease = "k3s-upgrade"
-    /// Soon after the founding only one machine decides about leases.
+    /// Shortly after bootstrap, only one machine votes on leases.
     private static let leaseLimit = Duration.seconds(60)
 
     var state: ProgressModel {
@@ -24,7 +24,7 @@ extension UpgradeService {
         }
     }
 
-    /// Checks what can be checked here, takes the lease, and asks the others to look at the file.
+    /// Runs the local checks, acquires the lease and asks the other machines to verify the file.
     func begin(_ request: UpgradeCluster) async throws(ControlFailure) -> ProgressModel {
         guard !isChecking, current?.isOver ?? true else {
             throw ControlFailure(
@@ -74,7 +74,7 @@ extension UpgradeService {
         }
     }
 
-    /// All machines of the datastore, when all servers are ready.
+    /// Returns all machines of the datastore. Throws unless all are ready.
     private func machines() async throws(ControlFailure) -> [UpgradeRun.Machine] {
         let status = await runtime.status()
         let ready = await readyMachines()
@@ -125,8 +125,8 @@ extension UpgradeService {
             fix: "run `edgevpn-swift cluster explain` to see which nodes vote on leases")
     }
 
-    /// An upgrade does not outlive the node that orders it. Were its order left open, machines would
-    /// carry it out again after a later one.
+    /// Closes an upgrade that a previous run of this node left open. Otherwise, machines would
+    /// execute it again after a later upgrade.
     func endFormerOrder() async {
         let own = await runtime.status().id
         let fact = await runtime.clusterFacts(UpgradeOrder.key).first { $0.owner == own }

@@ -9,8 +9,8 @@ import NetAddress
 import Runtime
 import ServiceLifecycle
 
-/// Interprets ``UpgradeRun`` on the machine where `cluster upgrade` was said, and does on every machine
-/// what the order asks of it.
+/// Executes ``UpgradeRun`` on the machine where `cluster upgrade` was run, and handles its requests
+/// on every machine.
 package actor UpgradeService: Service {
     let runtime: NodeRuntime
     let executor: ClusterExecutor
@@ -20,14 +20,14 @@ package actor UpgradeService: Service {
     let logger: Logger
     var current: UpgradeRun?
     var order: UpgradeOrder?
-    /// Of the lease under which it runs.
+    /// The session of the upgrade lease.
     var session: UInt64 = 0
     var isChecking = false
     private var seenRevision: UInt64?
-    /// The order that this machine works on or has answered in this life.
+    /// The request that this process is handling or has responded to.
     private var answered: (number: UInt64, phase: UpgradeOrder.Phase)?
 
-    /// How long K3s may take to serve again; short of what the ordering machine waits.
+    /// How long K3s may take to become ready again; shorter than the coordinator's timeout.
     private static let serveLimit = Duration.seconds(840)
 
     package init(runtime: NodeRuntime, executor: ClusterExecutor, k3s: K3sSettings, logger: Logger)
@@ -63,7 +63,7 @@ package actor UpgradeService: Service {
         await advance()
     }
 
-    // MARK: - What an order asks of this machine
+    // MARK: - Handling upgrade requests
 
     private func obey() async {
         let status = await runtime.status()
@@ -78,7 +78,7 @@ package actor UpgradeService: Service {
             if let answered, answered == key { continue }
             if let last, (last.number, last.phase) == key, last.state != .working { continue }
             guard await isOfServer(order, fact.owner) else { continue }
-            // The order of a machine that died may be older than the K3s that runs here now.
+            // A request from a dead machine may be older than the K3s that is installed now.
             guard status.aliveNodes.contains(fact.owner) else {
                 seenRevision = nil
                 continue
@@ -90,7 +90,8 @@ package actor UpgradeService: Service {
         }
     }
 
-    /// Servers know the servers' secret; agents know the servers' addresses.
+    /// Whether a server sent the request. Servers verify it with their shared secret, and agents by
+    /// the sender's address.
     private func isOfServer(_ order: UpgradeOrder, _ owner: NodeID) async -> Bool {
         if let proof = try? cluster.proof(of: order, owner: owner) { return proof == order.proof }
         let status = await runtime.status()
@@ -139,7 +140,7 @@ package actor UpgradeService: Service {
         throw HostFailure("K3s did not become ready: \(await runtime.status().cluster.reason)")
     }
 
-    /// Living machines whose part of the datastore is ready, as they say.
+    /// Returns the live machines that report their datastore as ready.
     func readyMachines() async -> Set<NodeID> {
         let alive = await runtime.status().aliveNodes
         let facts = await runtime.clusterFacts(ClusterFactKey.role)

@@ -6,15 +6,14 @@ import MeshBase
 import Runtime
 import ServiceLifecycle
 
-/// Takes snapshots where the datastore takes none, and publishes what this machine will need an
-/// operator for.
+/// Takes snapshots if the datastore does not, and publishes this machine's maintenance report.
 package actor UpkeepService: Service {
     private let runtime: NodeRuntime
     private let host: DatastoreUpkeep
     private let logger: Logger
     private var lastProblem = ""
 
-    /// Snapshots and certificates change in hours; a new machine shows its state soon.
+    /// Snapshots and certificates change over hours, but a new machine should report soon.
     private static let interval = Duration.seconds(300)
     private static let firstInterval = Duration.seconds(20)
 

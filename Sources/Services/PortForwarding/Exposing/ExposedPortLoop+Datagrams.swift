@@ -2,15 +2,16 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// UDP. Each member's port has a socket of its own towards the program, so that answers find back.
+/// UDP forwarding. Each peer address and port has its own socket to the local server, so that
+/// responses can be routed back.
 extension ExposedPortLoop {
-    /// Ports of members at once.
+    /// The maximum number of concurrent flows.
     private static let flowLimit = 1_024
-    /// How long answers may take, as long as NATs wait (RFC 4787, REQ-5).
+    /// The idle timeout, the same as in NATs (RFC 4787, REQ-5).
     private static let flowLifetime = Duration.seconds(120)
     private static let flowCheckInterval = Duration.seconds(10)
     private static let datagramLimit = 65_535
-    /// Datagrams taken from one socket before others have their turn.
+    /// Datagrams read from one socket before the others are served.
     private static let datagramBurst = 64
 
     func receive(_ listener: DatagramSocket, _ place: ExposedPlace) {
@@ -49,7 +50,8 @@ extension ExposedPortLoop {
         return socket
     }
 
-    /// Sends a member's datagram to the program, at the other loopback address if it is refused.
+    /// Sends a peer's datagram to the local server, and tries the other loopback address if it is
+    /// refused.
     private func pass(_ bytes: [UInt8], through flow: ExposedFlow) {
         flow.lastUse = SystemClock.boot()
         flow.program.send(bytes, to: nil)
@@ -61,7 +63,7 @@ extension ExposedPortLoop {
         if !forwardResponses(of: flow) { switchFamily(of: flow) }
     }
 
-    /// Sends the program's responses to the member. Returns `false` if a datagram was refused.
+    /// Sends the local server's responses to the peer. Returns `false` if a datagram was refused.
     private func forwardResponses(of flow: ExposedFlow) -> Bool {
         for _ in 0..<Self.datagramBurst {
             switch flow.program.receive(limit: Self.datagramLimit) {
@@ -108,7 +110,7 @@ extension ExposedPortLoop {
     }
 }
 
-/// What passes between one port of a member and the program.
+/// A UDP flow between a peer's port and the local server.
 final class ExposedFlow {
     struct Key: Hashable {
         let place: ExposedPlace
@@ -117,9 +119,9 @@ final class ExposedFlow {
 
     let key: Key
     let listener: DatagramSocket
-    /// Connected to the program.
+    /// Connected to the local server.
     var program: DatagramSocket
-    /// The program's port.
+    /// The local server's port.
     let target: UInt16
     var lastUse = SystemClock.boot()
 

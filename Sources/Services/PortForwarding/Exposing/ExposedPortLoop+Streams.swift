@@ -3,11 +3,11 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// TCP.
+/// TCP forwarding.
 extension ExposedPortLoop {
-    /// Connections of members at once; each takes two descriptors.
+    /// The maximum number of concurrent connections; each uses two descriptors.
     private static let streamLimit = 1_024
-    /// Parts that one connection carries before others have their turn.
+    /// Chunks relayed for one connection before the others are served.
     private static let burst = 8
 
     func accept(_ listener: StreamListener, _ place: ExposedPlace, token: UInt64) {
@@ -37,7 +37,7 @@ extension ExposedPortLoop {
         }
     }
 
-    /// Starts to connect to the next loopback address at which the program may listen.
+    /// Starts connecting to the local server's next loopback address.
     private func connect(_ stream: ExposedStream) {
         stream.program = RelaySocket.connect(toNextOf: &stream.candidates)
         guard stream.program != nil else { return end(stream) }
@@ -60,7 +60,7 @@ extension ExposedPortLoop {
         carry(stream)
     }
 
-    /// Moves what can be moved, both ways.
+    /// Relays the available data in both directions.
     private func carry(_ stream: ExposedStream) {
         guard let program = stream.program else { return }
         let member = stream.member
@@ -131,7 +131,7 @@ extension ExposedPortLoop {
     }
 }
 
-/// A connection of a member, and the one to the program that serves it.
+/// A peer's connection, paired with a connection to the local server.
 final class ExposedStream {
     let place: ExposedPlace
     let member: RelaySocket
@@ -139,14 +139,14 @@ final class ExposedStream {
     var program: RelaySocket?
     var programToken: UInt64 = 0
     var isConnected = false
-    /// Addresses of the program that were not tried yet.
+    /// The local server's addresses that have not been tried yet.
     var candidates: ArraySlice<SocketAddress>
     var toProgram = Direction()
     var toMember = Direction()
 
-    /// The bytes of one side on their way to the other one.
+    /// One direction of the relay.
     struct Direction {
-        /// What the other side has not taken yet; until then nothing more is read.
+        /// Bytes not yet written to the destination. Reading pauses until they are.
         var rest: ArraySlice<UInt8> = []
         /// Whether the FIN was forwarded.
         var isOver = false

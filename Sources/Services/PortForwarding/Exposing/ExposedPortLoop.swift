@@ -6,11 +6,11 @@ import MeshBase
 import NetAddress
 import Synchronization
 
-/// The thread that carries bytes between members and programs of this machine. Used by one thread alone.
+/// The event loop that relays between peers and local servers. Used by one thread.
 final class ExposedPortLoop: @unchecked Sendable {
     private let mailbox: ExposedPortMailbox
-    /// Those by which members and this machine's own programs come. Nobody else gets in, such as a
-    /// neighbour who routes the mesh's addresses here.
+    /// The mesh and loopback interfaces. Binding to them excludes other clients, such as a LAN
+    /// neighbor that routes the mesh's addresses here.
     private let devices: [String]
     let poller: ReadinessPoller
     let limitLog: LimitLog
@@ -20,13 +20,13 @@ final class ExposedPortLoop: @unchecked Sendable {
     private var addresses: [IPAddress] = []
     private var listeners: [ExposedPlace: UInt64] = [:]
     var pausedListeners = PausedListeners()
-    /// When to try again what another program had.
+    /// When to retry binding ports that were in use.
     private var retryAt: BootInstant?
     var streamCount = 0
-    /// What is on its way, so that not every part needs memory of its own.
+    /// A reusable relay buffer, which avoids an allocation for each read.
     let chunk = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 65_536)
     var flows: [ExposedFlow.Key: UInt64] = [:]
-    /// When to look for silent ones.
+    /// When to check for idle flows.
     var flowsDue: BootInstant?
 
     enum Endpoint {
@@ -38,7 +38,7 @@ final class ExposedPortLoop: @unchecked Sendable {
     }
 
     private static let doorbellToken: UInt64 = 0
-    /// Whoever ends the program that had the port waits no longer.
+    /// The longest delay until a port is bound after another process releases it.
     private static let retryInterval = Duration.seconds(2)
 
     init(_ mailbox: ExposedPortMailbox, device: String, _ logger: Logger) throws(SystemCallError) {
@@ -75,7 +75,7 @@ final class ExposedPortLoop: @unchecked Sendable {
     }
 
     private func handle(_ event: ReadinessPoller.Event) {
-        // A socket that an earlier event of the same round closed is no longer here.
+        // An earlier event in the same batch may have closed the socket.
         switch endpoints[event.token] {
         case .streams(let listener, let place): accept(listener, place, token: event.token)
         case .datagrams(let listener, let place): receive(listener, place)
@@ -97,7 +97,7 @@ final class ExposedPortLoop: @unchecked Sendable {
         return token
     }
 
-    /// Names an endpoint that is watched later.
+    /// Assigns a token to an endpoint that is watched later.
     func register(_ endpoint: Endpoint) -> UInt64 {
         let token = nextToken
         nextToken += 1
@@ -107,9 +107,9 @@ final class ExposedPortLoop: @unchecked Sendable {
 
     func target(of place: ExposedPlace) -> ExposedPort? { ports[place.port] }
 
-    // MARK: Orders
+    // MARK: Commands
 
-    /// False when the thread shall end.
+    /// Returns `false` if the thread should exit.
     private func takeOrders() -> Bool {
         let orders = mailbox.take()
         ports = Dictionary(orders.ports.map { ($0.port, $0) }) { first, _ in first }
@@ -134,7 +134,7 @@ final class ExposedPortLoop: @unchecked Sendable {
         return places
     }
 
-    /// Closes what belongs to ports and addresses that are exposed no more.
+    /// Closes the sockets of ports and addresses that are no longer exposed.
     private func closeOthers() {
         let places = places
         for (place, token) in listeners where !places.contains(place) {
@@ -155,7 +155,7 @@ final class ExposedPortLoop: @unchecked Sendable {
         }
     }
 
-    /// Listens where nobody does yet.
+    /// Opens the missing listeners.
     private func openListeners() {
         var problems: [ServicePort: SystemCallError] = [:]
         for place in places where listeners[place] == nil {
@@ -182,20 +182,20 @@ final class ExposedPortLoop: @unchecked Sendable {
     }
 }
 
-/// Where an exposed port is listened on.
+/// The port, address and interface of a listener.
 struct ExposedPlace: Hashable, Sendable {
     let port: ServicePort
     let address: IPAddress
     let device: String
 }
 
-/// What others want from the thread, and what came of it.
+/// Passes commands to the loop's thread, and errors back.
 final class ExposedPortMailbox: Sendable {
     struct Orders {
         var ports: [ExposedPort] = []
         var addresses: [IPAddress] = []
         var isStopping = false
-        /// Told once all this is so.
+        /// Resumed once the commands have been applied.
         fileprivate(set) var waiting: [CheckedContinuation<Void, Never>] = []
     }
 
@@ -212,7 +212,7 @@ final class ExposedPortMailbox: Sendable {
         doorbell.ring()
     }
 
-    /// Returns when the thread has done what was posted so far.
+    /// Waits until the thread has applied all posted commands.
     func settle() async {
         await withCheckedContinuation { continuation in
             let isOver = orders.withLock { orders in

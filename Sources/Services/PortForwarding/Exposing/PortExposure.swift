@@ -7,23 +7,22 @@ import NetAddress
 import Storage
 import Synchronization
 
-/// The ports of this machine's loopback that members reach, kept in the state directory.
+/// The loopback ports that are exposed to the mesh, persisted in the state directory.
 ///
-///     connection or datagram to a mesh address, from a member or from this machine itself
-///          |  ExposedPortLoop: one thread for all
-///     127.0.0.1, or ::1 where only that is listened on
+///     connection or datagram to a mesh address, from a peer or from this machine
+///          |  ExposedPortLoop: one thread for all ports
+///     127.0.0.1, or ::1 if the server listens only there
 package final class PortExposure: Sendable {
     private let file: AtomicFile
     private let mailbox: ExposedPortMailbox
     private let exposed: Mutex<[ExposedPort]>
 
-    /// As many as a machine exposes at most: each takes four sockets.
+    /// The maximum number of exposed ports; each uses four sockets.
     package static let limit = 64
 
-    /// - Parameters:
-    ///   - device: the mesh's.
-    ///   - logger: receives a warning when a limit is reached.
-    ///   - warn: called when the saved ports cannot be read; the node does without them.
+    /// - Parameter device: the name of the mesh interface.
+    /// - Parameter logger: receives a warning when a limit is reached.
+    /// - Parameter warn: called if the saved ports cannot be read; the node then runs without them.
     package init(
         device: String, in directory: StateDirectory, logger: Logger, warn: (StorageError) -> Void
     ) throws(SystemCallError) {
@@ -42,14 +41,13 @@ package final class PortExposure: Sendable {
         try WorkerThread(name: "evpn-ports") { loop.run() }.detach()
     }
 
-    /// By transport and number.
+    /// Sorted by transport and number.
     package var ports: [ExposedPort] { exposed.withLock { $0 } }
 
-    /// Why members do not reach a port, where that is so.
+    /// The errors of ports that could not be opened.
     package var problems: [ServicePort: SystemCallError] { mailbox.problems }
 
-    /// Exposes a port, also after the next start of the node. One with the same number is replaced;
-    /// its connections go on.
+    /// Exposes a port persistently. Replaces an entry for the same port, and keeps its connections.
     package func expose(_ port: ExposedPort) async throws(PortExposureProblem) {
         try change { ports throws(PortExposureProblem) in
             ports.removeAll { $0.port == port.port }
@@ -59,7 +57,7 @@ package final class PortExposure: Sendable {
         await mailbox.settle()
     }
 
-    /// Exposes a port no more, and ends its connections.
+    /// Stops exposing a port and closes its connections.
     package func remove(_ port: ServicePort) async throws(PortExposureProblem) {
         try change { ports throws(PortExposureProblem) in
             guard let index = ports.firstIndex(where: { $0.port == port }) else { throw .missing }
@@ -88,7 +86,7 @@ package final class PortExposure: Sendable {
         }
     }
 
-    /// Replaces the addresses at which members reach this machine.
+    /// Replaces the mesh addresses to listen on.
     package func listen(ipv4: IPAddress?, ipv6: IPAddress) {
         mailbox.post { $0.addresses = [ipv4, ipv6].compactMap { $0 } }
     }
@@ -98,17 +96,17 @@ package final class PortExposure: Sendable {
     }
 }
 
-/// Why a port is not exposed, or not removed.
+/// Why a port could not be exposed or removed.
 package enum PortExposureProblem: Error, Hashable, Sendable {
-    /// ``PortExposure/limit`` are.
+    /// ``PortExposure/limit`` is reached.
     case tooMany
     case missing
     case storage(StorageError)
 }
 
-/// In the file `exposed`:
+/// The format of each record in the file `exposed`:
 ///
-///     each    transport protocol (1), port (2), port of the program (2), flags (1: 1 announces clients)
+///     transport protocol (1), port (2), target port (2), flags (1: 1 = PROXY protocol)
 extension [ExposedPort] {
     package var saved: [UInt8] {
         var writer = ByteWriter(capacity: 6 * count)
@@ -121,7 +119,7 @@ extension [ExposedPort] {
         return writer.bytes
     }
 
-    /// Ends before what it cannot read.
+    /// Stops at the first record that cannot be decoded.
     package init(saved bytes: [UInt8]) {
         self = []
         var reader = ByteReader(bytes)

@@ -8,15 +8,15 @@ import Proxy
 import Synchronization
 import Transport
 
-/// Leads programs of this machine to members, and members to ports of this machine, where the kernel has no
-/// interface for the mesh:
+/// Connects local applications to peers, and peers to local ports, on a node without a mesh
+/// interface:
 ///
-///     programs --- SOCKS5, HTTP, ports --- proxy --- TCP/IP stack --- device --- packet threads
+///     clients --- SOCKS5, HTTP, ports --- proxy --- TCP/IP stack --- device --- packet threads
 ///
-/// The proxy and the stack have one thread, and the device is two ends of a socket. The node hands over
-/// names and addresses through a mailbox; nobody waits for anybody.
+/// The proxy and the stack share one thread, and the device is a socket pair. The node passes DNS
+/// records and addresses through a mailbox, so neither side blocks.
 package final class MeshProxy: Sendable {
-    /// What the node says. Each part is taken once.
+    /// Pending updates from the node. Each is consumed once.
     struct News {
         var addresses: (ipv4: IPAddress?, ipv6: IPAddress)?
         var names: NameTable?
@@ -30,7 +30,7 @@ package final class MeshProxy: Sendable {
     private let openConnections = Atomic<Int>(0)
     private let loop: ProxyLoop
 
-    /// Opens everything that may be refused; nothing moves before ``start()``.
+    /// Acquires every resource that can fail. The proxy stays idle until ``start()``.
     package init(_ choices: ProxyChoices, mtu: Int, _ logger: Logger) throws(ServiceProblem) {
         self.choices = choices
         let login = choices.login.map { ProxyLogin($0.text) }
@@ -121,12 +121,12 @@ package final class MeshProxy: Sendable {
 
     func report(connections: Int) { openConnections.store(connections, ordering: .relaxed) }
 
-    // MARK: - For people
+    // MARK: - Status
 
-    /// Connections that lead somewhere or are about to.
+    /// The number of established and pending connections.
     package var connectionCount: Int { openConnections.load(ordering: .relaxed) }
 
-    /// What works on a machine without an interface, and what does not, a sentence each.
+    /// Returns sentences that describe what works without an interface, and what does not.
     package static func introduction(_ config: NodeConfig) -> [String] {
         guard config.interfaceName == nil else { return [] }
         let proxy = config.proxy

@@ -7,11 +7,9 @@ import NetAddress
 import Proxy
 import Transport
 
-/// The thread of a ``MeshProxy``:
-///
-/// 1. The stack takes packets from the device, and names the streams that changed.
-/// 2. Each connection moves what its two ends take.
-/// 3. Wait for a program, a packet, news of the node, or a timer of the stack.
+/// The event loop of a ``MeshProxy``. In each iteration, the stack reads packets from the device
+/// and reports the streams that changed, and each connection relays what its two ends accept. The
+/// loop then waits for an application, a packet, an update from the node or a stack timer.
 final class ProxyLoop: @unchecked Sendable {
     private enum Endpoint {
         case listener(StreamListener, PortForward?)
@@ -29,14 +27,15 @@ final class ProxyLoop: @unchecked Sendable {
     private var pausedListeners = PausedListeners()
     private var names: NameTable?
     private var servedCount = 0
-    /// What a program sent, on its way into the stack.
+    /// The buffer for data from an application to the stack.
     private let room = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 65_536)
 
     private static let bellToken: UInt64 = 0
     private static let deviceToken: UInt64 = 1
-    /// Two windows wait for a connection at most, of 256 KiB in the self-contained program: 128 MiB in all.
+    /// A connection buffers at most two windows, of 256 KiB each in the static binary: 128 MiB in
+    /// total.
     private static let connectionLimit = 256
-    /// Of these, what members opened to served ports.
+    /// How many of those connections may be inbound, to served ports.
     private static let servedLimit = 128
 
     init(
@@ -143,7 +142,7 @@ final class ProxyLoop: @unchecked Sendable {
         }
     }
 
-    /// A server may listen in one family alone, so every address of a member is tried.
+    /// Tries each address of a peer, because a server may listen on only one family.
     private func tryNext(_ connection: ProxyConnection, otherwise outcome: ProxyOutcome) {
         connection.dropStream()
         while let address = connection.candidates.popFirst() {

@@ -3,10 +3,10 @@ import NetAddress
 import Proxy
 
 extension NameTable {
-    /// Where a client of the proxy is led: the addresses of a member, IPv6 first.
+    /// Resolves a proxy target to a peer's addresses, IPv6 first.
     ///
-    /// A name is one of the mesh's zone, or a host name in it; nobody outside is asked for others. An address
-    /// is one of the mesh's.
+    /// The target must be a name in the mesh's zone, a bare hostname or a mesh address. Other names
+    /// are never resolved upstream.
     func route(to target: ProxyTarget) -> Result<[SocketAddress], ProxyRefusal> {
         switch target.host {
         case .address(let address):
@@ -29,7 +29,7 @@ extension NameTable {
         }
     }
 
-    /// The mesh answers for what its addresses are called.
+    /// An address is in the mesh if the mesh is authoritative for its reverse name.
     private func isInMesh(_ address: IPAddress) -> Bool {
         IPPrefix(address, length: address.bitWidth).flatMap(reverseName).map(owns) ?? false
     }
@@ -42,7 +42,7 @@ extension NameTable {
     }
 }
 
-/// Why a client is not led anywhere.
+/// Why the proxy rejected a target.
 struct ProxyRefusal: Error {
     let outcome: ProxyOutcome
 }

@@ -3,7 +3,7 @@ import Operations
 import ProcessSupport
 
 struct ClusterCommand: AsyncParsableCommand {
-    /// For other programs.
+    /// API operations that only external clients use.
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Inspect and manage the etcd or Kubernetes cluster.",
         discussion: """

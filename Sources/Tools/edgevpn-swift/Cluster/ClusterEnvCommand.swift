@@ -40,7 +40,7 @@ extension ClusterCommand {
             }
         }
 
-        /// One word for a POSIX shell.
+        /// Quotes `text` as one word for a POSIX shell.
         private static func quoted(_ text: String) -> String {
             let parts = text.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }
             return "'" + parts.joined() + "'"

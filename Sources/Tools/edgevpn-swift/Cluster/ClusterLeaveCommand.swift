@@ -18,7 +18,7 @@ extension ClusterCommand {
         @OptionGroup var node: NodeOptions
         @OptionGroup var output: OutputOptions
 
-        /// Longer than two servers in a row may be asked in vain.
+        /// Long enough for requests to two servers in a row to time out.
         private static let limit = Duration.seconds(150)
 
         func run() async throws {
@@ -75,7 +75,7 @@ extension ClusterCommand {
             try output.show(removed) { "\(removed.name) was removed from the datastore" }
         }
 
-        /// Asks for the same again, which does no harm.
+        /// Repeats the removal request, which is idempotent.
         private func isThere(_ name: String, _ client: APIClient) async throws -> Bool {
             do throws(APIClientFailure) {
                 _ = try await client.ask(RemoveMachine(name))
@@ -83,7 +83,7 @@ extension ClusterCommand {
             } catch {
                 if case .answered(let failure) = error {
                     if failure.kind == .notFound { return false }
-                    // Without a quorum for a moment, while its members change.
+                    // The quorum is briefly lost during a membership change.
                     if failure.kind == .unavailable { return true }
                 }
                 throw error

@@ -5,7 +5,7 @@ import MeshBase
 import Operations
 import ProcessSupport
 
-/// `cluster explain`, and the commands by which an operator decides what no quorum can.
+/// `cluster explain`, and the operator commands for cases that no quorum can decide.
 extension ClusterCommand {
     struct Explain: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

@@ -53,7 +53,7 @@ extension ClusterCommand {
     }
 }
 
-/// A file as the node finds it, whose working directory is another.
+/// Resolves a path for the node, which has a different working directory.
 func absolutePath(_ path: String, option: String) throws -> String {
     guard let real = realpath(path, nil) else {
         throw CommandFailure.mistake(
@@ -64,13 +64,12 @@ func absolutePath(_ path: String, option: String) throws -> String {
     return String(cString: real)
 }
 
-/// Prints the steps of a long piece of work as they come.
+/// Prints the steps of a long-running operation as they complete.
 struct OperationWatch {
     let output: OutputOptions
 
-    /// - Parameters:
-    ///   - fix: what holds when it fails.
-    ///   - ask: for the present state.
+    /// - Parameter fix: the advice to print on failure.
+    /// - Parameter ask: fetches the current state.
     func follow(
         _ begun: ProgressModel, fix: String, _ ask: () async throws -> ProgressModel
     ) async throws {

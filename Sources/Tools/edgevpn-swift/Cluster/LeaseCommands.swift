@@ -8,7 +8,8 @@ import MeshBase
 import Operations
 import ProcessSupport
 
-/// `elect`: run a command on one machine of the mesh at a time, again and again.
+/// `elect`: runs a command on one machine at a time, and stands for election again after losing the
+/// lease.
 struct ElectCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "elect",
@@ -45,7 +46,7 @@ struct ElectCommand: AsyncParsableCommand {
     }
 }
 
-/// `lock`: run a command once, when nobody else does.
+/// `lock`: runs a command once while holding a mesh-wide lock.
 struct LockCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lock",
@@ -88,13 +89,13 @@ struct LeaseOptions: ParsableArguments {
         guard let program = command.first else {
             throw ValidationError("specify a command after --")
         }
-        // Nobody should win an election for what cannot be run.
+        // A node must not win an election for a command that it cannot run.
         guard Self.isProgram(program) else {
             throw ValidationError("\(program) was not found or is not executable")
         }
     }
 
-    /// Looks where `execvp` does.
+    /// Searches PATH as `execvp` does.
     private static func isProgram(_ name: String) -> Bool {
         let directories = getenv("PATH").map { String(cString: $0) } ?? "/bin:/usr/bin"
         let places =
@@ -111,7 +112,7 @@ struct LeaseOptions: ParsableArguments {
     }
 }
 
-/// One piece of work: wait for the lease, run the command, give the lease back.
+/// A lease session: waits for the lease, runs the command and releases the lease.
 private final class LeaseWork {
     enum End {
         case ended(Int32)
@@ -122,7 +123,8 @@ private final class LeaseWork {
     private let client: APIClient
     private let session: String
     private var job: LeasedJob?
-    /// The node answered once: from then on its silence is waited out, since it may be starting anew.
+    /// Whether the node has ever responded. After that, failures are retried, because it may be
+    /// restarting.
     private var hasAnswered: Bool
     private var told: Set<[String?]> = []
     private let begin = SystemClock.boot()
@@ -130,7 +132,7 @@ private final class LeaseWork {
     init(_ options: LeaseOptions, nodeIsKnown: Bool = false) throws {
         self.options = options
         hasAnswered = nodeIsKnown
-        // An answer that takes longer says nothing about how long the lease is valid.
+        // A slower response is useless for determining how long the lease is valid.
         client = try options.node.client(timeout: .seconds(2))
         session = String(UInt64.random(in: 1 ... .max), radix: 16)
     }
@@ -146,7 +148,7 @@ private final class LeaseWork {
                 tellWhyItWaits(lease)
                 if job == nil, lease.isLost { return .lost }
             } catch {
-                // The node restarts or hangs: the job goes on until its deadline.
+                // The node is restarting or hung; the job continues until its deadline.
                 if !hasAnswered { throw error }
             }
             if let end = try await check() { return end }
@@ -155,13 +157,13 @@ private final class LeaseWork {
         }
     }
 
-    /// Each cause once, so that nobody waits without knowing for what.
+    /// Prints each reason for waiting once.
     private func tellWhyItWaits(_ lease: LeaseModel) {
         guard job == nil, lease.state != .held else { return }
-        // Deciding takes a moment, and is worth a word only when it does not end.
+        // Deciding is usually brief, so report it only if it takes long.
         let isDeciding = lease.cause == .deciding
         guard !isDeciding || SystemClock.boot() - begin >= .seconds(5) else { return }
-        // Numbers in the words change from answer to answer; what counts does not.
+        // Deduplicate by cause, because the numbers in the text change with every response.
         let subject = [
             lease.cause?.rawValue ?? lease.reason, lease.holder, lease.answering.map(String.init),
         ]
@@ -169,7 +171,7 @@ private final class LeaseWork {
         printError("\(options.name) is waiting: \(lease.reason)")
     }
 
-    /// Holders change for as long as somebody waits, and a log need not name them all.
+    /// Bounds the output, because holders can change indefinitely during a long wait.
     private static let toldLimit = 1_000
 
     private func take(_ lease: LeaseModel, askedAt: BootInstant) {
@@ -194,7 +196,7 @@ private final class LeaseWork {
         }
     }
 
-    /// Whether the work is over.
+    /// Returns the result if the session has ended.
     private func check() async throws -> End? {
         if let signal = EndingSignals.last {
             if let job {
@@ -221,7 +223,7 @@ private final class LeaseWork {
     }
 }
 
-/// `wait-for`: a condition of the mesh as a step of a script.
+/// `wait-for`: blocks a script until a condition is met.
 struct WaitForCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "wait-for",

@@ -3,15 +3,14 @@ import LinuxIO
 import ProcessSupport
 import Synchronization
 
-/// A program that the demonstration started.
+/// A child process of the demo.
 struct ChildRun: Sendable {
     let pid: pid_t
 
-    /// Starts a program in a process group of its own, so that Ctrl-C reaches only us.
+    /// Starts a process in its own process group, so that Ctrl-C reaches only the demo.
     ///
-    /// - Parameters:
-    ///   - arguments: the program, found along PATH, and what it is told.
-    ///   - log: a file that takes both of its outputs; `nil` throws them away.
+    /// - Parameter arguments: the command, which is looked up in PATH, and its arguments.
+    /// - Parameter log: the file for standard output and standard error; `nil` discards them.
     static func start(_ arguments: [String], log: String?, environment: [String: String])
         throws(CommandFailure) -> ChildRun
     {
@@ -50,14 +49,14 @@ struct ChildRun: Sendable {
         return ChildRun(pid: pid)
     }
 
-    /// The exit code, or 128 plus the signal that ended it; blocks the thread until then.
+    /// Blocks until the process exits. Returns its exit status, or 128 plus the signal number.
     func wait() -> Int32 {
         var status: Int32 = 0
         while waitpid(pid, &status, 0) < 0, errno == EINTR {}
         return ChildRun.code(status)
     }
 
-    /// The exit code when the program has ended, else `nil`.
+    /// Returns the exit status, or `nil` if the process is still running.
     func poll() -> Int32? {
         var status: Int32 = 0
         return waitpid(pid, &status, WNOHANG) == pid ? ChildRun.code(status) : nil
@@ -69,7 +68,7 @@ struct ChildRun: Sendable {
     }
 }
 
-/// Lends `strings` as a null-terminated array of C strings.
+/// Calls `body` with `strings` as a null-terminated array of C strings.
 private func withStrings<Result>(
     _ strings: [String], _ body: (UnsafePointer<UnsafeMutablePointer<CChar>?>) -> Result
 ) -> Result {
@@ -79,9 +78,9 @@ private func withStrings<Result>(
     return body(pointers)
 }
 
-/// Runs a program to its end and returns what it printed.
+/// Runs a command to completion and returns its output.
 ///
-/// - Throws: when it cannot be started or ends with another code than 0.
+/// - Throws: if it cannot be started or exits with a nonzero status.
 func output(
     of arguments: [String], log: String, environment: [String: String]
 ) throws(CommandFailure) -> String {
@@ -99,8 +98,8 @@ func output(
     return text
 }
 
-/// Runs blocking work on a thread of its own, in a network namespace when one is named. Sockets
-/// that it opens stay in that namespace.
+/// Runs blocking work on a new thread, optionally in a network namespace. Sockets that it opens
+/// stay in that namespace.
 func onThread<Value: Sendable>(
     in namespace: String? = nil, _ body: @escaping @Sendable () throws -> Value
 ) async throws -> Value {
@@ -117,7 +116,7 @@ func onThread<Value: Sendable>(
     return try result.get()
 }
 
-/// A result that one thread leaves and one task picks up.
+/// Passes one result from a thread to a task.
 private final class OneResult<Value: Sendable>: Sendable {
     private enum State {
         case empty

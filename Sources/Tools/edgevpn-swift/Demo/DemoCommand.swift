@@ -104,7 +104,7 @@ struct DemoCommand: AsyncParsableCommand {
     }
 }
 
-/// Whether a program of that name is on the PATH.
+/// Whether `tool` is in PATH.
 func isInstalled(_ tool: String) -> Bool {
     let path = ProcessInput.current.environment["PATH"] ?? "/usr/sbin:/usr/bin:/sbin:/bin"
     return path.split(separator: ":").contains { access("\($0)/\(tool)", X_OK) == 0 }

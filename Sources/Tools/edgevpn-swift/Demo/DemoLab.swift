@@ -3,7 +3,7 @@ import Glibc
 import ProcessSupport
 import Storage
 
-// One bridge in a namespace of its own, and each node in one of its own:
+// The bridge and each node have their own network namespace:
 //
 //      evd<pid>n1          evd<pid>n2          evd<pid>n3
 //        eth0                eth0                eth0          172.31.77.<n>/24
@@ -12,27 +12,26 @@ import Storage
 //     | evd<pid>lan            br0                      |
 //     +-------------------------------------------------+
 //
-// Nothing of it is visible on the host. A lab is noted in a directory of its own below
-// /run/edgevpn-demo, locked for as long as its demonstration lives, so that the next one can clear
-// away what a killed one left.
+// None of this is visible on the host. Each lab has a lock file in /run/edgevpn-demo, held while
+// its demo runs, so that the next demo can clean up after a killed one.
 
-/// The namespaces, the processes and the files of one demonstration.
+/// The namespaces, processes and files of one demo.
 struct DemoLab: Sendable {
-    /// The tag that every name carries.
+    /// The prefix of all names.
     let tag: String
     /// Holds the state of the nodes; on a real disk when there is one.
     let directory: String
     let isDurable: Bool
     let nodes: [DemoNode]
     let environment: [String: String]
-    /// Holds the lock on the note.
+    /// The descriptor of the lock file.
     private let note: Int32
 
     static let notes = "/run/edgevpn-demo"
     private var lan: String { "\(tag)lan" }
     private var log: String { "\(directory)/tool.log" }
 
-    /// Chooses names and makes the directory; no namespace yet.
+    /// Chooses the names and creates the directory, but no namespaces yet.
     init(count: Int) throws(CommandFailure) {
         let pid = getpid()
         tag = "evd\(pid)"
@@ -50,7 +49,7 @@ struct DemoLab: Sendable {
         nodes = (1...count).map { DemoNode(number: $0, tag: prefix, base: base) }
     }
 
-    /// A node on tmpfs or overlay must not vote, so a real disk comes first.
+    /// Prefers a persistent disk, because a node on tmpfs or overlayfs must not vote.
     private static func makeDirectory(_ preferred: String?) throws(CommandFailure)
         -> (path: String, isDurable: Bool)
     {
@@ -65,10 +64,10 @@ struct DemoLab: Sendable {
         return (String(decoding: bytes, as: UTF8.self), durable != nil)
     }
 
-    /// Makes the namespaces and the wires between them.
+    /// Creates the namespaces and the links between them.
     func build() throws(CommandFailure) {
         try ip("netns", "add", lan)
-        // Snooping would hold multicast back until it has seen who listens.
+        // Snooping would block multicast until the bridge has learned the listeners.
         try ip("-n", lan, "link", "add", "br0", "type", "bridge", "mcast_snooping", "0")
         try ip("-n", lan, "link", "set", "br0", "up")
         for node in nodes {
@@ -89,7 +88,7 @@ struct DemoLab: Sendable {
         _ = try output(of: ["ip"] + arguments, log: log, environment: environment)
     }
 
-    /// Starts a program in the namespace of `node`.
+    /// Starts a command in the namespace of `node`.
     func start(_ arguments: [String], in node: DemoNode, log: String?) throws(CommandFailure)
         -> ChildRun
     {
@@ -98,7 +97,7 @@ struct DemoLab: Sendable {
             environment: environment)
     }
 
-    /// Runs a program in the namespace of `node` to its end.
+    /// Runs a command to completion in the namespace of `node`.
     func run(_ arguments: [String], in node: DemoNode, variables: [String: String] = [:])
         throws(CommandFailure) -> String
     {
@@ -108,20 +107,20 @@ struct DemoLab: Sendable {
             environment: environment.merging(variables) { $1 })
     }
 
-    /// Notes that the lab shall stay when this process ends.
+    /// Marks the lab to be kept after this process exits.
     func keep() {
         ProcessSupport.write(bytes: Array("kept\n".utf8), to: note)
     }
 
-    /// Ends every process of the lab and removes everything; safe to call at any point.
+    /// Stops the lab's processes and removes everything. Safe to call at any point.
     func remove() {
         DemoLab.remove(tag: tag, directory: directory)
     }
 
-    // MARK: - Clearing away
+    // MARK: - Cleanup
 
-    /// Removes what earlier demonstrations left: those that were killed and, when asked, those
-    /// that were told to stay. Returns how many.
+    /// Removes the labs of killed demos and, with `alsoKept`, those of kept demos. Returns their
+    /// number.
     @discardableResult
     static func removeLeftovers(alsoKept: Bool) -> Int {
         var count = 0
@@ -176,7 +175,7 @@ struct DemoNode: Hashable, Sendable {
     let number: Int
     let namespace: String
     let directory: String
-    /// The address on the wire below the mesh.
+    /// The underlay address.
     let underlay: String
 
     init(number: Int, tag: String, base: String) {

@@ -4,10 +4,10 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-// What a user's programs would do on a node, done by this process on a thread in the node's
-// namespace: ask for a name, send an echo request, copy bytes over TCP.
+// Probes that run on a thread in a node's namespace and act like user applications: a DNS query, a
+// ping and a TCP transfer.
 
-/// Why a probe did not come back as it should.
+/// Why a probe failed.
 struct ProbeFailure: Error, CustomStringConvertible {
     var description: String
 
@@ -20,7 +20,7 @@ struct ProbeFailure: Error, CustomStringConvertible {
     }
 }
 
-/// Asks `server` for the addresses of `name`, over UDP, and waits a second.
+/// Queries `server` over UDP for the addresses of `name`, with a one-second timeout.
 func lookUp(_ name: String, ipv4: Bool, at server: SocketAddress) throws -> [IPAddress] {
     guard let parsed = DNSName(name) else { throw ProbeFailure("\(name) is not a DNS name") }
     var query = DNSMessage(id: .random(in: 1 ... .max), flags: .recursionDesired)
@@ -87,7 +87,7 @@ final class ByteSink: Sendable {
         try socket.listen(at: address)
     }
 
-    /// Accepts one connection and reads it to its end: bytes and seconds.
+    /// Accepts one connection and reads until EOF. Returns the byte count and the duration.
     func drain() throws -> (bytes: UInt64, seconds: Double) {
         let connection = try socket.accept()
         let start = SystemClock.boot()
@@ -111,7 +111,7 @@ func pour(to address: SocketAddress, for duration: Duration) throws {
     while SystemClock.boot() < end { try socket.send(block) }
 }
 
-/// A socket with a time limit of a second, closed with its last reference.
+/// A socket with a one-second timeout, closed on deinit.
 final class ProbeSocket: Sendable {
     enum Kind {
         case datagram
@@ -190,7 +190,7 @@ final class ProbeSocket: Sendable {
     }
 }
 
-/// Lends `address` as the system's structure.
+/// Calls `body` with `address` as a `sockaddr`.
 private func withSystemAddress<Result>(
     _ address: SocketAddress, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
 ) -> Result {

@@ -3,7 +3,7 @@ import LinuxIO
 import MeshBase
 import ProcessSupport
 
-/// One thing that the demonstration shows.
+/// One step of the demo.
 struct DemoStep: Codable, Hashable, Sendable {
     enum Outcome: String, Codable, Hashable, Sendable {
         case waiting
@@ -15,10 +15,10 @@ struct DemoStep: Codable, Hashable, Sendable {
 
     var name: String
     var outcome = Outcome.waiting
-    /// What was seen, or why it did not hold.
+    /// The observed result, or the reason for the failure.
     var detail = ""
-    /// Seconds from the start of the last node to the moment at which it held; absent for what
-    /// comes before any node.
+    /// Seconds from the start of the last node until the step passed; absent for steps before the
+    /// nodes start.
     var sinceStart: Double?
 
     init(_ name: String) {
@@ -58,7 +58,7 @@ struct DemoScreen {
         redraw()
     }
 
-    /// What a running step sees at this moment.
+    /// Updates the status of a running step.
     mutating func progress(_ index: Int, _ detail: String, nodes: [String]) {
         let changed = steps[index].detail != detail
         steps[index].detail = detail
@@ -76,7 +76,7 @@ struct DemoScreen {
         let lines =
             [""] + nodeLines.map { "  \($0)" } + (nodeLines.isEmpty ? [] : [""])
             + steps.map(line)
-        // Up to where the last drawing began, and everything below goes.
+        // Move the cursor to the start of the previous output, and clear everything below.
         let home = drawnLines > 0 ? "\u{1B}[\(drawnLines)A\r\u{1B}[J" : ""
         let width = terminalWidth()
         let shown = lines.map { String($0.prefix(width)) }

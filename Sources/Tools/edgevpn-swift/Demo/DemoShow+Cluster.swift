@@ -8,7 +8,7 @@ import Operations
 import ProcessSupport
 
 extension DemoShow {
-    /// Every node knows the same founder, and one of them shows the certificate.
+    /// Waits until all nodes agree on the founder and its claim is certified.
     mutating func watchFounding() async throws -> String {
         try await wait(upTo: .seconds(90)) { show in
             await show.refresh()
@@ -36,7 +36,7 @@ extension DemoShow {
         }
     }
 
-    /// The datastore has its servers, healthy over the mesh, and everybody else is an agent.
+    /// Waits until the servers are healthy over the mesh and all other nodes are agents.
     mutating func watchMembers() async throws -> String {
         let agents = lab.nodes.count - servers
         let wantedServers = servers
@@ -65,7 +65,7 @@ extension DemoShow {
         }
     }
 
-    /// A value written through the founder's datastore is read through another node's.
+    /// Writes a value through the founder's datastore and reads it through another server's.
     mutating func shareValue() async throws -> String {
         let founder = statuses.first { $0?.cluster.phase == .ready }??.node.id
         guard let writer = statuses.firstIndex(where: { $0?.node.id == founder }) else {
@@ -117,7 +117,7 @@ extension DemoShow {
         }
     }
 
-    /// TCP from the first node to the last, for three seconds.
+    /// Measures TCP throughput from the first node to the last for three seconds.
     mutating func measure() async throws -> String {
         let last = lab.nodes.count - 1
         guard let target = addresses(of: last).first else {
@@ -157,7 +157,7 @@ extension DemoShow {
         let listener = try lab.start(
             ["iperf3", "--server", "--one-off", "--bind", "\(target)"], in: server, log: nil)
         defer { kill(listener.pid, SIGKILL) }
-        // The server says nothing when it listens, so the client tries again.
+        // The server does not signal that it is listening, so the client retries.
         for attempt in 1...20 {
             try await pause()
             do {

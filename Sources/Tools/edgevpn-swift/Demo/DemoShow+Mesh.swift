@@ -11,7 +11,7 @@ import Operations
 import ProcessSupport
 
 extension DemoShow {
-    /// Makes the namespaces and a token with a founding policy for exactly these nodes.
+    /// Creates the namespaces and a token with a bootstrap policy for exactly these nodes.
     mutating func prepare() async throws -> String {
         let lab = lab
         try await onThread { try lab.build() }
@@ -39,7 +39,7 @@ extension DemoShow {
         if cluster == .etcd {
             var mode = GenesisPolicy.Mode.count
             if lab.nodes.count == 1 {
-                // One voter founds from the token alone only when the token names it.
+                // A single voter bootstraps automatically only if the token designates it.
                 let text = try lab.run(
                     [program, "id", "--json", "--state-dir", lab.nodes[0].state], in: lab.nodes[0])
                 // The output includes standard error, where warnings may come first.
@@ -57,7 +57,7 @@ extension DemoShow {
         return try NetworkToken.make(request, random: &random).token
     }
 
-    /// This very program.
+    /// The path of this executable.
     private var program: String {
         var buffer = [CChar](repeating: 0, count: 4_096)
         let count = readlink("/proc/self/exe", &buffer, buffer.count)
@@ -114,7 +114,7 @@ extension DemoShow {
         }
     }
 
-    /// Echo requests from every node to every other one, at both of its addresses.
+    /// Pings both addresses of every other node from every node.
     mutating func carryPackets() async throws -> String {
         let detail = try await wait(upTo: .seconds(30)) { show in
             await show.refresh()
@@ -138,7 +138,7 @@ extension DemoShow {
         return "\(detail); \(handshakes) handshakes"
     }
 
-    /// Every node asks the resolver on its own overlay address for every other one.
+    /// Resolves every node's name on every node's DNS server.
     mutating func resolveNames() async throws -> String {
         try await wait(upTo: .seconds(30)) { show in
             await show.refresh()
@@ -169,7 +169,7 @@ extension DemoShow {
         }
     }
 
-    /// One node writes, the last one reads.
+    /// Writes a ledger entry on the first node and reads it on the last.
     mutating func shareEntry() async throws -> String {
         let value = "written at \(started.map { "\($0)" } ?? "the start")"
         let writer = lab.nodes[0]
@@ -186,14 +186,14 @@ extension DemoShow {
         }
     }
 
-    /// The IPv4 and the IPv6 overlay address of a node, as far as it has told them.
+    /// Returns the mesh IPv4 and IPv6 addresses that a node has reported.
     func addresses(of index: Int) -> [IPAddress] {
         let node = statuses[index]?.node
         return [node?.ipv4, node?.ipv6].compactMap { $0 }.compactMap { IPAddress($0) }
     }
 }
 
-/// A probe that fails is something that a step may wait for.
+/// Converts a probe failure to a step failure, which the step can retry.
 func probing(_ body: () async throws -> Void) async throws {
     do {
         try await body()

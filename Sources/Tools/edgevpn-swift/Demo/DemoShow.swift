@@ -10,7 +10,7 @@ import NetAddress
 import Operations
 import ProcessSupport
 
-/// What the demonstration found out, in JSON.
+/// The demo's results, for JSON output.
 struct DemoReport: Codable {
     struct Node: Codable {
         var hostname: String
@@ -26,13 +26,13 @@ struct DemoReport: Codable {
     var nodes: [Node]
 }
 
-/// Why a step did not hold.
+/// Why a step failed.
 struct StepFailure: Error {
     var reason: String
 }
 
-/// One run of the demonstration: the steps in their order. DemoShow+Mesh.swift and
-/// DemoShow+Cluster.swift hold what each of them does.
+/// Runs the demo's steps in order. They are implemented in DemoShow+Mesh.swift and
+/// DemoShow+Cluster.swift.
 struct DemoShow {
     typealias Step = (name: String, run: (inout DemoShow) async throws -> String)
 
@@ -42,7 +42,7 @@ struct DemoShow {
     let servers: Int
     var screen: DemoScreen
     var children: [ChildRun] = []
-    /// The newest answer of each node.
+    /// The latest status of each node.
     var statuses: [StatusModel?]
     private(set) var current = 0
     private let began = SystemClock.boot()
@@ -84,7 +84,7 @@ struct DemoShow {
         return steps
     }
 
-    /// Runs every step until one fails or somebody interrupts. Whether all held.
+    /// Runs the steps until one fails or a signal arrives. Returns whether all passed.
     mutating func run() async -> Bool {
         let steps = DemoShow.steps(count: lab.nodes.count, cluster: cluster)
         for (index, step) in steps.enumerated() {
@@ -117,10 +117,10 @@ struct DemoShow {
         started.map { (SystemClock.boot() - $0).inSeconds }
     }
 
-    /// Repeats `check` until it returns a detail, ten times a second, and shows the nodes
-    /// meanwhile.
+    /// Retries `check` ten times per second until it succeeds, and displays the nodes meanwhile.
     ///
-    /// - Parameter check: returns what was seen, or throws a ``StepFailure`` with what is missing.
+    /// - Parameter check: returns the result, or throws a ``StepFailure`` that describes what is
+    ///   missing.
     mutating func wait(
         upTo limit: Duration, _ check: (inout DemoShow) async throws -> String
     ) async throws -> String {
@@ -139,7 +139,7 @@ struct DemoShow {
         }
     }
 
-    /// A tenth of a second; throws when somebody interrupts or a node has died.
+    /// Sleeps for 100 ms. Throws if a signal has arrived or a node has exited.
     func pause() async throws {
         if Interruption.signal != nil { throw CancellationError() }
         for (node, child) in zip(lab.nodes, children) {
@@ -150,7 +150,7 @@ struct DemoShow {
         try await Task.sleep(for: .milliseconds(100))
     }
 
-    /// Asks every node; an unreachable one keeps its former answer out of the way.
+    /// Fetches every node's status, and clears that of an unreachable node.
     mutating func refresh() async {
         for (index, node) in lab.nodes.enumerated() {
             statuses[index] = try? await APIClient(node.api, timeout: .seconds(2)).ask(ShowStatus())
@@ -173,7 +173,7 @@ struct DemoShow {
             .split(separator: "\n").map(String.init)
     }
 
-    // MARK: - What is left at the end
+    // MARK: - Results
 
     var report: DemoReport {
         DemoReport(
@@ -204,7 +204,7 @@ struct DemoShow {
             + "\n\n\(verdict), \(total) s in total."
     }
 
-    /// How to look around in a demonstration that was told to stay.
+    /// Instructions for inspecting a demo that was run with `--keep`.
     var directions: String {
         let node = lab.nodes[0]
         return """
@@ -217,7 +217,7 @@ struct DemoShow {
             """
     }
 
-    /// The end of each node's log, for a run that failed.
+    /// Returns the last lines of each node's log, for a failed run.
     func logs() -> String {
         lab.nodes.map { node in
             let text = String(

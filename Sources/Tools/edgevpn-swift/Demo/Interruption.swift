@@ -1,10 +1,9 @@
 import Glibc
 import Synchronization
 
-/// Remembers that somebody pressed Ctrl-C or asked the process to end, so that a command can clear
-/// away what it made before it goes.
+/// Records SIGINT, SIGTERM and SIGHUP, so that a command can clean up before it exits.
 enum Interruption {
-    /// Starts remembering, in place of ending at once.
+    /// Starts recording the signals instead of terminating.
     static func watch() {
         caught.store(0, ordering: .relaxed)
         for number in [SIGINT, SIGTERM, SIGHUP] {
@@ -12,13 +11,13 @@ enum Interruption {
         }
     }
 
-    /// Lets signals end the process again; one that came does so now.
+    /// Restores the default handlers and re-raises a recorded signal.
     static func unwatch() {
         for number in [SIGINT, SIGTERM, SIGHUP] { Glibc.signal(number, SIG_DFL) }
         if let signal { raise(signal) }
     }
 
-    /// The signal that came, if any.
+    /// The recorded signal, if any.
     static var signal: Int32? {
         let number = caught.load(ordering: .relaxed)
         return number == 0 ? nil : number

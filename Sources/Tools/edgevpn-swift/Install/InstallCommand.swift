@@ -49,7 +49,7 @@ struct InstallCommand: ParsableCommand {
                 : "the service is running and starts at boot; check it with `edgevpn-swift status`")
     }
 
-    /// The token that was given; `nil` when the installed one stays.
+    /// Returns the given token, or `nil` to keep the installed one.
     private func newToken(_ config: NodeConfig, _ installation: Installation) throws -> String? {
         let installed =
             (try? readFile(installation.root + InstalledService.tokenFile, limit: 65_536))
@@ -74,7 +74,7 @@ struct InstallCommand: ParsableCommand {
         return given
     }
 
-    /// The options that were given, as the service's file; `nil` when the installed one stays.
+    /// Returns the configuration file for the given options, or `nil` to keep the installed one.
     private func newOptions(_ config: NodeConfig, _ installation: Installation) throws -> String? {
         let path = installation.root + InstalledService.configFile
         var flags = node.flags
@@ -167,7 +167,7 @@ struct UninstallCommand: ParsableCommand {
         return !result.cleaned.isEmpty
     }
 
-    /// Ends what goes on without the node, and has K3s start without asking it.
+    /// Stops a datastore that outlived the node, and removes K3s' dependency on the node.
     private func release(_ installation: Installation) {
         let config = installation.config
         if installation.root.isEmpty,
@@ -182,7 +182,7 @@ struct UninstallCommand: ParsableCommand {
     }
 }
 
-/// `--root`, for images and other systems than the running one.
+/// `--root`, for installing into an image or another offline system.
 struct RootOptions: ParsableArguments {
     @Option(
         name: .long,
@@ -192,7 +192,7 @@ struct RootOptions: ParsableArguments {
             valueName: "dir"))
     var root: String?
 
-    /// Without a slash at its end: empty for the running system.
+    /// Returns the root without a trailing slash; empty for the running system.
     func directory() throws(CommandFailure) -> String {
         var path = root ?? "/"
         while path.hasSuffix("/") { path.removeLast() }

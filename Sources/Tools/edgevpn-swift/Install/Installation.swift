@@ -4,26 +4,26 @@ import Glibc
 import ProcessSupport
 import Storage
 
-/// The program and its files on one system.
+/// The binary and its files on one system.
 ///
-/// A list of everything that was written lies beside the options, and is there first: whatever
-/// happens in between, `uninstall` finds it.
+/// A manifest next to the configuration file lists every installed path. It is written first, so
+/// that `uninstall` also works after an interrupted installation.
 struct Installation {
     enum Layout {
-        /// By hand: the program in /usr/local, for the service managers that the system has.
+        /// A manual installation in /usr/local, for the service managers that the system has.
         case local
-        /// What a distribution's package brings.
+        /// The layout of a distribution package.
         case package
     }
 
     private static let list = "/etc/edgevpn/installed-files"
     private static let packageUnits = "/usr/lib/systemd/system"
     private static let packageUnit = "\(packageUnits)/edgevpn-swift.service"
-    /// Where Kairos' agent looks for programs like this one.
+    /// The directory in which the Kairos agent looks for providers.
     private static let providers = "/system/providers"
     private static let provider = "\(providers)/\(KairosProvider.prefix)edgevpn-swift"
 
-    /// Without a slash at its end; empty for the running system.
+    /// Without a trailing slash; empty for the running system.
     var root: String
     var layout: Layout
 
@@ -33,13 +33,13 @@ struct Installation {
         "\(program) up --config \(InstalledService.configFile) --token-file \(InstalledService.tokenFile)"
     }
 
-    /// One thing that an installation consists of.
+    /// A file or link of the installation.
     private struct Part {
         enum Content {
             case bytes([UInt8], mode: mode_t)
             case copy(of: String, mode: mode_t)
             case link(to: String)
-            /// Made by the service.
+            /// Created by the service at run time.
             case later
         }
 
@@ -59,7 +59,7 @@ struct Installation {
 
     var isPresent: Bool { exists(Installation.list) }
 
-    /// - Throws: when a package of the distribution owns the files.
+    /// - Throws: if a distribution package owns the files.
     func checkPackage() throws(CommandFailure) {
         guard !exists(Installation.packageUnit) else {
             throw .refused(
@@ -68,7 +68,7 @@ struct Installation {
         }
     }
 
-    /// The installed options; `nil` when there are none, or with mistakes.
+    /// The installed configuration; `nil` if it is missing or invalid.
     var config: NodeConfig? {
         let path = root + InstalledService.configFile
         let text = (try? readFile(path, limit: 65_536)).map { String(decoding: $0, as: UTF8.self) }
@@ -84,7 +84,7 @@ struct Installation {
 
     // MARK: - Writing
 
-    /// Writes every part; `nil` leaves the options or the token as they are.
+    /// Writes all files. `nil` keeps the existing options or token.
     func write(
         options: String?, token: String?, copies: [K3sFiles.Copy] = []
     ) throws(CommandFailure) {
@@ -128,7 +128,8 @@ struct Installation {
 
     private var serviceParts: [Part] {
         let hasOpenRC = exists("/sbin/openrc-run") || exists("/usr/sbin/openrc-run")
-        // Debian's `systemctl enable` takes a script with the name of a unit for one of System V's, and refuses.
+        // Debian's `systemctl enable` treats a script with a unit's name as a System V script, and
+        // fails.
         let scripts = hasOpenRC ? "/etc/init.d" : "/usr/share/edgevpn-swift/init.d"
         let script = Part("\(scripts)/edgevpn-swift", openRCScript, mode: 0o755)
         if layout == .package {
@@ -156,7 +157,7 @@ struct Installation {
         return parts
     }
 
-    /// Adds the parts, and the directories that they need, to the list.
+    /// Adds the parts and their missing parent directories to the manifest.
     private func record(_ parts: [Part]) throws(CommandFailure) {
         var paths = recorded()
         for path in [Installation.list] + parts.map(\.path) {
@@ -192,7 +193,7 @@ struct Installation {
             if file >= 0 { close(file) }
         case .copy(let source, let mode): isWritten = copyFile(source, to: draft, mode: mode)
         }
-        // A program that runs can be replaced, and not be written to.
+        // A running binary can be replaced by a rename, but not overwritten.
         guard isWritten, rename(draft, path) == 0 else {
             let reason = String(cString: strerror(errno))
             unlink(draft)
@@ -204,7 +205,7 @@ struct Installation {
     private func makeDirectory(_ path: String) throws(CommandFailure) {
         guard !path.isEmpty, !exists(path) else { return }
         try makeDirectory(parent(of: path))
-        // The token's directory is nobody else's.
+        // Only the owner may access the token's directory.
         let mode: mode_t = path == parent(of: InstalledService.tokenFile) ? 0o700 : 0o755
         guard mkdir(root + path, mode) == 0 else {
             throw .operating(
@@ -215,14 +216,14 @@ struct Installation {
 
     // MARK: - Removing
 
-    /// The one part of a package that the package manager does not know.
+    /// Removes the only file that the package manager does not track.
     func removeProvider() {
         unlink(root + Installation.provider)
     }
 
-    /// Removes everything on the list, and the list.
+    /// Removes everything in the manifest, including the manifest.
     ///
-    /// - Returns: directories of the list in which others have put something.
+    /// - Returns: the directories that were kept because they contain other files.
     func remove() throws(CommandFailure) -> [String] {
         var kept: [String] = []
         for path in recorded().reversed() {
@@ -245,12 +246,12 @@ struct Installation {
     }
 }
 
-/// The directory above, without a slash at its end.
+/// Returns the parent directory, without a trailing slash.
 private func parent(of path: String) -> String {
     path.lastIndex(of: "/").map { String(path[..<$0]) } ?? ""
 }
 
-/// Copies within the kernel: images are as large as a gigabyte.
+/// Copies in the kernel, because image archives can be a gigabyte in size.
 private func copyFile(_ source: String, to path: String, mode: mode_t) -> Bool {
     let input = open(source, O_RDONLY | O_CLOEXEC)
     guard input >= 0 else { return false }

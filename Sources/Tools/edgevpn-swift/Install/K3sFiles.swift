@@ -4,7 +4,7 @@ import Glibc
 import ProcessSupport
 import Storage
 
-/// K3s' program and container images, for machines that cannot fetch them.
+/// The K3s binary and container images, for air-gapped machines.
 struct K3sFiles: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -16,14 +16,14 @@ struct K3sFiles: ParsableArguments {
                 + "Can be repeated.", valueName: "file"))
     var k3sImages: [String] = []
 
-    /// One file, and where K3s looks for it.
+    /// A source file and its destination.
     struct Copy {
         var file: String
         var path: String
         var mode: mode_t
     }
 
-    /// - Parameter dataDirectory: K3s' own for its data; `nil` for the usual one.
+    /// - Parameter dataDirectory: the K3s data directory; `nil` for the default.
     func copies(dataDirectory: String?) -> [Copy] {
         let images = (dataDirectory ?? K3sSettings.defaultDataDirectory) + "/agent/images"
         let program = k3s.map { Copy(file: $0, path: "/usr/local/bin/k3s", mode: 0o755) }
@@ -34,17 +34,17 @@ struct K3sFiles: ParsableArguments {
             }
     }
 
-    /// What K3s unpacks from its directory of images.
+    /// The archive types that K3s imports from its images directory.
     private static let imageEndings = [
         ".tar", ".tar.gz", ".tgz", ".tar.zst", ".tzst", ".tar.lz4", ".tar.bz2", ".tbz",
     ]
 
-    /// - Throws: when a file is not what K3s can use on this machine.
+    /// - Throws: if K3s cannot use a file on this machine.
     func check() throws(CommandFailure) {
         if let k3s {
             let start = try K3sFiles.start(of: k3s, option: "--k3s")
             let own = try K3sFiles.start(of: "/proc/self/exe", option: "--k3s")
-            // ELF's e_machine, as this program has it; a script runs on any machine.
+            // Compare ELF's e_machine with this binary's. A script runs on any architecture.
             let isOwnKind = start.starts(with: own.prefix(4)) && start[18..<20] == own[18..<20]
             guard isOwnKind || start.starts(with: Array("#!".utf8)) else {
                 throw .mistake(

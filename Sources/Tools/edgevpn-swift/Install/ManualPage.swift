@@ -2,7 +2,7 @@ import ArgumentParser
 import ProcessSupport
 import Storage
 
-/// The program's manual page, from what `--help` says of each command.
+/// Generates the man page from each command's `--help`.
 enum ManualPage {
     static func text() -> String {
         let abstract = EdgeVPNCommand.configuration.abstract
@@ -75,7 +75,7 @@ enum ManualPage {
         }
     }
 
-    /// As roff(7) shows it unchanged.
+    /// Escapes text for roff(7).
     private static func escaped(_ text: String) -> String {
         text.replacing("\\", with: "\\e").replacing("-", with: "\\-")
             .split(separator: "\n", omittingEmptySubsequences: false)

@@ -4,9 +4,9 @@ import Configuration
 import FoundationEssentials
 import ProcessSupport
 
-/// The configuration file of the service: every option of `up` with its explanation.
+/// Generates the service's configuration file, which lists every option of `up` with its help.
 enum NodeOptionsFile {
-    /// - Parameter given: the options that are set; the others stand in comments.
+    /// - Parameter given: the options to set; the others are commented out.
     static func text(_ given: [NodeOption: [String]]) -> String {
         let header = """
             # Configuration of the edgevpn-swift node. The token is stored in a separate file.
@@ -20,7 +20,7 @@ enum NodeOptionsFile {
             }.joined()
     }
 
-    /// What a file's options come to; `nil` when it has mistakes.
+    /// Parses a configuration file. Returns `nil` if it is invalid.
     static func meaning(_ text: String, path: String) -> NodeConfig? {
         try? NodeConfig.resolve(
             ConfigSources(file: (path, text)), machineHostname: "",
@@ -40,7 +40,7 @@ enum NodeOptionsFile {
         "\"\(text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\""))\""
     }
 
-    /// What `up --help` says of each option, in its order.
+    /// Returns each option's help, in the order of `up --help`.
     private static func explanations() -> [(option: NodeOption, help: Help)] {
         let dump = Data(UpCommand._dumpHelp().utf8)
         guard let tool = try? JSONDecoder().decode(Tool.self, from: dump) else { return [] }

@@ -1,7 +1,7 @@
 import ProcessSupport
 
 extension Installation {
-    /// The unit of systemd 247 or later.
+    /// The systemd unit. Requires systemd 247 or later.
     var systemdUnit: String {
         """
         # Runs the edgevpn-swift node. Set its options in \(InstalledService.configFile).
@@ -43,7 +43,7 @@ extension Installation {
         """
     }
 
-    /// For machines that nobody has given a token yet, if somebody enables it.
+    /// An opt-in unit for machines that have no token yet.
     var pairingUnit: String {
         """
         # Shows a pairing code on the console until this machine has a token.
@@ -98,7 +98,7 @@ extension Installation {
         """
     }
 
-    /// As ``pairingUnit``.
+    /// The OpenRC equivalent of ``pairingUnit``.
     var pairingOpenRCScript: String {
         """
         #!/sbin/openrc-run

@@ -8,26 +8,29 @@ import LinuxIO
 import MeshNode
 import ProcessSupport
 
-/// The program as a provider of Kairos' agent: `/system/providers/agent-provider-edgevpn-swift` is a link to it.
+/// Runs this binary as a Kairos agent provider, through the link
+/// `/system/providers/agent-provider-edgevpn-swift`.
 ///
-/// At each boot the agent hands over the cloud-config that it has put together. The provider writes what that
-/// comes to into the files of the service `edgevpn-swift`, which lie in memory there, starts it and is done.
+/// At each boot, the agent passes the merged cloud-config. The provider translates it into the
+/// files of the `edgevpn-swift` service, which are in memory on Kairos, then starts the service and
+/// exits.
 enum KairosProvider {
-    /// What the agent looks for in its directories.
+    /// The file name prefix by which the agent finds providers.
     static let prefix = "agent-provider-"
 
-    /// Whether the program was started under such a name.
+    /// Whether the binary was invoked under a provider name.
     static func isCalled(_ program: String) -> Bool {
         program.split(separator: "/").last?.hasPrefix(prefix) ?? false
     }
 
-    /// Answers one event on standard output. Errors are part of an answer; the exit code is about the question.
+    /// Responds to one event on standard output. Errors go into the response; a nonzero exit status
+    /// means that the event was invalid.
     static func run(_ arguments: [String]) -> CommandExit {
         guard arguments.count == 1, let name = ProviderEventName(rawValue: arguments[0]) else {
             printError("error: expected one argument, the name of a Kairos agent event")
             return .userMistake
         }
-        // The config and a token or two; the agent itself takes no larger files.
+        // Enough for the config and its tokens; the agent accepts no larger files.
         guard let input = try? readFile("/dev/stdin", limit: 1 << 22),
             var event = ProviderEvent(json: input)
         else {
@@ -63,12 +66,12 @@ enum KairosProvider {
             if !answer.log.isEmpty { answer.state += "\n" + answer.log.dropLast() }
             return answer
         } catch {
-            // The agent says itself that it is an error.
+            // The agent adds its own error prefix.
             return ProviderAnswer(error: error.description.replacing("error: ", with: ""))
         }
     }
 
-    /// Which distribution of Kubernetes the image has.
+    /// Reports the Kubernetes distribution and version in the image.
     private static func versions() -> ProviderAnswer {
         for name in ["k3s", "k0s"] {
             guard let program = locateProgram(name) else { continue }
@@ -147,7 +150,8 @@ enum KairosProvider {
         }.joined()
     }
 
-    /// Kairos' own provider gets the same events and would bring up a second mesh and a second cluster.
+    /// Kairos' own provider receives the same events, and would start a second mesh and a second
+    /// cluster.
     private static func refuseRivals() throws(CommandFailure) {
         for directory in ["/system/providers", "/usr/local/system/providers"] {
             let rival = "\(directory)/agent-provider-kairos"
@@ -165,7 +169,7 @@ extension ProviderAnswer {
     }
 }
 
-/// What the service `edgevpn-swift` reads when it starts.
+/// The files that the `edgevpn-swift` service reads at startup.
 private struct NodeServiceFiles {
     private static let mark = "# From the cloud-config, at each boot."
     private let token: String
@@ -173,7 +177,7 @@ private struct NodeServiceFiles {
 
     init(token: NetworkToken, presets: [NodeOption: Setting]) {
         var given = presets.mapValues(\.values)
-        // The service keeps its state on the disk that upgrades leave alone.
+        // Keep the state on the partition that survives upgrades.
         if given[.stateDirectory] == nil { given[.stateDirectory] = ["/usr/local/.edgevpn"] }
         self.token = token.text + "\n"
         options = Self.mark + "\n" + NodeOptionsFile.text(given)
@@ -184,7 +188,7 @@ private struct NodeServiceFiles {
         let known = (try? readFile(InstalledService.configFile, limit: 65_536)).map {
             String(decoding: $0, as: UTF8.self)
         }
-        // A package brings a file in which every option is a comment.
+        // A package installs a file in which every option is commented out.
         let isFree = known.map { text in
             text.hasPrefix(Self.mark)
                 || text.split(separator: "\n").allSatisfy { $0.hasPrefix("#") }

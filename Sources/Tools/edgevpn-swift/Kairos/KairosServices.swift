@@ -2,10 +2,10 @@ import Daemon
 import LinuxIO
 import ProcessSupport
 
-/// Services that an image brings, at the time when the agent starts providers: nobody waits for them, since
-/// others of the same boot may have to come first.
+/// Starts the image's services without waiting for them, because other services of the same boot
+/// may have to start first.
 enum KairosServices {
-    /// Starts a service, or starts it anew where what it reads has changed.
+    /// Starts a service, or restarts it if its configuration changed.
     static func start(_ name: String, isChanged: Bool) throws(CommandFailure) {
         let words: [String]
         switch ServiceManager.present {

@@ -10,7 +10,7 @@ import Operations
 import Pairing
 import ProcessSupport
 
-/// The member's side.
+/// The member's side of pairing.
 struct PairAcceptCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "accept",
@@ -66,7 +66,7 @@ struct PairAcceptCommand: AsyncParsableCommand {
         var token = try readToken()
         if grow { token = token.grown() }
         var package = PairingPackage(token: Array(token.text.utf8), options: try options())
-        // Without a node here the new machine looks for members as any other does.
+        // Without a local node, the new machine uses ordinary discovery.
         if let port = try? await node.client(timeout: .seconds(2)).ask(ShowStatus()).node.port {
             package.options.append(.init(name: PairedFiles.portName, values: ["\(port)"]))
         }
@@ -90,7 +90,7 @@ struct PairAcceptCommand: AsyncParsableCommand {
         return try parseToken(inFile: tokenFile ?? InstalledService.tokenFile, path: "--token-file")
     }
 
-    /// What the file of options says for every machine of the mesh.
+    /// Returns the mesh-wide options from the configuration file.
     private func options() throws(CommandFailure) -> [PairingPackage.Option] {
         let path = config ?? InstalledService.configFile
         if config == nil, access(path, F_OK) != 0 { return [] }
@@ -120,7 +120,7 @@ struct PairAcceptCommand: AsyncParsableCommand {
         }
     }
 
-    /// Empty for everybody on the local networks.
+    /// An empty result means multicast on the local networks.
     private func destinations() throws(CommandFailure) -> [SocketAddress] {
         guard let address else { return [] }
         let place = splitHostPort(address) ?? (address, PairingNetwork.port)

@@ -5,24 +5,24 @@ import NetAddress
 import Pairing
 import ProcessSupport
 
-/// Carries out what the member's core decides, and asks the person.
+/// Executes the actions of the member's pairing state machine, and prompts the user.
 struct PairAcceptDialogue {
     var configurator: Configurator
     let network: PairingNetwork
     let mesh: String
-    /// Empty for everybody on the local networks.
+    /// If empty, multicast on the local networks is used.
     let destinations: [SocketAddress]
 
     private var random = SystemRandom.generator()
-    /// What both screens show, while the person is asked.
+    /// The pairing words, while the user is being prompted.
     private var words: String?
     private var typed: [UInt8] = []
     private var isInputClosed = false
     private var isInterrupted = false
-    /// Nobody can see this side's words, so the other side's have to be typed.
+    /// Without a terminal, the user cannot see this side's words and must type the other side's.
     private let hasTerminal = isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1
 
-    /// A line that a person types.
+    /// The maximum length of an input line.
     private static let lineLimit = 256
 
     init(
@@ -35,7 +35,7 @@ struct PairAcceptDialogue {
         self.destinations = destinations
     }
 
-    /// Returns when the new machine has everything.
+    /// Returns when the new machine has received the token and options.
     mutating func run() throws(CommandFailure) {
         Interruption.watch()
         var actions: [ConfiguratorAction] = []
@@ -102,7 +102,7 @@ struct PairAcceptDialogue {
             """)
     }
 
-    /// Whether the person agrees; `nil` until a line is complete.
+    /// Returns whether the user confirmed; `nil` until a line is complete.
     private mutating func readAnswer() -> Bool? {
         var chunk = [UInt8](repeating: 0, count: PairAcceptDialogue.lineLimit)
         let count = read(STDIN_FILENO, &chunk, chunk.count)

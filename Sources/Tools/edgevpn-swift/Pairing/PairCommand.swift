@@ -21,7 +21,7 @@ struct PairCommand: ParsableCommand {
         defaultSubcommand: PairWaitCommand.self)
 }
 
-/// The new machine's side.
+/// The new machine's side of pairing.
 struct PairWaitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "wait",
@@ -77,15 +77,14 @@ struct PairWaitCommand: ParsableCommand {
         if let end { try finish(end, files) }
     }
 
-    /// A login prompt clears the screen when it comes up, as one of the last things at boot.
+    /// The login prompt starts late in the boot and clears the screen.
     private static let loginDelay = Duration.seconds(3)
 
     private func pause(until end: BootInstant, _ network: PairingNetwork) {
         while SystemClock.boot() < end, Interruption.signal == nil { _ = network.wait(until: end) }
     }
 
-    /// Sends to the console what is written from now on. A terminal that is hung up, as logins do, has to be
-    /// opened anew.
+    /// Redirects output to the console. A login hangs up the terminal, which must then be reopened.
     private func openConsole() {
         let console = open("/dev/console", O_WRONLY | O_NOCTTY | O_CLOEXEC)
         guard console >= 0 else { return }
@@ -93,7 +92,7 @@ struct PairWaitCommand: ParsableCommand {
         close(console)
     }
 
-    /// Lets members in while the machine is to be found.
+    /// Opens the pairing port in the firewall for the duration of pairing.
     private func openFirewall() -> HostReconciler? {
         let port = PairingNetwork.port
         let firewall = try? HostReconciler(HostIntent(openingPort: port))
@@ -110,7 +109,7 @@ struct PairWaitCommand: ParsableCommand {
         return firewall
     }
 
-    /// - Returns: how the last code ended; `nil` when a signal did it.
+    /// - Returns: the outcome of the last code; `nil` if a signal interrupted it.
     private func showCodes(_ network: PairingNetwork, _ files: PairedFiles) -> EnrolleeEnd? {
         var random = SystemRandom.generator()
         while true {
@@ -126,7 +125,7 @@ struct PairWaitCommand: ParsableCommand {
             guard atBoot, end == .expired || end == .guessesUsedUp, !files.hasToken else {
                 return end
             }
-            // Whoever guesses gets no more tries for it.
+            // Wait out the old code, so that guessing does not earn more attempts.
             pause(until: expiry, network)
             openConsole()
         }
@@ -146,7 +145,8 @@ struct PairWaitCommand: ParsableCommand {
                 """)
     }
 
-    /// Answers members until one has delivered, time or guesses have run out, or a signal comes.
+    /// Serves members until one delivers the token, the code expires, the attempts run out or a
+    /// signal arrives.
     private func wait(
         _ network: PairingNetwork, _ enrollee: inout Enrollee, _ random: inout SeededGenerator,
         _ files: PairedFiles
@@ -207,7 +207,7 @@ struct PairWaitCommand: ParsableCommand {
 }
 
 extension EnrolleeNews {
-    /// For the new machine's screen.
+    /// The message for the new machine's screen.
     fileprivate var text: String {
         switch self {
         case .member(let name, let mesh, let address, let words):
@@ -231,7 +231,7 @@ extension EnrolleeNews {
 }
 
 extension ServiceManager {
-    /// Whether the service's files are there.
+    /// Whether the service is installed.
     fileprivate var knowsService: Bool {
         let name = InstalledService.name
         let question =
@@ -244,13 +244,13 @@ extension ServiceManager {
     }
 }
 
-/// What the kernel calls this machine.
+/// Returns the kernel's hostname.
 func kernelHostname() -> String {
     let name = (try? readFile("/proc/sys/kernel/hostname", limit: 256)) ?? []
     return String(decoding: name.prefix { $0 != 10 }, as: UTF8.self)
 }
 
-/// Writes lines to standard output at once.
+/// Writes a line to standard output, unbuffered.
 func say(_ text: String) {
     write(bytes: Array("\(text)\n".utf8), to: STDOUT_FILENO)
 }

@@ -7,12 +7,12 @@ import Pairing
 import ProcessSupport
 import Storage
 
-/// Where a new machine keeps what a member gave it.
+/// The files in which a new machine stores the received token and options.
 struct PairedFiles {
     var token: String
     var options: String
 
-    /// Whether they are where the service looks.
+    /// Whether these are the paths that the service reads.
     var areUsual: Bool {
         token == InstalledService.tokenFile && options == InstalledService.configFile
     }
@@ -21,7 +21,7 @@ struct PairedFiles {
         (try? readFile(token, limit: 1))?.isEmpty == false
     }
 
-    /// Refuses a machine that has a token, and one on which nothing could be stored.
+    /// Throws if the machine already has a token or the files cannot be written.
     func check() throws(CommandFailure) {
         if hasToken {
             throw .refused(
@@ -49,9 +49,10 @@ struct PairedFiles {
         }
     }
 
-    /// Stores everything or nothing: the token is last, and the service starts only where there is one.
+    /// Stores the package atomically: the token is written last, and the service starts only if it
+    /// exists.
     ///
-    /// - Throws: why nothing is stored, in words for the member's screen.
+    /// - Throws: the reason for a failure, which is shown on the member.
     func store(_ package: PairingPackage, from member: IPAddress) throws(ReadFailure) {
         guard !hasToken else {
             throw ReadFailure(reason: "a token file was created during pairing")
@@ -80,10 +81,10 @@ struct PairedFiles {
         }
     }
 
-    /// The name of the port at which the member's node can be reached: no option, and part of one.
+    /// The key for the member's UDP port. It is not an option, but becomes part of `peer`.
     static let portName = "member-port"
 
-    /// The options, with the member itself among the peers: where nothing is sent to groups it could not be found.
+    /// Returns the options with the member added as a peer, for networks without multicast.
     private static func options(
         of package: PairingPackage, from member: IPAddress
     ) -> [PairingPackage.Option] {
@@ -100,7 +101,8 @@ struct PairedFiles {
         return options
     }
 
-    /// The options file with those of the mesh that it does not set; `nil` when nothing is missing.
+    /// Returns the configuration file with the missing mesh-wide options added; `nil` if none is
+    /// missing.
     private func merge(
         _ received: [PairingPackage.Option], into old: String?
     ) throws(ReadFailure) -> String? {
@@ -139,7 +141,7 @@ struct PairedFiles {
 
     private static let draftSuffix = ".new"
 
-    /// Writes a draft for its owner only; it is on the disk when this returns.
+    /// Writes and syncs a temporary file that only its owner can read.
     private func write(_ bytes: [UInt8], beside path: String) throws(FileSystemError) {
         let files = LinuxFileSystem()
         let handle = try files.open(path + PairedFiles.draftSuffix, .replacing)
@@ -148,7 +150,7 @@ struct PairedFiles {
         try files.synchronize(handle)
     }
 
-    /// Puts the draft in its place.
+    /// Renames the temporary file into place.
     private func put(_ path: String) throws(FileSystemError) {
         let files = LinuxFileSystem()
         try files.rename(path + PairedFiles.draftSuffix, to: path)

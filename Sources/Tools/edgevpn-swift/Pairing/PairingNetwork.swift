@@ -4,17 +4,17 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// The sockets of a pairing, one for each family that the machine has.
+/// The pairing sockets, one per available address family.
 ///
-/// They use the groups of multicast DNS, which switches send everywhere, on a port of their own.
+/// They use a dedicated port with the multicast DNS groups, which switches flood to all ports.
 final class PairingNetwork {
-    /// Where a new machine listens: behind the ports that Linux draws at random.
+    /// The port on which a new machine listens, above Linux's ephemeral range.
     static let port: UInt16 = 61_271
 
     private let sockets: [DatagramSocket]
     private let netlink: Netlink?
 
-    /// - Parameter port: 0 for one that the kernel draws.
+    /// - Parameter port: 0 for an ephemeral port.
     init(port: UInt16) throws(SystemCallError) {
         var sockets: [DatagramSocket] = []
         var problem: SystemCallError?
@@ -24,7 +24,7 @@ final class PairingNetwork {
                 socket.configureForMulticast()
                 sockets.append(socket)
             } catch {
-                // The other family may be missing; a port that is taken is taken.
+                // A missing family is acceptable, but a port that is in use is fatal.
                 if problem == nil || error.isAddressInUse { problem = error }
             }
         }
@@ -33,14 +33,14 @@ final class PairingNetwork {
         netlink = try? Netlink()
     }
 
-    /// Listens to the groups on every interface; called again, on those that are new, too.
+    /// Joins the groups on every interface. Call it again to include new interfaces.
     func joinGroups() {
         for interface in interfaces {
             for socket in sockets { try? socket.join(group(of: socket), on: interface) }
         }
     }
 
-    /// Asks every machine on the local networks.
+    /// Multicasts to all local networks.
     func sendToGroups(_ bytes: [UInt8]) {
         for interface in interfaces {
             for socket in sockets {
@@ -66,9 +66,9 @@ final class PairingNetwork {
         (socket.localAddress.ip.isIPv4 ? DiscoveryFamily.ipv4 : .ipv6).group
     }
 
-    /// Waits for datagrams, for `input`, a signal or the deadline, and for a second at most.
+    /// Waits up to one second for datagrams, `input`, a signal or the deadline.
     ///
-    /// - Returns: what has arrived, and whether `input` can be read.
+    /// - Returns: the received datagrams, and whether `input` is readable.
     func wait(until deadline: BootInstant?, input: Int32? = nil)
         -> (datagrams: [ReceivedDatagram], hasInput: Bool)
     {
@@ -89,6 +89,6 @@ final class PairingNetwork {
         return (datagrams, entries.last?.revents != 0)
     }
 
-    /// Datagrams taken in one go.
+    /// Datagrams read per batch.
     private static let burst = 64
 }

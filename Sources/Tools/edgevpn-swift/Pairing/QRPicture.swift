@@ -1,35 +1,35 @@
 import CQRCode
 
-/// A QR code (ISO/IEC 18004) for consoles: two modules above each other are one character.
+/// A QR code (ISO/IEC 18004) for terminals. Each character shows two vertically adjacent modules.
 struct QRPicture {
     private let size: Int
     /// Row by row; `true` is dark.
     private let modules: [Bool]
 
-    /// Light modules around the code, as scanners want them.
+    /// The quiet zone that scanners require, in modules.
     private static let margin = 4
-    /// How large a code may become, as QR codes count: 17 modules a side and 4 for each.
+    /// The maximum QR version. A side has 17 modules, plus 4 per version.
     struct Size {
         fileprivate let version: Int32
 
         /// 33 lines for a console.
         static let usual = Size(version: 10)
-        /// All that fits 80 columns with its margin; 39 lines, and 425 bytes of text.
+        /// The largest code that fits 80 columns with its margin: 39 lines, and 425 bytes of text.
         static let large = Size(version: 13)
 
-        /// Bytes that the library needs.
+        /// The buffer size that the library requires.
         fileprivate var bufferCount: Int {
             let side = 17 + 4 * Int(version)
             return (side * side + 7) / 8 + 1
         }
     }
 
-    /// Black on white in the fixed part of the 256 colours, which no theme changes; before it the plain colours, for
-    /// consoles that do not know that part.
+    /// Black on white from the fixed part of the 256-color palette, which themes do not change. The
+    /// basic colors come first, as a fallback.
     private static let colours = "\u{1B}[0;30;47m\u{1B}[38;5;16;48;5;231m"
 
-    /// - Parameter text: capital letters and figures take the least room.
-    /// - Returns: `nil` when the text is too long for a console.
+    /// - Parameter text: uppercase letters and digits encode most compactly.
+    /// - Returns: `nil` if the text is too long for a terminal.
     init?(_ text: String, _ limit: Size = .usual) {
         var scratch = [UInt8](repeating: 0, count: limit.bufferCount)
         var code = scratch
@@ -43,7 +43,7 @@ struct QRPicture {
         modules = (0..<side).flatMap { y in (0..<side).map { qrcodegen_getModule(code, $0, y) } }
     }
 
-    /// The lines, each with its colours and its end.
+    /// The rendered lines, with color codes and newlines.
     var text: String {
         let edge = -QRPicture.margin
         let end = size + QRPicture.margin
@@ -60,7 +60,7 @@ struct QRPicture {
         }.joined()
     }
 
-    /// Outside of the code everything is light.
+    /// Modules outside the code are light.
     private func isDark(_ x: Int, _ y: Int) -> Bool {
         let inside = 0..<size
         return inside.contains(x) && inside.contains(y) && modules[y * size + x]
