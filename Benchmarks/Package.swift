@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// Measures the built command from outside, as a user would: it needs nothing of its modules.
+// Benchmarks the built binary as a black box, so it depends on none of its modules.
 let package = Package(
     name: "Benchmarks",
     targets: [

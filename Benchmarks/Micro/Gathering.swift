@@ -3,8 +3,8 @@ import Glibc
 import LinuxIO
 
 extension Micro {
-    /// What it costs to find that packets of one TCP flow continue each other, their checksums
-    /// included, and to make one of them. The device that they are written to does not exist.
+    /// Measures GRO: matching the packets of one TCP flow, verifying their checksums and coalescing
+    /// them. There is no interface to write them to.
     static func gathering() {
         guard let socket = try? UDPSocket(port: 0),
             let plane = try? PacketPlane(DataPlaneConfiguration(device: nil, socket: socket))
@@ -12,7 +12,7 @@ extension Micro {
         var worker = plane.makeWorker()
         let count = 1420
         let stride = 1424
-        // As many as one message of the socket carries.
+        // The number of packets in one socket message.
         let run = 45
         let packets = UnsafeMutablePointer<UInt8>.allocate(capacity: run * stride)
         let header = UnsafeMutablePointer<UInt8>.allocate(capacity: 40)
@@ -25,7 +25,7 @@ extension Micro {
         }
         memcpy(header, packets, 40)
         measure("gathering 45 packets of 1420 bytes, each", 2_000, parts: run) {
-            // The first packet's headers become those of the whole.
+            // Coalescing overwrites the first packet's headers.
             memcpy(packets, header, 40)
             for index in 0..<run { worker.gather(packets + index * stride, count: count) }
             worker.writeFlows()
@@ -33,7 +33,7 @@ extension Micro {
         precondition(plane.drops(.deviceRefused) == UInt64(14_000 * run), "all were written")
     }
 
-    /// An IPv4 packet with a right checksum, of a flow from 10.0.0.1 to 10.0.0.2.
+    /// Builds an IPv4 TCP packet from 10.0.0.1 to 10.0.0.2 with a valid checksum.
     private static func tcpPacket(
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, sequence: UInt32
     ) {
@@ -51,7 +51,7 @@ extension Micro {
             packet, isIPv6: false, transport: 6, count: count - 20)
         let sum = ~InternetChecksum.fold(
             InternetChecksum.add(packet + 20, count: count - 20, to: pseudo))
-        // Sums are in the machine's order.
+        // Checksums are computed in host byte order.
         UnsafeMutableRawPointer(packet + 36).storeBytes(of: sum, as: UInt16.self)
     }
 

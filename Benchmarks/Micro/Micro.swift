@@ -6,8 +6,8 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// What single steps of the packet path and of handshakes cost on this machine, in nanoseconds of
-/// this thread's CPU time: the best of seven batches.
+/// Microbenchmarks for the packet path and handshakes. Each reports thread CPU time in nanoseconds,
+/// as the best of seven batches.
 ///
 ///     swift run -c release packet-benchmarks
 @main
@@ -21,7 +21,7 @@ enum Micro {
         handshakes()
     }
 
-    /// Best of seven batches, nanoseconds per call, or per each of `parts` equal parts of a call.
+    /// Prints the best of seven batches, in nanoseconds per call divided by `parts`.
     static func measure(_ name: String, _ calls: Int, parts: Int = 1, _ body: () -> Void) {
         var best = Double.infinity
         for _ in 0..<7 {
@@ -148,12 +148,12 @@ enum Micro {
 
     static func residentKibibytes() -> Int {
         var usage = rusage()
-        // RUSAGE_SELF, which Swift imports in a type that the function does not take.
+        // RUSAGE_SELF. Swift imports it with a type that `getrusage` does not accept.
         getrusage(0, &usage)
         return usage.ru_maxrss
     }
 
-    /// Initiations of 500 peers, answered by one device; what it costs the responder, best of seven.
+    /// Measures the responder's cost of handshake initiations from 500 peers, best of seven.
     static func handshakes() {
         var random = SeededGenerator(seed: Bytes32(word0: 9, word1: 9, word2: 9, word3: 9))
         func privateKey(_ number: UInt64) -> StaticPrivateKey {

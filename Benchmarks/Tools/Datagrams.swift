@@ -3,10 +3,10 @@ import Glibc
 import LinuxIO
 import NetAddress
 
-/// Sends datagrams of 64 bytes in bursts, one a millisecond, and never more than asked for.
+/// Sends 64-byte datagrams in one burst per millisecond, never exceeding the requested rate.
 ///
-/// It takes one system call for 64 datagrams and a connected socket, so that it leaves most of the
-/// CPU to what carries them. What does not fit into a millisecond is left out, not caught up with.
+/// It sends 64 datagrams per system call on a connected socket, to leave most of the CPU to the
+/// VPN. Datagrams that do not fit into their millisecond are skipped.
 enum DatagramSource {
     static let size = 64
 
@@ -28,7 +28,7 @@ enum DatagramSource {
         print("{\"sent\": \(sent), \"seconds\": \(seconds)}")
     }
 
-    /// Calls `body` with at most 64 at a time, as often as the rate wants; the sum of its results.
+    /// Calls `body` with bursts of up to 64 at the given rate, and returns the sum of its results.
     static func pace(perSecond: Int, seconds: Int, _ body: (Int) -> Int) -> Int {
         let start = SystemClock.bootNanoseconds()
         let end = start + UInt64(seconds) * 1_000_000_000
@@ -51,7 +51,7 @@ enum DatagramSource {
                 var pause = timespec(tv_sec: 0, tv_nsec: Int(due - now))
                 nanosleep(&pause, nil)
             } else {
-                // Late: the milliseconds that passed are lost to the sender.
+                // Behind schedule: skip the missed milliseconds.
                 due = max(due, now - (now - start) % 1_000_000)
             }
         }
@@ -59,9 +59,9 @@ enum DatagramSource {
     }
 }
 
-/// Says "ready", then counts what arrives at a port until nothing has come for 300 ms.
+/// Prints "ready", then counts the datagrams at a port until it has been idle for 300 ms.
 ///
-/// It asks for a buffer of 16 MiB and takes datagrams one by one (no UDP_GRO), as programs do.
+/// It requests a 16 MiB buffer and, like a typical application, does not use UDP_GRO.
 enum DatagramSink {
     static func run(port: Int) throws {
         let socket = try UDPSocket(port: UInt16(port), bufferBytes: 16 << 20)
@@ -80,7 +80,7 @@ enum DatagramSink {
         fflush(nil)
         var received = 0
         var entry = pollfd(fd: socket.descriptor, events: Int16(POLLIN), revents: 0)
-        // The first may take as long as it takes to start a sender.
+        // Wait longer for the first datagram, to let the sender start.
         while poll(&entry, 1, received == 0 ? 5000 : 300) > 0 {
             while true {
                 let count = socket.endpoint.receive(messages, count: slots)

@@ -7,10 +7,10 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// Our packet engine between two machines without any control: two sessions whose keys stand here.
+/// Runs the packet engine between two machines with hard-coded session keys and no control plane.
 ///
-/// With the cipher `null`, which copies, it is the limit of this architecture: whatever a cipher
-/// costs is the difference. The real ciphers show what control costs.
+/// The `null` cipher only copies, so it shows the engine's upper limit and, by difference, the cost
+/// of a cipher. The real ciphers show the cost of the control plane.
 enum EngineTunnel {
     static func run(_ words: [String]) throws {
         guard let port = UInt16(words[3]), let peer = SocketAddress(words[4]),
@@ -20,7 +20,7 @@ enum EngineTunnel {
         let suite: PacketSuite = words[1] == "aes-256-gcm" ? .aes256GCM : .chaCha20Poly1305
         let device = try TunDevice(name: words[2])
         let socket = try UDPSocket(port: port)
-        // Only BoringSSL hears what is hidden of the processor.
+        // Only BoringSSL honors the CPU feature mask.
         let library: CipherLibrary? = getenv("OPENSSL_ia32cap") == nil ? nil : .boringSSL
         if isNull { useNullCipher() } else { try CipherChoice.make(library) }
         let plane = try PacketPlane(DataPlaneConfiguration(device: device, socket: socket))
@@ -37,7 +37,7 @@ enum EngineTunnel {
         withExtendedLifetime(plane) { _ = pause() }
     }
 
-    /// Usable for a day: there is nobody here to renew it.
+    /// Returns a session that lasts a day, since nothing rekeys it.
     private static func session(_ suite: PacketSuite, isFirst: Bool) -> TransportSession {
         let one = SecretBytes(Bytes32(word0: 1, word1: 1, word2: 1, word3: 1))
         let two = SecretBytes(Bytes32(word0: 2, word1: 2, word2: 2, word3: 2))
@@ -47,7 +47,7 @@ enum EngineTunnel {
             createdAt: SystemClock.boot() + .seconds(86_400))
     }
 
-    /// Packets leave as they are, under a tag of zeros that nobody checks.
+    /// Installs a cipher that copies packets and appends an unchecked all-zero tag.
     private static func useNullCipher() {
         let functions = UnsafeMutablePointer<packet_cipher>.allocate(capacity: 1)
         functions.initialize(to: packet_cipher())

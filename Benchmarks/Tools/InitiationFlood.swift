@@ -5,8 +5,8 @@ import LinuxIO
 import MeshBase
 import NetAddress
 
-/// Bogus handshake initiations of somebody who knows the public key: type and mac1 are right, so
-/// that only the cookie or the decryption tells them from a member's.
+/// Sends forged handshake initiations, as an attacker who knows the public key would. The type and
+/// mac1 are valid, so only the cookie check or decryption rejects them.
 enum InitiationFlood {
     static func run(to destination: SocketAddress, perSecond: Int, seconds: Int, key: String) throws
     {
@@ -15,7 +15,7 @@ enum InitiationFlood {
         }
         let socket = try UDPSocket(port: 0)
         let mac1Key = BLAKE2s.hash(Array("mac1----".utf8), bytes)
-        // A thousand different ones: the authenticator is too dear to make 50,000 times a second.
+        // Precompute 1,000 initiations: mac1 is too expensive to compute 50,000 times a second.
         var random = SystemRandomNumberGenerator()
         let count = 1000
         let size = 148

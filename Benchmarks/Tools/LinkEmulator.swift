@@ -2,32 +2,32 @@ import Glibc
 import LinuxIO
 import MeshBase
 
-/// A link of a wide network, for kernels without netem: IPv4 packets that are routed into a TUN device
-/// come back out of it later, in their order, or not at all.
+/// Emulates a WAN link on kernels without netem. IPv4 packets routed into a TUN interface are
+/// either dropped or written back later, in order.
 ///
-/// Every start loses and delays the same packets of a flow, counted from its first, so that two
-/// candidates meet the same luck.
+/// Loss and jitter are seeded, so each run drops and delays the same packets of a flow for every
+/// candidate.
 struct LinkEmulator {
     let megabitsPerSecond: UInt64
-    /// The longest wait in the bottleneck's queue; a packet that would wait longer is dropped. This and
-    /// the next two are nanoseconds.
+    /// The maximum queueing delay at the bottleneck, beyond which packets are dropped. This and the
+    /// next two are in nanoseconds.
     let buffer: UInt64
-    /// In each direction.
+    /// The one-way delay.
     let delay: UInt64
-    /// The most that is added to the delay. Packets wait for those before them, as on WiFi.
+    /// The maximum extra delay. Packets stay in order, as on Wi-Fi.
     let jitter: UInt64
     let lossPerMillion: UInt64
     let seed: UInt64
 
     private struct Direction {
         var packets: ArraySlice<(due: UInt64, bytes: [UInt8])> = []
-        /// When the bottleneck has sent all that it took.
+        /// When the bottleneck's queue will be empty.
         var idleAt: UInt64 = 0
-        /// Small packets have their own, since only some candidates send probes between the others.
+        /// Small packets use a separate generator, since only some candidates send probes.
         var generators: [SeededGenerator]
     }
 
-    /// Says "ready" and never returns.
+    /// Prints "ready" and never returns.
     func run(device name: String) throws {
         let device = try TunDevice(name: name)
         var directions = (0..<UInt64(2)).map { direction in
@@ -39,7 +39,7 @@ struct LinkEmulator {
         fflush(nil)
         while true {
             while case let count = read(device.descriptor, &bytes, bytes.count), count > 0 {
-                // Source and destination, in whose order the directions differ.
+                // The order of the source and destination addresses identifies the direction.
                 let addresses = bytes.dropFirst(TunDevice.headerCount + 12).prefix(8)
                 let isForward = addresses.prefix(4).lexicographicallyPrecedes(addresses.suffix(4))
                 enqueue(Array(bytes[..<count]), in: &directions[isForward ? 0 : 1])
@@ -51,7 +51,7 @@ struct LinkEmulator {
                     directions[index].packets.removeFirst()
                 }
             }
-            // As a network card that moderates its interrupts.
+            // Mimics a network card's interrupt moderation.
             usleep(200)
         }
     }

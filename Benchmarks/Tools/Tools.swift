@@ -2,7 +2,7 @@ import Glibc
 import LinuxIO
 import NetAddress
 
-/// What the comparison needs beside the programs that it compares. Those that count print JSON.
+/// Helper commands for the benchmarks. Commands that count packets print JSON.
 ///
 ///     benchmark-tools tunnel CIPHER INTERFACE PORT PEER:PORT OWN PEER   # OWN, PEER: inner IPv4
 ///     benchmark-tools sink PORT
@@ -11,7 +11,7 @@ import NetAddress
 ///     benchmark-tools initiations ADDRESS:PORT PER-SECOND SECONDS PUBLIC-KEY
 ///     benchmark-tools link INTERFACE MBIT BUFFER-MS DELAY-MS JITTER-MS LOSS-PPM SEED
 ///
-/// They live in Benchmarks/ alone; nothing in Sources/ knows them.
+/// Nothing in Sources/ depends on them.
 @main
 enum Tools {
     static func main() {
@@ -48,7 +48,7 @@ enum Tools {
         }
     }
 
-    /// Keeps a port open that nobody reads, as small as the kernel lets it be.
+    /// Holds a port open, with the smallest possible buffer, and never reads it.
     private static func discard(port: Int) throws {
         let socket = try UDPSocket(port: UInt16(port), bufferBytes: 1)
         withExtendedLifetime(socket) { _ = pause() }

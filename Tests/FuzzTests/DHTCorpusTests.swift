@@ -2,14 +2,16 @@ import DHTFuzzing
 import FuzzInput
 import Testing
 
-/// Datagrams of other programs and what fuzzing found, tried at every run; a failure traps and ends
-/// the run.
-@Suite struct DHTCorpusTests {
-    @Test func theCorpusKeepsAllPromises() throws {
+/// Replays datagrams from other DHT implementations and fuzzer findings. A failure traps and ends
+/// the test run.
+@Suite("DHT fuzz corpus")
+struct DHTCorpusTests {
+    @Test("DHT invariants hold for the corpus and its mutations")
+    func theCorpusKeepsAllPromises() throws {
         let seeds = try Corpus.seeds(of: "dht")
         #expect(seeds.count >= 20)
         for bytes in seeds {
-            // Every part takes every input.
+            // Run every input against every target.
             for choice: UInt8 in 0..<6 { fuzzDHT([choice] + bytes.dropFirst()) }
             for count in 0..<min(bytes.count, 64) { fuzzDHT(Array(bytes[..<count])) }
             for index in bytes.indices.prefix(256) {

@@ -7,23 +7,28 @@ import PairingFuzzing
 import PathsFuzzing
 import Testing
 
-/// What the long runs found is played at every run; a failure traps and ends the run. The part
-/// `daemon` is among the namespace tests.
-@Suite struct FoundInputsTests {
+/// Replays the inputs from long fuzzing runs. A failure traps and ends the test run. The `daemon`
+/// target is replayed in the namespace tests.
+@Suite("Inputs from long fuzzing runs")
+struct FoundInputsTests {
     private static let parts: [String: @Sendable ([UInt8]) -> Void] = [
         "names": fuzzNames, "multicast": fuzzMulticast, "paths": fuzzPaths,
         "contacts": fuzzContacts, "dht": fuzzDHT, "pairing": fuzzPairing, "packets": fuzzPackets,
         "members": fuzzMembers, "histories": fuzzHistory, "cluster": fuzzCluster,
     ]
 
-    @Test(arguments: parts.keys.sorted())
+    @Test(
+        "Invariants hold for every input saved from long fuzzing runs",
+        arguments: parts.keys.sorted())
     func noInputBreaksAPromise(of part: String) throws {
         let inputs = try Corpus.found(for: part)
         #expect(inputs.count >= 10)
         inputs.forEach(try #require(Self.parts[part]))
     }
 
-    @Test(arguments: ["contacts", "multicast"])
+    @Test(
+        "Invariants hold for every contacts and multicast seed",
+        arguments: ["contacts", "multicast"])
     func noSeedBreaksAPromise(of part: String) throws {
         let inputs = try Corpus.seeds(of: part)
         #expect(inputs.count >= 20)

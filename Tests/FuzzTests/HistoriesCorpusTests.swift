@@ -2,9 +2,11 @@ import FuzzInput
 import MembersFuzzing
 import Testing
 
-/// What fuzzing found worth keeping is played at every run; a failure traps and ends the run.
-@Suite struct HistoriesCorpusTests {
-    @Test func noHistoryOfMembersEndsANode() throws {
+/// Replays the saved fuzzing corpus. A failure traps and ends the test run.
+@Suite("Member history fuzz corpus")
+struct HistoriesCorpusTests {
+    @Test("No sequence of member actions in the corpus crashes a node")
+    func noHistoryOfMembersEndsANode() throws {
         let seeds = try Corpus.seeds(of: "histories")
         #expect(seeds.count >= 10)
         for bytes in seeds {
@@ -18,8 +20,9 @@ import Testing
         }
     }
 
-    /// Fifteen machines take the name that another one has, each time that it got a new one.
-    @Test func aMachineWhoseNamesAreAllTakenHasOneStill() {
+    /// Each time the victim gets a new hostname, one of 15 other members claims it.
+    @Test("A node still gets a hostname when others claim all of its fallback names")
+    func aMachineWhoseNamesAreAllTakenHasOneStill() {
         for victim in UInt8(0)..<16 {
             let others = (UInt8(0)..<16).filter { $0 != victim }
             fuzzHistory([0, victim, 1, 120] + others.flatMap { [6, $0, 1, victim, 4, 0, 1, 1] })

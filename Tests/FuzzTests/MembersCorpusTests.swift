@@ -2,13 +2,15 @@ import FuzzInput
 import MembersFuzzing
 import Testing
 
-/// What fuzzing found worth keeping is tried at every run; a failure traps and ends the run.
-@Suite struct MembersCorpusTests {
-    @Test func theCorpusKeepsAllPromises() throws {
+/// Replays the saved fuzzing corpus. A failure traps and ends the test run.
+@Suite("Member input fuzz corpus")
+struct MembersCorpusTests {
+    @Test("Member input invariants hold for the corpus and its mutations")
+    func theCorpusKeepsAllPromises() throws {
         let seeds = try Corpus.seeds(of: "members")
         #expect(seeds.count >= 20)
         for bytes in seeds {
-            // Every part takes every input.
+            // Run every input against every target.
             for choice: UInt8 in 0..<5 { fuzzMembers([choice] + bytes.dropFirst()) }
             for count in 0..<min(bytes.count, 32) { fuzzMembers(Array(bytes[..<count])) }
             for index in bytes.indices.prefix(64) {

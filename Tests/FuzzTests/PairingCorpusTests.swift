@@ -2,13 +2,15 @@ import FuzzInput
 import PairingFuzzing
 import Testing
 
-/// What fuzzing found worth keeping is tried at every run; a failure traps and ends the run.
-@Suite struct PairingCorpusTests {
-    @Test func theCorpusKeepsAllPromises() throws {
+/// Replays the saved fuzzing corpus. A failure traps and ends the test run.
+@Suite("Pairing fuzz corpus")
+struct PairingCorpusTests {
+    @Test("Pairing invariants hold for the corpus and its mutations")
+    func theCorpusKeepsAllPromises() throws {
         let seeds = try Corpus.seeds(of: "pairing")
         #expect(seeds.count >= 15)
         for bytes in seeds {
-            // Every part takes every input.
+            // Run every input against every target.
             for choice: UInt8 in 0..<6 { fuzzPairing([choice] + bytes.dropFirst()) }
             for count in 0..<min(bytes.count, 32) { fuzzPairing(Array(bytes[..<count])) }
             for index in bytes.indices.prefix(64) {

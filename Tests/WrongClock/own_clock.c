@@ -1,13 +1,13 @@
-// Runs a command, and all that it starts, with a time of day of its own. Unlike wrong_clock.c it is noticed
-// by every program, however it is linked:
+// Runs a command and its descendants with a private wall clock. Unlike wrong_clock.c, it works for
+// every program, however it is linked:
 //
 //     own_clock FILE COMMAND [ARGUMENT...]
 //
-// FILE holds how many seconds that clock is ahead of this machine's: eight bytes, in its byte order. Who sets
-// the clock below the command changes that number and nothing else.
+// FILE holds the clock's offset from the host's in seconds, as eight bytes in host byte order.
+// Setting the clock from within the command changes only that number.
 //
-// Programs find no vDSO, so that they ask the kernel for the time; a filter stops them there, and their tracer
-// answers. It is no child of the command, which has this program's process.
+// The vDSO is hidden, so programs get the time by system call. A seccomp filter traps those calls
+// and a tracer emulates them. The command takes over this process, and the tracer is not its child.
 #define _GNU_SOURCE
 #include <elf.h>
 #include <errno.h>
@@ -66,8 +66,7 @@ static int copy(pid_t thread, uint64_t place, void *bytes, size_t count, int is_
     return done == (ssize_t)count;
 }
 
-// Before the first instruction of a new program, its stack has its arguments, its environment, and then what
-// the kernel tells it of itself.
+// At exec, the stack holds the arguments, the environment, and then the auxiliary vector.
 static void hide_vdso(pid_t process) {
     struct user_regs_struct registers;
     ptrace(PTRACE_GETREGS, process, 0, &registers);
@@ -83,7 +82,7 @@ static void hide_vdso(pid_t process) {
     }
 }
 
-// Threads in a call with a time that was replaced, and where their own one is.
+// Threads in a call whose time argument was replaced, with the original pointer.
 static struct waiting {
     pid_t thread;
     uint64_t time;
@@ -105,7 +104,7 @@ static int is_real_time(pid_t thread, int timer) {
     return count > 0 && strstr(text, "clockid: 0\n") != NULL;
 }
 
-// Has the thread wait for an instant of this machine's clock; whether its next stop is the call's end.
+// Converts an absolute deadline to the host's clock. Returns whether to stop at the call's exit.
 static int translate(pid_t thread, struct user_regs_struct *registers) {
     int is_timer = registers->orig_rax == SYS_timerfd_settime;
     if (is_timer && !is_real_time(thread, (int)registers->rdi)) return 0;
@@ -127,7 +126,7 @@ static int translate(pid_t thread, struct user_regs_struct *registers) {
     return 1;
 }
 
-// Answers a call in the kernel's place; whether the thread's next stop is the call's end.
+// Emulates a system call. Returns whether to stop at the call's exit.
 static int answer(pid_t thread) {
     struct user_regs_struct registers;
     ptrace(PTRACE_GETREGS, thread, 0, &registers);
@@ -155,7 +154,7 @@ static int answer(pid_t thread) {
     case SYS_settimeofday:
     case SYS_clock_settime: {
         uint64_t place = registers.orig_rax == SYS_clock_settime ? registers.rsi : registers.rdi;
-        // Without a time it sets the zone.
+        // Without a time, the call only sets the time zone.
         if (!place) break;
         is_right = copy(thread, place, &wanted, sizeof wanted, 0);
         if (is_right) *lead = wanted.tv_sec - now.tv_sec;

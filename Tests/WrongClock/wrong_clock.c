@@ -1,9 +1,10 @@
-// A machine whose clocks are wrong: preloaded into a daemon, it moves CLOCK_REALTIME by
-// WRONG_CLOCK_SECONDS, and CLOCK_BOOTTIME by the seconds that the file WRONG_CLOCK_SLEPT holds at the
-// moment, as if the machine had slept for so long. It leaves every other clock alone. (libfaketime changes the environment before
-// main, and then a Swift program does not find its arguments.)
+// A preload library that fakes a daemon's clocks. It shifts CLOCK_REALTIME by WRONG_CLOCK_SECONDS,
+// and CLOCK_BOOTTIME by the seconds currently in the file WRONG_CLOCK_SLEPT, as if the machine had
+// been suspended. Other clocks are unchanged. (libfaketime modifies the environment before main,
+// which makes a Swift program lose its arguments.)
 //
-// With WRONG_CLOCK_UNTIL, the clock is wrong for system calls, too, and right as soon as that file exists.
+// With WRONG_CLOCK_UNTIL, the offset also applies to raw system calls, and ends once that file
+// exists.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -34,7 +35,7 @@ static long call(long number, long first, long second, long third, long fourth, 
     return real(number, first, second, third, fourth, fifth, sixth);
 }
 
-// A call has at most six arguments; those that it has not are not looked at.
+// A system call has at most six arguments, and unused ones are ignored.
 long syscall(long number, ...) {
     long values[6];
     va_list rest;
@@ -49,7 +50,7 @@ long syscall(long number, ...) {
     return status;
 }
 
-// Read anew at every call: a test writes the file while the daemon runs.
+// Read on every call, since a test writes the file while the daemon runs.
 static time_t slept(void) {
     static int file = -2;
     if (file == -2) {
@@ -84,12 +85,12 @@ static time_t lead(int timer) {
     return clocks[timer] == CLOCK_REALTIME ? offset() : 0;
 }
 
-// Absolute times of a timer are the daemon's own.
+// Absolute timer deadlines are in the daemon's faked time.
 int timerfd_settime(int timer, int flags, const struct itimerspec *wanted, struct itimerspec *old) {
     struct itimerspec real = *wanted;
     if (flags & TFD_TIMER_ABSTIME && (real.it_value.tv_sec || real.it_value.tv_nsec)) {
         real.it_value.tv_sec -= lead(timer);
-        // Long past, and not zero, which would disarm it.
+        // Already expired, but not zero, which would disarm the timer.
         if (real.it_value.tv_sec < 0) real.it_value = (struct timespec){0, 1};
     }
     return (int)call(SYS_timerfd_settime, timer, flags, (long)&real, (long)old, 0, 0);

@@ -1,20 +1,20 @@
 import Foundation
 
-/// Something that carries packets from a to b.
+/// A VPN under test, or a baseline, that carries packets from a to b.
 struct Candidate {
     let name: String
-    /// The cipher of its packets.
+    /// The packet cipher.
     let suite: String
-    /// Where iperf3 in a finds its server in b.
+    /// The address at which the iperf3 client in a reaches the server in b.
     let target: String
-    /// The processes whose CPU time is the price: a's end, b's end, and who else is on the way.
+    /// The processes whose CPU time is measured: a's end, b's end, then any relay.
     let processes: [Int32]
     var from = "a"
     var to = "b"
     var probes: Set<Probe> = Set(Probe.allCases)
     var handshakes: HandshakeTarget?
 
-    /// Moves b's end to another CPU, all threads.
+    /// Pins all threads of b's end to another CPU.
     func pin(second processor: Int) throws {
         guard processes.count > 1 else { return }
         let process = processes[1]
@@ -22,23 +22,23 @@ struct Candidate {
     }
 }
 
-/// What is asked of a candidate beside one TCP flow both ways.
+/// Measurements to run in addition to one TCP flow in each direction.
 enum Probe: CaseIterable {
     case fourFlows, datagrams, twoProcessors, pings
 }
 
 extension Lab {
-    /// No tunnel: what the wire itself can do.
+    /// The baseline without a tunnel.
     func bareWire() -> Candidate {
         Candidate(name: "bare veth", suite: "none", target: Side.b.outer, processes: [])
     }
 
-    /// Our packet engine with fixed keys, no control, and copying in the place of encryption.
+    /// The packet engine with fixed keys, no control plane and a null cipher.
     func nullEngine() throws -> Candidate {
         try engine("null", suite: "null cipher", device: "null0", network: 5)
     }
 
-    /// Our packet engine with fixed keys and no control.
+    /// The packet engine with fixed keys and no control plane.
     func bareEngine() throws -> Candidate {
         var candidate = try engine(
             "aes-256-gcm", suite: "aes-256-gcm", device: "aes0", network: 15)
@@ -81,7 +81,7 @@ extension Lab {
         throw Failure("\(name) does not appear\n" + logs())
     }
 
-    /// A plain WireGuard tunnel of ours.
+    /// Starts edgevpn-swift as a plain WireGuard tunnel.
     func tunnel(binary: String, version: String, keys: [Side: KeyPair]) throws -> Candidate {
         var processes: [Int32] = []
         for side in Side.allCases {
@@ -155,7 +155,7 @@ extension Lab {
     }
 }
 
-/// The only one of WireGuard (its protocol paper, section 5.4), named as `status` would.
+/// WireGuard's only cipher suite (protocol paper, section 5.4), as `status` prints it.
 private let wireguardSuite = "chacha20-poly1305"
 
 struct KeyPair {
@@ -164,7 +164,7 @@ struct KeyPair {
 
     init() throws {
         secret = try execute(["wg", "genkey"]).output.firstLine
-        // Through standard input: a secret is never an argument.
+        // Use standard input to keep the secret out of the command line.
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
         process.arguments = ["wg", "pubkey"]
@@ -183,6 +183,6 @@ struct KeyPair {
 extension String {
     var firstLine: String { split(separator: "\n").first.map(String.init) ?? "" }
 
-    /// An interface name has at most 15 bytes; the end tells them apart.
+    /// Shortens an interface name to the 15-byte limit, keeping its distinguishing suffix.
     var short: String { count <= 15 ? self : String(prefix(4)) + String(suffix(11)) }
 }

@@ -10,7 +10,7 @@ extension Report {
             (.floodDelivered, "UDP, 64 bytes, packets/s delivered (more is better)"),
             (.pingTail, "ping, 99th percentile, us (less is better)"),
         ]
-        // The bare wire is several times faster and would make all others look alike.
+        // Omit the bare veth: it is several times faster and would flatten the other bars.
         let columns = columns.prefix(3)
         let (width, left, longest, bar) = (800, 330, 380, 18)
         var y = 28

@@ -8,16 +8,16 @@ struct Failure: Error, CustomStringConvertible {
     }
 }
 
-/// A program that ended.
+/// The result of a process that has exited.
 struct Finished {
     let status: Int32
     let output: String
 }
 
-/// Set by a signal, read between two programs.
+/// Set by the signal handler and checked between commands.
 nonisolated(unsafe) var isInterrupted = false
 
-/// Runs a program to its end; standard error comes with the output.
+/// Runs a command to completion. The output includes standard error.
 @discardableResult
 func execute(_ words: [String], mayFail: Bool = false) throws -> Finished {
     let process = Process()
@@ -37,7 +37,7 @@ func execute(_ words: [String], mayFail: Bool = false) throws -> Finished {
     return Finished(status: process.terminationStatus, output: output)
 }
 
-/// Starts a program that keeps running; its output goes to `log`.
+/// Starts a background process and redirects its output to `log`.
 func launch(_ words: [String], log: String, environment: [String: String] = [:]) throws -> Process {
     let process = Process()
     process.executableURL = URL(fileURLWithPath: "/usr/bin/env")

@@ -1,6 +1,6 @@
 import Foundation
 
-/// What the sender and the receiver of benchmark-tools counted.
+/// The counts reported by the sender and the receiver of benchmark-tools.
 private struct Sent: Decodable {
     let sent: Double
     let seconds: Double
@@ -11,7 +11,7 @@ private struct Received: Decodable {
 }
 
 extension Lab {
-    /// One CPU: as many as it can, and at a rate that everybody carries.
+    /// Measures UDP on one CPU, at saturation and at a rate that every candidate sustains.
     func sampleDatagrams(_ candidate: Candidate, seconds: Int, into sample: inout Sample) throws {
         let flood = try sample.part(processor) {
             try datagrams(candidate, perSecond: Offer.flood, seconds: seconds)
@@ -39,7 +39,7 @@ extension Lab {
         sample.values[.splitLoss] = flood.loss
     }
 
-    /// Packets per second, and the share that was lost in percent.
+    /// Returns the send and delivery rates in packets per second, and the loss in percent.
     private func datagrams(
         _ candidate: Candidate, perSecond: Int, seconds: Int, receiver: Int? = nil
     ) throws -> (sent: Double, delivered: Double, loss: Double) {
@@ -61,7 +61,8 @@ extension Lab {
         )
     }
 
-    /// A flow from a to b beside a flood, once to a port that nobody reads and once to the VPN's.
+    /// Measures TCP from a to b during a handshake flood, first at an unread port and then at the
+    /// VPN's port.
     func sampleInitiations(
         _ candidate: Candidate, _ target: HandshakeTarget, seconds: Int, into sample: inout Sample
     ) throws {
@@ -95,13 +96,13 @@ extension Lab {
     }
 }
 
-/// Who answers handshakes at b, and with which key.
+/// The port and public key of the handshake responder in b.
 struct HandshakeTarget {
     let port: Int
     let key: String
 }
 
-/// A program in the background whose output is wanted.
+/// A background process whose output is captured.
 final class Answering {
     private let process = Process()
     private let pipe = Pipe()
@@ -114,7 +115,7 @@ final class Answering {
         try process.run()
     }
 
-    /// Reads until the program has said so.
+    /// Blocks until the process prints `line`.
     func waitForLine(_ line: String) throws {
         while !String(decoding: held, as: UTF8.self).hasPrefix(line + "\n") {
             let more = pipe.fileHandleForReading.availableData
@@ -129,7 +130,7 @@ final class Answering {
         process.waitUntilExit()
     }
 
-    /// Waits for its end; what it wrote since.
+    /// Waits for the process to exit and returns its remaining output.
     func end() throws -> Data {
         held += pipe.fileHandleForReading.readDataToEndOfFile()
         process.waitUntilExit()

@@ -1,8 +1,8 @@
 import Foundation
 
 extension Report {
-    /// Writes the page and the chart of this kind of processor into the folder that is named like the
-    /// document, and their column into the document.
+    /// Writes the page and chart for this CPU kind to the directory named after the document, and
+    /// updates the document's overview table.
     func write(to path: String, arguments: [String]) throws {
         let overview = URL(fileURLWithPath: path)
         let pages = overview.deletingPathExtension()
@@ -19,7 +19,7 @@ extension Report {
     private func document(arguments: [String], chart: String) throws -> String {
         let date = ISO8601DateFormatter()
         date.formatOptions = [.withFullDate]
-        // Other people's directories say nothing; only the programs' names do.
+        // Reduce absolute paths to file names, since local directories mean nothing to readers.
         let words = arguments.map { $0.hasPrefix("/") ? ($0 as NSString).lastPathComponent : $0 }
         let command = words.joined(separator: " ")
         let iperf = try execute(["iperf3", "--version"]).output.firstLine

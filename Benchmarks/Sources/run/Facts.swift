@@ -1,6 +1,6 @@
 import Foundation
 
-/// What is measured once and has no counterpart to compare with.
+/// One-off measurements that have no comparison.
 extension Lab {
     func facts(_ programs: Programs) throws -> [(String, String)] {
         let rest = try membersAtRest(programs.binary, peers: 10)
@@ -28,7 +28,7 @@ extension Lab {
         return facts
     }
 
-    /// Resident memory of a tunnel with so many peers, which never hears of any of them.
+    /// Returns the resident memory of a tunnel with `count` peers, none of which responds.
     private func manyPeers(_ binary: String, count: Int) throws -> Double {
         let path = "\(directory)/many.conf"
         var text = """
@@ -61,8 +61,7 @@ extension Lab {
         return memory
     }
 
-    /// What a member costs that is alone on its side, while it and so many others, which share the
-    /// other side, have nothing to send.
+    /// Measures an idle node in a whose `peers` idle peers all run in b.
     private func membersAtRest(_ binary: String, peers: Int) throws -> [Metric: Double] {
         let token = try newToken(binary: binary, file: "rest-token")
         let port = 7120
@@ -86,7 +85,7 @@ extension Lab {
             let status = try memberStatus(binary: binary, "rest0")
             guard status?.peers.count(where: { $0.state == "alive" && $0.suite != nil }) == peers
             else { continue }
-            // What follows a meeting is over by then.
+            // Let the initial synchronization finish.
             Thread.sleep(forTimeInterval: 10)
             return idle([candidate], seconds: 20)[0]
         }

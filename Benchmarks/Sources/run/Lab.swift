@@ -1,15 +1,15 @@
 import Foundation
 
-/// Two network namespaces and a wire:
+/// Two network namespaces connected by a veth pair:
 ///
 ///     [NAME-a 192.168.211.1] ---- veth, MTU 1500 ---- [NAME-b 192.168.211.2]
 ///
-/// Candidates put a tunnel over it; iperf3's server always runs in b.
+/// Each candidate runs a tunnel over it. The iperf3 server always runs in b.
 final class Lab {
     let name = "bench\(ProcessInfo.processInfo.processIdentifier)"
     let directory: String
-    /// Everything is kept on one CPU: throughput is then the inverse of all the work per bit, which
-    /// repeats better than anything that the scheduler decides. `nil` lets it decide.
+    /// The CPU that everything is pinned to, or `nil` for no pinning. On one CPU, throughput is the
+    /// inverse of the total work per bit, which is more repeatable than with free scheduling.
     let processor: Int?
     /// The path of benchmark-tools.
     let tools: String
@@ -17,7 +17,7 @@ final class Lab {
     private var daemons: [Int32] = []
     private var spaces: [String] = []
 
-    /// A port in b that is open and that nobody reads.
+    /// An open port in b that is never read.
     static let discardPort = 7302
 
     init(processor: Int?, tools: String) throws {
@@ -60,7 +60,7 @@ final class Lab {
 
     func space(_ side: Side) -> String { space(side.rawValue) }
 
-    /// The words that run a program inside a namespace, on the chosen CPU.
+    /// Returns the command line that runs `words` in a namespace, on the chosen CPU.
     func inside(_ letter: String, _ words: [String], on other: Int? = nil) -> [String] {
         let pinned = (other ?? processor).map { ["taskset", "-c", "\($0)"] } ?? []
         return ["ip", "netns", "exec", space(letter)] + pinned + words
@@ -74,7 +74,7 @@ final class Lab {
 
     func ip(_ side: Side, _ words: String) throws { try ip(side.rawValue, words) }
 
-    /// Starts a program that keeps running; its process.
+    /// Starts a background process and returns its PID.
     func start(_ words: [String], log: String, environment: [String: String] = [:]) throws -> Int32
     {
         let process = try launch(words, log: "\(directory)/\(log).log", environment: environment)
@@ -82,8 +82,8 @@ final class Lab {
         return process.processIdentifier
     }
 
-    /// Starts a program that goes to the background by itself and writes its process to a file.
-    /// (Foundation loses track of programs that close the descriptors they inherit.)
+    /// Starts a program that daemonizes and writes a PID file. (Foundation loses track of processes
+    /// that close their inherited descriptors.)
     func startDaemon(_ words: [String], log: String, file: String) throws -> Int32 {
         try launch(words, log: "\(directory)/\(log).log").waitUntilExit()
         for _ in 0..<50 {
@@ -96,7 +96,7 @@ final class Lab {
         throw Failure("\(file) does not appear\n" + logs())
     }
 
-    /// Ends what was started here and removes what was made here.
+    /// Stops the lab's processes and deletes its namespaces and files.
     func remove() {
         for process in running.reversed() where process.isRunning {
             process.terminate()

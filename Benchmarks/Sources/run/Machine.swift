@@ -1,6 +1,6 @@
 import Foundation
 
-/// Where the figures come from.
+/// Describes the machine that runs the benchmark.
 enum Machine {
     static func text(_ path: String) -> String {
         (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
@@ -11,7 +11,7 @@ enum Machine {
         text("/proc/loadavg").split(separator: " ").first.flatMap { Double($0) } ?? 0
     }
 
-    /// Rows of a table: what, and its value here.
+    /// Returns the label and value of each row in the machine table.
     static func description(congestionControl: String = "") -> [(String, String)] {
         let information = text("/proc/cpuinfo")
         let virtual = information.contains("hypervisor") ? ", virtual machine" : ""
@@ -25,7 +25,7 @@ enum Machine {
         ]
     }
 
-    /// Processors whose ratios differ: the name of their page, and their title.
+    /// CPU classes with different ratios. The case is the page's name and the raw value its title.
     enum Kind: String, CaseIterable {
         case avx512 = "AVX-512"
         case avx2 = "AVX2"
@@ -41,7 +41,7 @@ enum Machine {
         #endif
     }
 
-    /// Its model, and what of it decides how fast packets are encrypted.
+    /// The CPU model and the extensions that affect encryption speed.
     static var processor: String {
         let model = value(of: "model name", in: text("/proc/cpuinfo"), separator: ":")
         if isAVXHidden { return "\(model), AVX hidden from the ciphers" }
@@ -57,16 +57,16 @@ enum Machine {
 
     nonisolated(unsafe) private static var isAVXHidden = false
 
-    /// Has Go and BoringSSL, the one of our libraries that can be told, take their code for SSE in all
-    /// programs that start from now on.
+    /// Forces Go and BoringSSL to use their SSE code in all processes started from now on. Our
+    /// other cipher libraries have no such switch.
     static func hideAVX() {
         isAVXHidden = true
-        // CPUID leaf 1: AVX. Leaf 7: everything, AVX2, AVX-512 and VAES among it.
+        // Mask AVX in CPUID leaf 1, and all of leaf 7, including AVX2, AVX-512 and VAES.
         setenv("OPENSSL_ia32cap", "~0x1000000000000000:0", 1)
         setenv("GODEBUG", "cpu.avx=off,cpu.avx2=off", 1)
     }
 
-    /// What `up` and `tunnel` are told for that.
+    /// The options that `up` and `tunnel` need when AVX is hidden.
     static var cipherOption: [String] { isAVXHidden ? ["--packet-cipher", "boringssl"] : [] }
 
     private static func value(of key: String, in text: String, separator: Character) -> String {
@@ -98,8 +98,8 @@ struct CPUTimes {
 }
 
 extension Candidate {
-    /// User and system time of its processes so far. The kernel may bill its own network work to
-    /// whoever happens to run; that falls on all candidates alike.
+    /// Returns the total user and system time of the processes. The kernel may charge its network
+    /// work to whichever process is running, which affects all candidates equally.
     func cpuSeconds() -> Double {
         processes.reduce(0) { sum, process in
             let text = Machine.text("/proc/\(process)/stat")
@@ -110,7 +110,7 @@ extension Candidate {
         }
     }
 
-    /// Time on a CPU of every thread so far: an idle process uses less than one tick of `stat`.
+    /// Returns each thread's CPU time. The ticks of `stat` are too coarse for an idle process.
     func threadNanoseconds() -> [String: Double] {
         var threads: [String: Double] = [:]
         for process in processes {
@@ -124,7 +124,7 @@ extension Candidate {
         return threads
     }
 
-    /// VmRSS, the mean of its processes or that of b's end.
+    /// Returns the mean VmRSS of the processes, or that of b's end if `last` is set.
     func residentMebibytes(last: Bool = false) -> Double? {
         let sizes = processes.suffix(last ? 1 : processes.count).compactMap { process -> Double? in
             let status = Machine.text("/proc/\(process)/status")

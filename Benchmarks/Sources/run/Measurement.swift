@@ -1,6 +1,6 @@
 import Foundation
 
-/// What is measured, in the order of the table.
+/// The metrics, in table order.
 enum Metric: CaseIterable {
     case forward, forwardWork, reverse, reverseWork
     case forwardFour, forwardFourWork, reverseFour, reverseFourWork
@@ -36,7 +36,7 @@ enum Metric: CaseIterable {
         }
     }
 
-    /// `nil` where a ratio says nothing: losses may be zero, and what was sent is no merit.
+    /// `nil` if a ratio is meaningless: loss may be zero, and a higher send rate is not better.
     var isBetterWhenLarger: Bool? {
         switch self {
         case .forward, .forwardWork, .reverse, .reverseWork, .forwardFour, .forwardFourWork,
@@ -49,7 +49,7 @@ enum Metric: CaseIterable {
         }
     }
 
-    /// Throughput and work per CPU second, of which the null cipher's is the limit.
+    /// The throughput metrics, for which the null cipher is the upper limit.
     static let throughput: [Metric] = [
         .forward, .forwardWork, .reverse, .reverseWork, .forwardFour, .forwardFourWork,
         .reverseFour, .reverseFourWork,
@@ -69,13 +69,13 @@ enum Metric: CaseIterable {
     func text(_ value: Double) -> String { String(format: "%.\(decimals)f", value) }
 }
 
-/// Packets per second that senders are asked for.
+/// Offered load, in packets per second.
 enum Offer {
-    /// More than one CPU can send, carry and receive.
+    /// More than one CPU can handle.
     static let flood = 200_000
-    /// More than two can.
+    /// More than two CPUs can handle.
     static let split = 500_000
-    /// Within the reach of every candidate, so that loss is compared at an equal rate.
+    /// A rate that every candidate sustains, so that loss is compared at an equal rate.
     static let steady = 20_000
     static let initiations = 50_000
 }
@@ -83,12 +83,12 @@ enum Offer {
 /// One sample of every metric.
 struct Sample {
     var values: [Metric: Double] = [:]
-    /// The worst share of CPU time that the hypervisor took during a part of it.
+    /// The highest CPU steal during any part of the sample.
     var steal = 0.0
     /// The machine's one-minute load when the sample ended; it includes the benchmark's own.
     var load = 0.0
 
-    /// Runs a part of the sample, and notes what the hypervisor took meanwhile.
+    /// Runs one part of the sample and records its CPU steal.
     mutating func part<Result>(_ processor: Int?, _ body: () throws -> Result) rethrows -> Result {
         let before = CPUTimes(processor: processor)
         let result = try body()
@@ -168,7 +168,7 @@ extension Lab {
         }
     }
 
-    /// What every candidate costs while nothing uses any of them.
+    /// Measures each candidate's CPU and memory use while all are idle.
     func idle(_ candidates: [Candidate], seconds: Int) -> [[Metric: Double]] {
         let before = candidates.map { $0.threadNanoseconds() }
         Thread.sleep(forTimeInterval: Double(seconds))

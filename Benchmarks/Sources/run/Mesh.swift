@@ -1,6 +1,6 @@
 import Foundation
 
-/// What `status --json` says, as far as it matters here.
+/// The fields of `status --json` that the benchmark needs.
 struct MeshStatus: Decodable {
     struct Node: Decodable {
         let ipv4: String?
@@ -16,7 +16,7 @@ struct MeshStatus: Decodable {
 }
 
 extension Lab {
-    /// Two members of a mesh. They choose their suite and their addresses themselves.
+    /// Starts a mesh of two nodes, which choose their own cipher suite and addresses.
     func mesh(binary: String, version: String) throws -> Candidate {
         let token = try newToken(binary: binary, file: "token")
         var processes: [Int32] = []
@@ -38,7 +38,7 @@ extension Lab {
         throw Failure("the members did not meet\n" + logs())
     }
 
-    /// The suite between the two members, when each sees the other alive and both name the same.
+    /// Returns the cipher suite once both nodes see each other alive and report the same one.
     func meshSuite(binary: String) throws -> String? {
         var suites: Set<String> = []
         for side in Side.allCases {
@@ -50,7 +50,7 @@ extension Lab {
         return suites.count == 1 ? suites.first : nil
     }
 
-    /// The path of a file with a new mesh's token.
+    /// Creates a token for a new mesh and returns the path of its file.
     func newToken(binary: String, file: String) throws -> String {
         let made = try execute([
             binary, "token", "new", "--no-found", "--dht", "off", "--admin-key",

@@ -1,13 +1,13 @@
 import Foundation
 
-/// The command line of a comparison.
+/// The command-line options of a benchmark.
 struct Options {
     private var values = ["--binary": ".build/release/edgevpn-swift"]
     private var flags: Set<String> = []
 
     /// - Parameters:
-    ///   - defaults: the options that take a value, beside `--binary`; empty for none.
-    ///   - known: those that take none.
+    ///   - defaults: options other than `--binary` that take a value; empty means unset.
+    ///   - known: options that take no value.
     init(_ arguments: [String], defaults: [String: String], flags known: Set<String> = []) throws {
         values.merge(defaults) { $1 }
         var words = arguments[...]
@@ -36,8 +36,7 @@ struct Options {
     }
 }
 
-/// Makes sure that a lab can be built, and that a signal ends the run at its next step, so that it
-/// removes what it made.
+/// Checks the prerequisites, and makes a signal stop the run at its next step so that it cleans up.
 func prepareRun(needing tools: [String]) throws {
     guard getuid() == 0 else { throw Failure("namespaces need root") }
     for tool in tools where !isInstalled(tool) { throw Failure("\(tool) is not installed") }

@@ -1,9 +1,8 @@
 import Foundation
 
-// Other tunnels, where they are installed. Each with its own usual settings, MTU 1420, and keys
-// made for the run.
+// Other VPNs, if installed. Each uses its usual settings, MTU 1420 and newly generated keys.
 extension Lab {
-    /// What each is called and how it is started.
+    /// The name, binary and start function of each VPN.
     static var others: [(name: String, program: String, start: (Lab) throws -> Candidate)] {
         [
             ("nebula", "nebula", { try $0.nebula() }),
@@ -31,14 +30,14 @@ extension Lab {
         }
     }
 
-    /// With its own MTU and network. The two find each other by multicast DNS.
+    /// Starts edgevpn with its own MTU and address range. The nodes discover each other by mDNS.
     func edgevpn(binary: String) throws -> Candidate {
         let version = try execute([binary, "--version"]).output.firstLine
             .split(separator: " ").last.map(String.init)
         let path = "\(directory)/edgevpn.yaml"
         try write(try execute([binary, "-g"]).output, to: path)
         let processes = try Side.allCases.map { side in
-            // Without the DHT it crashes unless it is told to look for no relays either.
+            // Without the DHT, edgevpn crashes unless autorelay is off too.
             let words = [
                 binary, "--config", path, "--address", "10.1.0.\(side.number)/24", "--interface",
                 "edgevpn0", "--dht=false", "--autorelay=false",
@@ -183,7 +182,7 @@ extension Lab {
                 Digest = sha256
 
                 """, to: "\(base)/hosts/\(side.rawValue)")
-            // It asks where to put the key, and takes the end of its input for consent.
+            // tincd prompts for the key's path and accepts the default on EOF.
             try execute(["sh", "-c", "tincd -c \(base) -K2048 </dev/null"])
         }
         for side in Side.allCases {

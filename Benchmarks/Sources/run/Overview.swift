@@ -1,10 +1,10 @@
 import Foundation
 
-/// The first table of docs/reference/benchmarks.md: a column for each page that a run has written.
+/// The first table of docs/reference/benchmarks.md, with one column per generated page.
 enum Overview {
     private static let mark = "<!-- written by the benchmark -->\n"
 
-    /// The rows: a title, the metrics whose ratios it spans, and the candidate's place in a page's table.
+    /// Each row's title, the metrics whose ratios it covers, and the candidate's column in a page.
     private static var rows: [(title: String, metrics: [Metric], column: Int)] {
         let kinds: [(String, [Metric])] = [
             ("TCP", [.forward, .reverse, .forwardFour, .reverseFour]),
@@ -15,7 +15,7 @@ enum Overview {
         }
     }
 
-    /// Writes the table anew between the two marks of the document, and leaves the rest.
+    /// Rewrites the table between the document's two markers.
     static func update(_ document: URL, pages directory: URL) throws {
         let kinds = Machine.Kind.allCases.compactMap { kind -> (title: String, page: String)? in
             let page = Machine.text(directory.appendingPathComponent("\(kind).md").path)
@@ -49,7 +49,7 @@ enum Overview {
     }
 }
 
-/// A table whose columns but the first are figures.
+/// Formats a Markdown table with all columns but the first right-aligned.
 func markdown(_ titles: [String], _ rows: [[String]]) -> String {
     let line = { (cells: [String]) in "| " + cells.joined(separator: " | ") + " |\n" }
     let rule = "|---|" + String(repeating: "---:|", count: titles.count - 1) + "\n"

@@ -1,7 +1,7 @@
 import Foundation
 
 extension Lab {
-    /// Members c and d that reach each other only through r, which relays without a limit:
+    /// Starts nodes c and d, which reach each other only through the unlimited relay r:
     ///
     ///     [NAME-c .212.1] ---- [.212.2 NAME-r .213.2] ---- [.213.1 NAME-d]
     func relayed(binary: String, version: String) throws -> Candidate {

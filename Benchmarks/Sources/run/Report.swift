@@ -1,12 +1,12 @@
 import Foundation
 
-/// All that is known of one candidate after a run.
+/// The results of one candidate.
 struct Column {
     var candidate: Candidate
-    /// What is measured once in a run, not in every round.
+    /// Metrics that are measured once per run instead of in every round.
     var once: [Metric: Double]
     var samples: [Sample] = []
-    /// Samples that were thrown away because the hypervisor took too much.
+    /// The number of samples discarded because of CPU steal.
     var repeats = 0
 
     init(candidate: Candidate, once: [Metric: Double] = [:]) {
@@ -19,7 +19,7 @@ struct Column {
     func values(_ metric: Metric) -> [Double] { samples.compactMap { $0.values[metric] } }
 
     func value(_ metric: Metric) -> Double? {
-        // Memory that each round gained adds up.
+        // Memory growth is summed over all rounds.
         if metric == .initiationMemory {
             return samples.isEmpty
                 ? nil : values(metric).isEmpty ? nil : values(metric).reduce(0, +)
@@ -39,10 +39,10 @@ struct Report {
     let relayed: Column?
     /// Our engine with the mesh's cipher.
     let bareEngine: Column?
-    /// Other tunnels that are installed, and why the rest is missing.
+    /// The other installed VPNs. `missing` explains the rest.
     let others: [Column]
     let missing: [String]
-    /// Single facts: what, and its value here.
+    /// The label and value of each one-off measurement.
     let facts: [(String, String)]
     let processor: Int?
     let seconds: Int
@@ -78,7 +78,7 @@ struct Report {
         return markdown(titles, rows)
     }
 
-    /// What the ciphers leave of the engine's own speed, in percent.
+    /// Returns each cipher's throughput as a percentage of the null cipher's.
     func limits() -> String {
         let titles = [""] + [tunnel, mesh].map(\.title)
         var rows: [[String]] = []
@@ -97,7 +97,7 @@ struct Report {
         beside(bareEngine, "node, % of the engine alone") { (mesh, $0) }
     }
 
-    /// Our mesh, another column, and one of them in percent of the other.
+    /// Compares the mesh with another column, giving one as a percentage of the other.
     private func beside(
         _ other: Column?, _ title: String, _ parts: (Column) -> (part: Column, whole: Column)
     ) -> String {
@@ -128,7 +128,7 @@ struct Report {
         return markdown(titles, rows)
     }
 
-    /// The smallest and the largest sample of what was measured in every round.
+    /// Returns the range of the samples for each per-round metric.
     func spread() -> String {
         let titles = [""] + columns.map(\.title)
         var rows: [[String]] = []
@@ -144,7 +144,7 @@ struct Report {
         return markdown(titles, rows)
     }
 
-    /// How disturbed the machine was.
+    /// Describes the load and CPU steal during the run.
     func disturbance() -> String {
         let all = columns + others + [relayed, bareEngine].compactMap(\.self)
         let samples = all.flatMap(\.samples)

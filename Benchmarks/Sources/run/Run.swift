@@ -1,21 +1,21 @@
 import Foundation
 
-/// Compares our plain tunnel and our mesh with wireguard-go, with our own engine under a cipher
-/// that only copies, with no tunnel at all, and with other tunnels, on this machine, now.
+/// Compares our plain tunnel and our mesh with wireguard-go, our engine with a null cipher, a bare
+/// veth pair and other VPNs, on this machine.
 ///
 ///     sudo swift run -c release --package-path Benchmarks run
 ///         [--binary .build/release/edgevpn-swift] [--wireguard-go wireguard-go]
 ///         [--edgevpn FILE] [--rounds 5] [--seconds 2] [--all-cpus] [--without-avx]
 ///         [--write docs/reference/benchmarks.md]
 ///
-/// The programs benchmark-tools and packet-benchmarks must be beside the binary. Candidates take
-/// turns inside each round, so that a noisy minute falls on all of them. A sample during which the
-/// hypervisor took more than 5 % of the CPU is taken again, three times at most, and the least
-/// disturbed one counts. Ratios are of medians within one run; figures of different runs are not
-/// comparable. `--write` makes a page for this kind of processor, and a column in the document.
+/// benchmark-tools and packet-benchmarks must be in the binary's directory. Candidates take turns
+/// within each round, so that noise affects them equally. A sample with more than 5% CPU steal is
+/// repeated up to three times, and the one with the least steal counts. Ratios compare medians
+/// within one run; figures from different runs are not comparable. `--write` generates a page for
+/// this CPU kind and a column in the document.
 ///
-/// ``NamesRun`` compares name servers, ``PodsRun`` the ways between pods, ``LinksRun`` TCP on
-/// slow and lossy links.
+/// ``NamesRun`` compares DNS servers, ``PodsRun`` pod networks, and ``LinksRun`` TCP on slow and
+/// lossy links.
 @main
 enum Run {
     static func main() {
@@ -58,7 +58,7 @@ enum Run {
     }
 }
 
-/// Our own programs, all in one directory.
+/// The paths of our binaries, which share one directory.
 struct Programs {
     let binary: String
     let tools: String
@@ -110,7 +110,7 @@ extension Lab {
         }
         for round in 1...rounds {
             for index in columns.indices {
-                // Other tunnels and floods take turns every second round: time is short.
+                // To save time, other VPNs and the handshake flood run only in every second round.
                 let isFull = round % 2 == 1
                 if index > candidates.count + 1, !isFull { continue }
                 let note = try take(&columns[index], seconds: seconds, isFull: isFull)
@@ -133,7 +133,7 @@ extension Lab {
             congestionControl: control.output.firstLine)
     }
 
-    /// Adds a sample; what to say about it.
+    /// Adds a sample to `column` and returns a progress note.
     func take(_ column: inout Column, seconds: Int, isFull: Bool) throws -> String {
         var candidate = column.candidate
         if !isFull { candidate.handshakes = nil }
@@ -159,7 +159,7 @@ extension Lab {
         throw Failure("\(candidate.name) does not answer\n" + logs())
     }
 
-    /// What the started programs wrote.
+    /// Returns the logs of all started processes.
     func logs() -> String {
         let files = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         return files.filter { $0.hasSuffix(".log") }.sorted()

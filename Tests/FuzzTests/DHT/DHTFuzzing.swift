@@ -5,9 +5,8 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
-/// What fuzzers call, and what the tests call with the corpus: bytes of a stranger, or of a hostile
-/// member, through what reads them on the node's UDP port. The first byte chooses the part; a broken
-/// promise traps.
+/// Fuzzes the DHT parsers on the node's UDP port with input from a non-member or a malicious
+/// member. The first byte selects the target. A violated invariant traps.
 package func fuzzDHT(_ input: [UInt8]) {
     guard let choice = input.first else { return }
     let bytes = Array(input.dropFirst())
@@ -21,7 +20,7 @@ package func fuzzDHT(_ input: [UInt8]) {
     }
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_dht")
 package func fuzzOneDatagram(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzDHT(Array(UnsafeBufferPointer(start: bytes, count: count)))
@@ -42,13 +41,13 @@ private func state(_ mix: (inout Fingerprint) -> Void) -> UInt64 {
     return fingerprint.value
 }
 
-/// Signatures rest on it: what was read is written as it came.
+/// Checks that decoding and re-encoding is lossless, which signatures depend on.
 private func fuzzBencode(_ bytes: [UInt8]) {
     guard let value = try? Bencode(decoding: bytes) else { return }
     precondition(value.encoded == bytes)
 }
 
-/// A datagram at a node that serves: one answer at most, which fits, and no trace of what is refused.
+/// Checks that a datagram gets at most one bounded response, and changes no state if dropped.
 private func fuzzQuestion(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 1)
     var node = DHTNode(configuration: DHTConfiguration(rules: .plain), at: start, random: &random)
@@ -74,8 +73,8 @@ private func fuzzQuestion(_ bytes: [UInt8]) {
     precondition(answers <= 1)
 }
 
-/// What is written of a message is read and written as the same from then on. (Once something may
-/// get lost: a method that we do not know, text that is none.)
+/// Checks that a message is stable after one round trip. The first may lose an unknown method or
+/// invalid text.
 private func checkStability(of message: KRPCMessage) {
     if case .failure = message.body { return }
     guard let once = try? KRPCMessage(decoding: message.encoded) else {
@@ -84,7 +83,7 @@ private func checkStability(of message: KRPCMessage) {
     precondition((try? KRPCMessage(decoding: once.encoded)) == once)
 }
 
-/// The fields of an answer to a question of ours, in a forger's hand who guessed all else.
+/// Fuzzes the fields of a forged response whose transaction ID and source are correct.
 private func fuzzAnswer(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 2)
     var node = DHTNode(configuration: DHTConfiguration(rules: .plain), at: start, random: &random)
@@ -109,7 +108,7 @@ private func fuzzAnswer(_ bytes: [UInt8]) {
     precondition(node.nodeCount <= 1)
 }
 
-/// The inside of a slot of the rendezvous, written by somebody who has the token.
+/// Fuzzes the plaintext of a rendezvous slot, as written by a token holder.
 private func fuzzSlot(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 4)
     let now = Now(boot: start, wall: WallTime(seconds: 1_700_000_000, nanoseconds: 0))
@@ -120,7 +119,7 @@ private func fuzzSlot(_ bytes: [UInt8]) {
     rendezvous.timeout(at: now, random: &random, into: &actions)
     guard case .look(let slot, _, _)? = actions.first else { return }
     let keys = RendezvousKeys(slot, secret: secret(6))
-    // As it is, and filled up to the size that every slot has.
+    // Try the input unchanged and padded to the slot size.
     let size = RendezvousContent.plainSize
     let filled = Array((bytes + [UInt8](repeating: 0, count: size)).prefix(size))
     for plain in [bytes, filled] {
@@ -140,7 +139,7 @@ private func fuzzSlot(_ bytes: [UInt8]) {
     }
 }
 
-/// The envelope of the DHT among members: what a stranger sends, and what a member seals.
+/// Fuzzes the member DHT's envelope, with raw input and with input sealed by a member.
 private func fuzzEnvelope(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 7)
     let envelope = DHTEnvelope(discoverySecret: secret(8))
@@ -157,7 +156,7 @@ private func fuzzEnvelope(_ bytes: [UInt8]) {
     }
 }
 
-/// A first contact: as a stranger sends it, and as somebody with the token does.
+/// Fuzzes first-contact datagrams, both raw and sealed by a token holder.
 private func fuzzContact(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 9)
     let signer = SigningKey(seed: secret(10))

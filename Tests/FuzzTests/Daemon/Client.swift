@@ -1,18 +1,18 @@
 import Glibc
 import LinuxIO
 
-/// A TCP connection to the daemon whose calls wait.
+/// A blocking TCP connection to the daemon.
 struct Client {
     private let socket: StreamSocket
 
-    /// Milliseconds; only a daemon that hangs takes so long.
+    /// In milliseconds. Only a hung daemon takes this long.
     private static let timeout: Int32 = 30_000
 
     init(_ listener: Daemon.Listener) {
         do { socket = try StreamSocket(connectingTo: listener.address) } catch {
             fatalError("\(error)")
         }
-        // Closing resets it: thousands a second would use up the ports otherwise.
+        // Reset on close, or thousands of connections per second would exhaust the ports.
         var reset = linger(l_onoff: 1, l_linger: 0)
         setsockopt(socket.descriptor, SOL_SOCKET, SO_LINGER, &reset, 8)
     }
@@ -27,7 +27,7 @@ struct Client {
         }
     }
 
-    /// - Returns: the beginning of the answer; nothing when the daemon closes the connection instead.
+    /// - Returns: the start of the response, or nothing if the daemon closes the connection.
     func ask(_ question: [UInt8]) -> [UInt8] {
         send(question)
         wait(for: POLLIN)
@@ -36,7 +36,7 @@ struct Client {
         return answer
     }
 
-    /// Ends the connection, and waits until the daemon has read everything.
+    /// Half-closes the connection and waits until the daemon has read everything.
     func finish() {
         socket.endSending()
         while !ask([]).isEmpty {}
@@ -44,7 +44,7 @@ struct Client {
 
     private func wait(for event: Int32) {
         var entry = pollfd(fd: socket.descriptor, events: Int16(event), revents: 0)
-        // libFuzzer's timer interrupts.
+        // Retry when libFuzzer's timer interrupts the call.
         while poll(&entry, 1, Self.timeout) < 0 {}
         precondition(entry.revents != 0, "the daemon does not answer")
     }

@@ -11,7 +11,7 @@ extension Daemon {
 
     func makeRoom() { unlink("\(disk)/filler") }
 
-    /// How often the ledger's file was written anew: the generation in its header.
+    /// The number of times the ledger file was rewritten, from the generation in its header.
     var ledgerRewrites: Int {
         contents(of: "\(disk)/ledger", limit: 16).suffix(8).reduce(0) { $0 << 8 | Int($1) }
     }
@@ -35,15 +35,15 @@ extension Daemon {
         return count
     }
 
-    /// Takes all descriptors of the process and connects, so that the listener cannot accept.
+    /// Exhausts the process's file descriptors and connects, so that the listener cannot accept.
     ///
-    /// - Returns: whether all threads of the daemon sleep nevertheless, within 10 s.
+    /// - Returns: whether all of the daemon's threads still go to sleep within 10 s.
     func restsWithoutDescriptors(at listener: Listener) -> Bool {
         let states = otherThreads.map { open("/proc/self/task/\($0)/stat", O_RDONLY) }
         let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0)
         var taken = [client]
         defer { for descriptor in taken + states { close(descriptor) } }
-        // Connections of earlier steps would give descriptors back.
+        // Wait for earlier connections to close, since they would free descriptors.
         guard allSleep(states) else { return false }
         while case let descriptor = dup(STDERR_FILENO), descriptor >= 0 { taken.append(descriptor) }
         var address = sockaddr_in()

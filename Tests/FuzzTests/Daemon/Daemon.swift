@@ -11,8 +11,8 @@ import Operations
 import Runtime
 import Synchronization
 
-/// A running node with its threads, its state directory and its four TCP listeners, without a device
-/// and without members. It lives as long as the process, which Tests/FuzzTests/isolated starts.
+/// A running node with its threads, state directory and four TCP listeners, but no interface and no
+/// peers. It lives as long as the process, which Tests/FuzzTests/isolated starts.
 struct Daemon {
     enum Listener: UInt16, CaseIterable {
         case api = 7_001
@@ -47,7 +47,7 @@ struct Daemon {
         server.admit(bearer: Self.bearer)
         Self.keepRunning { try await service.run() }
         Self.keepRunning { try await server.run(Routes(on: node)) }
-        // It answers once it listens.
+        // The node responds only once it is listening.
         _ = await runtime.status()
     }
 
@@ -67,7 +67,7 @@ struct Daemon {
         return config
     }
 
-    /// A node installs its own, and libFuzzer's save the input.
+    /// Restores libFuzzer's signal handlers, which save the input, after the node installs its own.
     private static func keepingTrapHandlers(_ make: () throws -> NodeService) rethrows
         -> NodeService
     {

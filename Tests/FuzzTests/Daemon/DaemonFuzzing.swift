@@ -6,18 +6,18 @@ import MeshNode
 import PathDiscovery
 import Runtime
 
-/// What clients do to a running node: requests of the API, bytes at each listener, connections that
-/// stay silent, and writes, while its disk fills and its descriptors run out. For the main thread.
+/// Fuzzes a running node with API requests, raw bytes at each listener, idle connections and ledger
+/// writes, while its disk fills and its descriptors run out. Call it on the main thread.
 ///
-/// Whatever comes, the node goes on, answers the operator and a query, stores what it holds, and
-/// neither spins nor writes its ledger anew for little.
+/// The node must keep running, serve the API and DNS, persist its entries, and neither spin nor
+/// rewrite its ledger needlessly.
 package func fuzzDaemon(_ input: [UInt8]) {
     var history = DaemonHistory()
     for step in Step.all(in: input, shorterThan: 256) { history.play(step) }
     history.finish()
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_daemon")
 package func fuzzOneDaemon(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzDaemon(Array(UnsafeBufferPointer(start: bytes, count: count)))
@@ -28,10 +28,10 @@ private struct DaemonHistory {
     private let daemon = Daemon.shared
     private let rewritesBefore = Daemon.shared.ledgerRewrites
     private var clients: [Client] = []
-    /// These steps take long, and a second one of a kind shows nothing new.
+    /// The slow steps that have already run. Repeating one finds nothing new.
     private var strains: Set<UInt8> = []
 
-    /// `a.` of type A, behind its length.
+    /// A length-prefixed A query for `a.`.
     private static let query: [UInt8] = [
         0, 19, 0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 97, 0, 0, 1, 0, 1,
     ]
@@ -52,7 +52,7 @@ private struct DaemonHistory {
         case 253: floodStream()
         case 254: clients += (0..<70).map { _ in Client(listener) }
         default:
-            // The listener then pauses for a second: most of a run would be spent waiting.
+            // Keep this step rare: the listener pauses for a second after it.
             guard step.number < 16, step.bytes.isEmpty else { break }
             precondition(daemon.restsWithoutDescriptors(at: listener), "a thread spins")
         }
@@ -63,12 +63,12 @@ private struct DaemonHistory {
             request("GET", Array("names/counters".utf8)).starts(with: "HTTP/1.1 200".utf8),
             "the operator gets no answer")
         precondition(!Client(.names).ask(Self.query).isEmpty, "a query gets no answer")
-        // One input writes less than what makes the file due.
+        // One input writes too little to trigger repeated compaction.
         precondition(daemon.ledgerRewrites <= rewritesBefore + 1, "the ledger is written anew")
         daemon.makeRoom()
         let runtime = daemon.runtime
         precondition(wait { await runtime.saveWaiting() } == nil, "the disk has room in vain")
-        // The next input shall find room in the ledger.
+        // Free up the ledger for the next input.
         perform { node, now, actions throws(LedgerProblem) in
             for entry in node.ledgerEntries(bucket: nil)
             where entry.bucket == "guest" || BucketPolicy.of(entry.bucket).writer == .user {
@@ -77,7 +77,7 @@ private struct DaemonHistory {
         }
     }
 
-    /// - Parameter text: the path behind `/v1/`, a space, and the body.
+    /// - Parameter text: the path after `/v1/`, a space, and the body.
     private func request(_ method: String, _ text: [UInt8]) -> [UInt8] {
         let path = text.prefix { $0 > 32 }
         let body = text.dropFirst(path.count + 1)
@@ -87,8 +87,8 @@ private struct DaemonHistory {
         return Client(.api).ask(Array("\(method) /v1/".utf8) + path + Array(headers.utf8) + body)
     }
 
-    /// Two entries in one request, of which the second may be refused. Like those of members, they do
-    /// not ask for room on the disk.
+    /// Writes two entries in one request, of which the second may be rejected. Like replicated
+    /// entries, they skip the disk space check.
     private func write(_ value: [UInt8], count: Int) {
         perform { node, now, actions throws(LedgerProblem) in
             try node.put(bucket: "first", key: "a", value: value, at: now, into: &actions)
@@ -102,7 +102,7 @@ private struct DaemonHistory {
         }
     }
 
-    /// Makes entries leave the ledger: an owner keeps 64, withdrawn ones included.
+    /// Forces evictions from the ledger: an owner keeps 64 entries, including deleted ones.
     private func churn() {
         perform { node, now, actions throws(LedgerProblem) in
             for key in (0..<70).map(String.init) {
@@ -112,7 +112,7 @@ private struct DaemonHistory {
         }
     }
 
-    /// Each envelope that passes is a datagram to the packet threads.
+    /// Floods the stream listener. Each accepted envelope becomes a datagram to the packet threads.
     private func floodStream() {
         let frame = StreamFraming.frame(EnvelopeFormat.magic + [0, 0])
         let before = daemon.sentDatagrams

@@ -1,11 +1,11 @@
 import FoundationEssentials
 
-/// The inputs that are kept for each part of `.scripts/fuzz`.
+/// The saved inputs for each target of `.scripts/fuzz`.
 package enum Corpus {
     private static let root = URL(filePath: #filePath).deletingLastPathComponent()
         .deletingLastPathComponent()
 
-    /// What a search begins with, and what once showed a fault: the files in Corpus/PART.
+    /// Returns the seeds and regression inputs: the files in Corpus/PART.
     package static func seeds(of part: String) throws -> [[UInt8]] {
         let directory = root.appending(path: "Corpus/\(part)")
         return try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted().map {
@@ -13,7 +13,7 @@ package enum Corpus {
         }
     }
 
-    /// What reaches all code that the long runs reached: the lines of base64 in Found/PART.
+    /// Returns inputs that reproduce the coverage of the long runs: the base64 lines in Found/PART.
     package static func found(for part: String) throws -> [[UInt8]] {
         try Data(contentsOf: root.appending(path: "Found/\(part)")).split(separator: 10).map {
             guard let input = Data(base64Encoded: $0) else {

@@ -1,13 +1,13 @@
 import MeshBase
 
-/// One event of a fuzzed history: a byte that names it, one of its own, one for the length of what
-/// follows, and that.
+/// One event in a fuzzed sequence, encoded as a kind byte, a parameter byte, a length byte and a
+/// payload.
 package struct Step {
     package let kind: UInt8
     package let number: UInt8
     package let bytes: [UInt8]
 
-    /// The first 24 steps of an input; more find nothing that other orders of fewer do not.
+    /// Decodes the first 24 steps of an input. Longer sequences find nothing new.
     ///
     /// - Parameter bound: lengths are taken modulo this.
     package static func all(in input: some Collection<UInt8>, shorterThan bound: Int) -> [Step] {
@@ -22,14 +22,14 @@ package struct Step {
         return steps
     }
 
-    /// The element that the step's number stands for.
+    /// Returns the element that the step's number selects.
     package func choice<Element>(of elements: [Element]) -> Element {
         elements[Int(number) % elements.count]
     }
 
-    /// Changes a valid message, so that what chance never hits (hashes, identities) stays intact.
+    /// Mutates a valid message, which keeps unguessable fields such as hashes and IDs intact.
     ///
-    /// Three bytes make an edit: what to do, where, and with which value.
+    /// Each edit is three bytes: the operation, the offset and the value.
     package func edit(_ message: [UInt8]) -> [UInt8] {
         var message = message
         var edits = bytes[...]

@@ -5,10 +5,11 @@ import Ledger
 import MeshBase
 import MeshNode
 
-/// What voters, servers and agents say to a node at any moment of a cluster's life: the messages of a
-/// recorded life, edited, out of their order, and signed anew. The first byte chooses the moment.
+/// Fuzzes a node at any point in a cluster's lifecycle with recorded messages from voters, servers
+/// and agents, which are mutated, reordered and re-signed. The first byte selects the starting
+/// point.
 ///
-/// Whatever comes, the node goes on, comes to rest, and starts again from what it stored.
+/// The node must keep running, become idle, and restart from its stored state.
 package func fuzzCluster(_ input: [UInt8]) {
     guard let moment = input.first else { return }
     let starts = ClusterRecording.shared.starts
@@ -17,7 +18,7 @@ package func fuzzCluster(_ input: [UInt8]) {
     history.finish()
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_cluster")
 package func fuzzOneCluster(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzCluster(Array(UnsafeBufferPointer(start: bytes, count: count)))
@@ -29,7 +30,7 @@ private struct ClusterHistory {
     private var machine: Machine
     private var future: ArraySlice<(input: NodeInput, now: Now)>
     private let others: [NodeIdentity]
-    /// Above those of the recording.
+    /// Higher than any version in the recording.
     private var version: OwnerVersion = 1 << 32
 
     init(_ start: ClusterRecording.Start) {
@@ -84,7 +85,8 @@ private struct ClusterHistory {
         send(frame.kind, body, as: sender)
     }
 
-    /// Has `sender` publish what anybody did; the layouts are in docs/development/protocols/ledger.md.
+    /// Publishes a mutated `entry` as `sender`. See docs/development/protocols/ledger.md for the
+    /// layout.
     private mutating func write(_ entry: LedgerEntry, editedBy step: Step, as sender: NodeIdentity)
     {
         version += 1

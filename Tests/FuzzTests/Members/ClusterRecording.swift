@@ -5,15 +5,15 @@ import MeshBase
 import MeshNode
 import Simulator
 
-/// Everything that four simulated machines heard while they founded a cluster, joined it, competed
-/// for a lease, and one of them left.
+/// All inputs of four simulated nodes while they bootstrap and join a cluster, compete for a lease,
+/// and one of them leaves.
 struct ClusterRecording {
-    /// A node just before it heard a frame.
+    /// A node's state just before it receives a frame.
     struct Start {
         let node: Node
         let disk: RestoredState
         let machine: Int
-        /// Of that frame in ``inputs``.
+        /// The index of that frame in ``inputs``.
         let position: Int
     }
 
@@ -24,7 +24,7 @@ struct ClusterRecording {
     private(set) var entries: [LedgerEntry] = []
     private(set) var identities: [NodeIdentity] = []
 
-    /// Made once and only copied from.
+    /// Created once and only ever copied.
     nonisolated(unsafe) static let shared = make()
 
     private static func make() -> ClusterRecording {
@@ -59,7 +59,7 @@ struct ClusterRecording {
             let frame = try? ControlFrame(decoding: bytes),
             [.ledger, .founding, .cluster, .lease].contains(frame.kind)
         else { return }
-        // The ledger's messages begin with their kind, the others with a version before it.
+        // Ledger messages start with their kind. The others start with a version, then the kind.
         let kind =
             frame.kind == .ledger
             ? frame.body.prefix(1)
@@ -67,7 +67,7 @@ struct ClusterRecording {
         let count = counts[Array(kind), default: 0] + 1
         counts[Array(kind)] = count
         if count == 1 { frames.append(frame) }
-        // Rare messages get as many starts as frequent ones.
+        // Sample at powers of two, so that frequent messages do not crowd out rare ones.
         guard count.nonzeroBitCount == 1 else { return }
         starts.append(
             Start(

@@ -2,9 +2,9 @@ import Consensus
 import MeshBase
 import MeshNode
 
-/// A node with its clock and its disk; what it sends is lost.
+/// A node with a fake clock and disk. Its outgoing datagrams are discarded.
 struct Machine {
-    /// One input causes no more than this: a frame to each member, and what is stored and logged of it.
+    /// The most actions one input may cause: a frame to each member, plus storage and logging.
     private static let actionLimit = 2_000
 
     private(set) var node: Node
@@ -21,7 +21,8 @@ struct Machine {
         perform { $0.receive(input, at: $1, into: &$2) }
     }
 
-    /// Moves the clock and runs the timers, which must not stay due: the control thread would spin.
+    /// Advances the clock and runs the timers. A timer that stays due would make the control thread
+    /// spin.
     mutating func pass(_ time: Duration) {
         now.boot = now.boot + time
         for _ in 0..<100 {
@@ -41,13 +42,14 @@ struct Machine {
         pass(.milliseconds(100))
     }
 
-    /// Reads what the API reads.
+    /// Reads the state that the API exposes.
     func report() {
         _ = (node.status(at: now.boot), node.guestStatus(at: now.boot))
         _ = (node.warnings, node.clusterFindings(at: now.boot))
     }
 
-    /// A node that cannot read its votes at its next start never votes again.
+    /// Checks that the stored votes decode. A node that cannot read them after a restart never
+    /// votes again.
     func checkRecords() {
         do {
             _ = try disk.founding.map { try FoundingRecord(decoding: $0) }
@@ -57,7 +59,7 @@ struct Machine {
         }
     }
 
-    /// - Returns: the actions of the request, of which those for the disk are carried out.
+    /// - Returns: the resulting actions, after applying those that write to the disk.
     @discardableResult
     mutating func perform(_ request: (inout Node, Now, inout [NodeAction]) -> Void) -> [NodeAction]
     {

@@ -6,13 +6,13 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
-/// What sixteen members write, claim and say to one node of a founded mesh, in any order, with time that
-/// passes and restarts from its own disk in between. Everything that they write has a valid signature, so
-/// that it comes to the layers behind the decoders.
+/// Fuzzes one node of a bootstrapped mesh with writes, claims and messages from 16 members,
+/// interleaved with time steps and restarts. Every write is validly signed, so it reaches the logic
+/// behind the decoders.
 ///
-/// A step is one byte that names it, one for the member, one for the length of what follows, and that.
-/// Whatever comes, the node goes on, starts again from what it stored, stays within its bounds, and leaves
-/// the machines that are there their addresses and tunnel keys.
+/// A step is a kind byte, a member byte, a length byte and a payload. The node must keep running,
+/// restart from its stored state, stay within its limits, and preserve the addresses and tunnel
+/// keys of live members.
 package func fuzzHistory(_ input: [UInt8]) {
     var history = MemberHistory(Scene.shared)
     var rest = input[...]
@@ -29,7 +29,7 @@ package func fuzzHistory(_ input: [UInt8]) {
     history.machine.restart()
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_histories")
 package func fuzzOneHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzHistory(Array(UnsafeBufferPointer(start: bytes, count: count)))
@@ -37,7 +37,7 @@ package func fuzzOneHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int
 }
 
 struct MemberHistory {
-    /// A signature for most; more steps find nothing that other orders of fewer do not.
+    /// Most steps cost a signature, and longer sequences find nothing new.
     static let stepLimit = 48
 
     var machine: Machine
@@ -90,7 +90,7 @@ struct MemberHistory {
             write(
                 MachineFacts.bucket, MachineFacts.key, text, by: member < 8 ? Scene.crowd : member)
         case 9:
-            // docs/development/protocols/ledger.md: four guests, or where they are.
+            // Four guest entries and their location; see docs/development/protocols/ledger.md.
             let number = (text.first ?? 0) % 5
             let key = number == 0 ? "served" : String(repeating: "0\(number)", count: 32)
             write("guest", key, Array(text.dropFirst()), by: member < 8 ? Scene.crowd : member)
@@ -116,7 +116,7 @@ struct MemberHistory {
         precondition(node.members.count <= 3 + Scene.crowd, "a member named members")
     }
 
-    /// Does what the runtime and the API do with a node, and looks at what the others have.
+    /// Reads the node as the runtime and the API do, and checks members' keys and addresses.
     func report() {
         machine.report()
         let forwarding = node.forwarding
@@ -128,21 +128,21 @@ struct MemberHistory {
         }
     }
 
-    /// One of those that the three machines have, or another of the plan.
+    /// Returns an address of one of the three nodes, or another one in the address range.
     private func address(_ choice: UInt8) -> IPAddress {
         let before = Scene.shared.node
         let taken = ([before.ipv4] + before.members.values.map(\.ipv4)).compactMap { $0 }.sorted()
         return choice < 128 ? taken[Int(choice) % taken.count] : .v4(0x0A01_0000 + UInt32(choice))
     }
 
-    /// Takes the name that somebody else has now, which then needs another one.
+    /// Claims another member's current hostname, forcing that member to get a new one.
     private mutating func takeName(of other: Int, by member: Int) {
         guard let name = node.hostnames[members[other]] else { return }
         let record = MachineRecord(hostname: name, ipv4: nil, priority: .requested, endpoints: [])
         write(MachineRecord.bucket, MachineRecord.key, record.encode(), by: member)
     }
 
-    /// A machine starts, says hello, and then something under its tunnel key.
+    /// Starts a peer that sends a hello and then a ping under its tunnel key.
     private mutating func arrive(_ configuration: PathConfiguration) {
         var configuration = configuration
         configuration.bootNonce = random.next()
@@ -168,7 +168,7 @@ struct MemberHistory {
         }
     }
 
-    /// Shows a later certificate, which names the tunnel key of another machine.
+    /// Publishes a newer certificate that claims another node's tunnel key.
     private mutating func claimTunnelKey(as member: Int) {
         let certificate = Scene.certificate(
             of: members[member], tunnelKey: carrier, isRenewed: true, node.configuration.token)
@@ -200,7 +200,7 @@ struct MemberHistory {
         for frame in frames { hear(frame) }
     }
 
-    /// Signs an entry and wraps it up as it goes from member to member; nothing when it breaks a bound.
+    /// Signs an entry and returns its replication frames, or none if the entry exceeds a limit.
     static func write(
         _ bucket: String, _ key: String, _ value: [UInt8], to ledger: inout LedgerState,
         at now: Now, _ random: inout SeededGenerator

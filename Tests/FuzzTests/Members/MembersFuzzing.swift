@@ -9,9 +9,8 @@ import NetAddress
 import Simulator
 import WireGuard
 
-/// What fuzzers call, and what the tests call with the corpus: bytes of a hostile member, inside its
-/// tunnel and outside of it, and of strangers who send what looks like WireGuard. The first byte
-/// chooses the part; a broken promise traps.
+/// Fuzzes input from a malicious member, inside and outside its tunnel, and WireGuard-like
+/// datagrams from non-members. The first byte selects the target. A violated invariant traps.
 package func fuzzMembers(_ input: [UInt8]) {
     guard let choice = input.first else { return }
     let bytes = Array(input.dropFirst())
@@ -24,21 +23,21 @@ package func fuzzMembers(_ input: [UInt8]) {
     }
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_members")
 package func fuzzOneMember(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzMembers(Array(UnsafeBufferPointer(start: bytes, count: count)))
     return 0
 }
 
-/// One of three machines with a founded cluster; every input meets a copy of it.
+/// One node of a bootstrapped three-node cluster. Each input runs against a copy.
 private struct Stage {
     let node: Node
     let now: Now
     let member: StaticPublicKey
     let fingerprint: UInt64
 
-    /// Made once and only copied from.
+    /// Created once and only ever copied.
     nonisolated(unsafe) static let shared = Stage()
 
     private init() {
@@ -49,7 +48,7 @@ private struct Stage {
             var node = world.node(of: 0), let member = node.forwarding.first?.key
         else { preconditionFailure("the world did not become well") }
         now = world.clock(of: 0)
-        // What is due now is done before the attack.
+        // Run the pending timers before the input arrives.
         var actions: [NodeAction] = []
         node.receive(.timeout, at: now, into: &actions)
         self.node = node
@@ -57,7 +56,7 @@ private struct Stage {
         fingerprint = state { node.fingerprint(into: &$0) }
     }
 
-    /// What a copy of the node does about `input`, and what it is afterwards.
+    /// Returns the actions and resulting state of a copy of the node that receives `input`.
     func actions(for input: NodeInput) -> (actions: [NodeAction], after: Node) {
         var copy = node
         var actions: [NodeAction] = []
@@ -72,8 +71,7 @@ private func state(_ mix: (inout Fingerprint) -> Void) -> UInt64 {
     return fingerprint.value
 }
 
-/// A member says something in its tunnel, of any kind: a bounded number of datagrams at most, and
-/// nothing that is too long.
+/// Checks that any control frame from a member causes a bounded number of bounded datagrams.
 private func fuzzFrame(_ bytes: [UInt8]) {
     if let frame = try? ControlFrame(decoding: bytes) {
         precondition((try? ControlFrame(decoding: frame.encode())) == frame)
@@ -95,12 +93,12 @@ private func fuzzFrame(_ bytes: [UInt8]) {
     }
 }
 
-/// Nothing that strangers send changes anything or is answered; a handshake needs the key of a
-/// member.
+/// Checks that a non-member's datagram changes no state and gets no response. A handshake requires
+/// a member's key.
 private func fuzzStranger(_ bytes: [UInt8]) {
     let source = SocketAddress(ip: .v4(0xC633_6401), port: 9)
     var datagrams = [bytes]
-    // As long as the protocol wants it: initiations, responses, cookies, and our second suite.
+    // Pad to the valid sizes of initiations, responses, cookies and our second suite's messages.
     for (type, count) in [(1, 148), (2, 92), (3, 64), (5, 148), (6, 92)] as [(UInt8, Int)] {
         let filled = [type, 0, 0, 0] + bytes + [UInt8](repeating: 0, count: count)
         datagrams.append(Array(filled.prefix(count)))
@@ -117,7 +115,7 @@ private func fuzzStranger(_ bytes: [UInt8]) {
     }
 }
 
-/// The liveness protocol among twenty members.
+/// Fuzzes SWIM among 20 members.
 private func fuzzLiveness(_ bytes: [UInt8]) {
     let now = BootInstant(nanoseconds: 1_000_000_000)
     let nodes = (1...20).map { NodeID(Bytes32(word0: $0, word1: 2, word2: 3, word3: 4)) }
@@ -129,12 +127,12 @@ private func fuzzLiveness(_ bytes: [UInt8]) {
     actions = []
     let before = state { swim.fingerprint(into: &$0) }
     swim.receive(bytes, from: nodes[1], at: now, into: &actions)
-    // Whoever says something that is not awaited is alive all the same.
+    // Only malformed messages change nothing: an unexpected one still proves its sender alive.
     for case .dropped(.malformed) in actions {
         precondition(state { swim.fingerprint(into: &$0) } == before)
     }
     precondition(actions.count <= 64)
-    // Chance does not hit the 32 bytes of a member's identity.
+    // Use real node IDs, since the fuzzer cannot guess 32 bytes.
     var gossip = SwimMessage(kind: .gossip, incarnation: 0)
     var reader = ByteReader(bytes.prefix(56))
     while let choice = try? reader.readBytes(3), let incarnation = try? reader.readUInt32() {
@@ -151,7 +149,7 @@ private func fuzzLiveness(_ bytes: [UInt8]) {
     }
 }
 
-/// What can be read is written so that it says the same; what has a signature over it, as it was.
+/// Checks that decoded values survive a round trip, byte for byte if they are signed.
 private func fuzzFacts(_ bytes: [UInt8]) {
     if let message = try? JoinMessage(decoding: bytes) {
         precondition((try? JoinMessage(decoding: message.encoded)) == message)

@@ -8,21 +8,23 @@ import NetAddress
 import PathDiscovery
 import Simulator
 
-/// A node that knows sixteen members by their certificates. Every history begins with a copy.
+/// A node that has the certificates of 16 members. Each input starts from a copy.
 struct Scene {
     static let crowd = 16
     let node: Node
     let now: Now
-    /// Whose tunnel carries all frames: the ledger tells who wrote an entry, not who brought it.
+    /// The peer whose tunnel carries all frames. The ledger checks an entry's author, not its
+    /// sender.
     let carrier: StaticPublicKey
     let members: [NodeID]
-    /// Those of the sixteen, and last that of a machine that is there, whose offers are taken.
+    /// The ledgers of the 16 members, then that of a live peer whose advertised routes are
+    /// accepted.
     let ledgers: [LedgerState]
-    /// A machine that the node does not know, and another whose certificate names the same tunnel key.
+    /// An unknown node, and an impostor whose certificate claims the same tunnel key.
     let latecomer: PathConfiguration
     let impostor: PathConfiguration
 
-    /// Made once and only copied from.
+    /// Created once and only ever copied.
     nonisolated(unsafe) static let shared = Scene()
 
     private init() {

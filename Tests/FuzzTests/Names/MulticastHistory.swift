@@ -3,8 +3,8 @@ import FuzzInput
 import MeshBase
 import NetAddress
 
-/// What a stranger on the local network says by multicast DNS, in any order and with time that passes,
-/// before a member starts there. Whatever it was, the member is found.
+/// Fuzzes mDNS with datagrams from a non-member on the LAN, interleaved with time steps. A member
+/// that starts afterward must still be discovered.
 package func fuzzMulticast(_ input: [UInt8]) {
     var history = MulticastHistory()
     for step in Step.all(in: input, shorterThan: 128) {
@@ -13,7 +13,7 @@ package func fuzzMulticast(_ input: [UInt8]) {
     history.meetMember()
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_multicast")
 package func fuzzOneMulticast(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzMulticast(Array(UnsafeBufferPointer(start: bytes, count: count)))
@@ -24,7 +24,7 @@ private struct MulticastHistory {
     private static let service = DNSName("_edgevpn._udp.local") ?? .root
     private static let start = BootInstant(nanoseconds: 5_000_000_000)
     private static let member = announcements(of: 2)
-    /// Of another mesh, and the node's own.
+    /// Announcements from another mesh and from the node itself.
     private static let recordings = announcements(of: 3).datagrams + announcements(of: 1).datagrams
 
     private var node = machine(1)
@@ -47,7 +47,7 @@ private struct MulticastHistory {
         return machine
     }
 
-    /// What a machine sends in its first two seconds.
+    /// Returns the datagrams that a node sends in its first two seconds.
     private static func announcements(of number: UInt8) -> (name: DNSName, datagrams: [[UInt8]]) {
         var machine = machine(number)
         var random = SeededGenerator(seed: 6)
@@ -69,7 +69,7 @@ private struct MulticastHistory {
             wasFlooded = true
             flood(ttl: text.prefix(4).reduce(1) { $0 << 8 | UInt32($1) })
         default:
-            // Pairs of a place and what stands there instead.
+            // The payload is pairs of an offset and a replacement byte.
             var datagram = Self.recordings[Int(number) % Self.recordings.count]
             var changes = text[...]
             while let place = changes.popFirst(), let byte = changes.popFirst() {
@@ -79,7 +79,7 @@ private struct MulticastHistory {
         }
     }
 
-    /// Names as many services as a node keeps, none of which shows itself.
+    /// Fills the service table with services that never resolve.
     private mutating func flood(ttl: UInt32) {
         for first in stride(from: 0, to: MulticastBrowser.maximumServices, by: 16) {
             var message = DNSMessage(flags: [.response, .authoritative])

@@ -2,8 +2,8 @@ import DNS
 import MeshBase
 import NetAddress
 
-/// What fuzzers call, and what the tests call with the corpus: bytes of a stranger through the
-/// parts of DNS that read them. The first byte chooses the part; a broken promise traps.
+/// Fuzzes the DNS parsers with untrusted input. The first byte selects the target. A violated
+/// invariant traps.
 package func fuzzNames(_ input: [UInt8]) {
     guard let choice = input.first else { return }
     let bytes = Array(input.dropFirst())
@@ -17,14 +17,15 @@ package func fuzzNames(_ input: [UInt8]) {
     }
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_names")
 package func fuzzOneMessage(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzNames(Array(UnsafeBufferPointer(start: bytes, count: count)))
     return 0
 }
 
-/// The bytes over TCP, as often as the first two say: no byte is lost, and the work is not quadratic.
+/// Checks that TCP framing loses no bytes and is not quadratic. The first two bytes are a repeat
+/// count.
 private func fuzzStream(_ bytes: [UInt8]) {
     let repeats = bytes.prefix(2).reduce(0) { $0 << 8 | Int($1) }
     let piece = bytes.dropFirst(2).prefix(64)
@@ -35,11 +36,11 @@ private func fuzzStream(_ bytes: [UInt8]) {
     precondition(count + stream.unreadCount == repeats * piece.count)
 }
 
-/// What was read once is written and read again as the same.
+/// Checks that a decoded message survives a round trip.
 private func fuzzMessage(_ bytes: [UInt8]) {
     guard let message = try? DNSMessage(decoding: bytes) else { return }
     let written = message.encoded()
-    // Names that came as pointers may leave in full, and then a message may be too long.
+    // Compressed names may be written in full, which can make the message too long.
     guard written.count <= 65_535 else { return }
     guard let again = try? DNSMessage(decoding: written) else {
         preconditionFailure("a message that was written cannot be read")
@@ -56,7 +57,7 @@ private func fuzzMessage(_ bytes: [UInt8]) {
     }
 }
 
-/// At most one answer, which belongs to the query and fits.
+/// Checks that a query gets at most one response, which matches it and fits the size limit.
 private func fuzzQuery(_ bytes: [UInt8]) {
     var bench = FuzzBench()
     bench.resolver.receive(
@@ -73,7 +74,7 @@ private func fuzzQuery(_ bytes: [UInt8]) {
     precondition(bytes.count < 12 || bytes[2] & 0x80 == 0 || replies == 0)
 }
 
-/// A reply of an upstream: whatever it says, the client gets one answer or the search goes on.
+/// Checks that after any upstream reply, the client gets a valid response or the lookup continues.
 private func fuzzReply(_ bytes: [UInt8]) {
     var bench = FuzzBench()
     var query = DNSMessage(id: 7, flags: .recursionDesired)
@@ -84,7 +85,7 @@ private func fuzzReply(_ bytes: [UInt8]) {
         into: &bench.actions)
     guard case .queryUpstream(let exchange, let upstream, _, let asked)? = bench.actions.first
     else { preconditionFailure("nobody was asked") }
-    // The identifier and the question of the query in front: a forger who guessed all.
+    // Copy the query's ID and question, as an attacker who guessed them would.
     var reply = Array(asked[..<2]) + bytes.prefix(10)
     if bytes.count > 10 {
         reply += asked[12..<(12 + bench.foreign.wire.count + 4)] + bytes.dropFirst(10)

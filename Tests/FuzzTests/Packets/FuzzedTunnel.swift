@@ -6,8 +6,8 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// A data plane at 10.0.0.1 with a member at .2 and a guest at .3, both behind narrow paths. A socket
-/// pair stands for the device, and one socket on loopback for everybody else.
+/// A data plane at 10.0.0.1 with a member at .2 and a guest at .3, both on low-MTU paths. A socket
+/// pair replaces the TUN interface, and one loopback socket represents all remote hosts.
 final class FuzzedTunnel {
     private let plane: PacketPlane
     private var worker: PacketWorker
@@ -17,7 +17,7 @@ final class FuzzedTunnel {
     private var lastIndex: UInt32 = 0
     private var buffer = [UInt8](repeating: 0, count: 70_000)
 
-    /// For one thread at a time.
+    /// Not thread-safe.
     nonisolated(unsafe) static let shared: FuzzedTunnel = {
         do { return try FuzzedTunnel() } catch { preconditionFailure("\(error)") }
     }()
@@ -37,7 +37,7 @@ final class FuzzedTunnel {
         worker = plane.makeWorker()
     }
 
-    /// Sessions end after three minutes, and no input shall depend on the counters of another.
+    /// Creates new sessions. They expire after three minutes, and inputs must not share counters.
     func renewSessions() {
         remoteSessions = []
         let address = network.localAddress
@@ -62,7 +62,7 @@ final class FuzzedTunnel {
         plane.publish(ForwardingSnapshot(peers: peers, channels: channels))
     }
 
-    /// Under one key for all, an edited index would make a packet another peer's.
+    /// Each peer needs its own key, or a mutated index would turn a packet into another peer's.
     private func session(key: Bytes32) -> TransportSession {
         TransportSession(
             localIndex: lastIndex, remoteIndex: lastIndex, suite: .chaCha20Poly1305,
@@ -76,12 +76,12 @@ final class FuzzedTunnel {
 
     func send(_ datagram: [UInt8]) { network.send(datagram, to: nil) }
 
-    /// Hands a packet with its virtio header to the device.
+    /// Writes a packet with its virtio header to the interface.
     func submit(_ packet: [UInt8]) { _ = Glibc.send(kernel, packet, packet.count, 0) }
 
-    /// Works until nothing waits.
+    /// Runs the worker until it is idle.
     ///
-    /// - Returns: the packets that the kernel got.
+    /// - Returns: the packets delivered to the kernel.
     func run() -> [[UInt8]] {
         while worker.round() {}
         plane.drainEvents { _ in }
@@ -92,7 +92,7 @@ final class FuzzedTunnel {
         return packets
     }
 
-    /// Waits up to 5 s, since loopback may hand a datagram over later than it took it.
+    /// Waits up to 5 s for `packet`, since loopback delivery can be asynchronous.
     func delivers(_ packet: [UInt8]) -> Bool {
         for _ in 0..<5_000 {
             if run().contains(packet) { return true }

@@ -1,6 +1,6 @@
 import DataPlane
 
-/// A valid TCP or UDP packet that one byte describes.
+/// A valid TCP or UDP packet, parameterized by one byte.
 struct PacketTemplate {
     let payloadCount: Int
     var sequence = 0
@@ -11,7 +11,7 @@ struct PacketTemplate {
     init(_ bits: UInt8) {
         isIPv6 = bits & 1 != 0
         isTCP = bits & 2 != 0
-        // ACK, with PSH, with FIN; SYN.
+        // ACK, ACK with PSH, ACK with FIN, SYN.
         flags = [0x10, 0x18, 0x11, 0x02][Int(bits >> 2 & 3)]
         payloadCount = [9, 0, 1, 100, 900, 1_300, 1_392, 4_000][Int(bits >> 4 & 7)]
     }
@@ -27,7 +27,7 @@ struct PacketTemplate {
         if isTCP {
             body += bigEndian(sequence >> 16) + bigEndian(sequence) + zeros(4)
             body += [0x60, flags] + zeros(6)
-            // The option "maximum segment size".
+            // The MSS option.
             body += [2, 4] + bigEndian(1_380)
         } else {
             body += bigEndian(8 + payloadCount) + zeros(2)

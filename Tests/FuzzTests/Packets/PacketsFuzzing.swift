@@ -1,10 +1,10 @@
 import FuzzInput
 
-/// What a member and a guest send inside their tunnels, what strangers send to the port, and what
-/// the kernel hands to the device, through one packet thread's work.
+/// Fuzzes one packet worker with tunneled packets from a member and a guest, raw datagrams from
+/// non-members, and packets from the kernel.
 ///
-/// Whatever comes, the kernel gets only whole packets from addresses of the peers, and the next good
-/// packet arrives. The packet path uses pointers: run it with `SANITIZER=address`, too.
+/// The kernel must receive only complete packets from peer addresses, and the next valid packet
+/// must arrive. The packet path uses unsafe pointers, so also run this with `SANITIZER=address`.
 package func fuzzPackets(_ input: [UInt8]) {
     let tunnel = FuzzedTunnel.shared
     tunnel.renewSessions()
@@ -39,7 +39,7 @@ package func fuzzPackets(_ input: [UInt8]) {
     precondition(tunnel.delivers(good), "a good packet is lost")
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_packets")
 package func fuzzOnePacket(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzPackets(Array(UnsafeBufferPointer(start: bytes, count: count)))

@@ -3,8 +3,8 @@ import MeshBase
 import NetAddress
 import Pairing
 
-/// What fuzzers call, and what the tests call with the corpus: what anybody on the local network may send
-/// while a machine is paired. The first byte chooses the reader; a broken promise traps.
+/// Fuzzes pairing with input that any host on the LAN could send. The first byte selects the
+/// target. A violated invariant traps.
 package func fuzzPairing(_ input: [UInt8]) {
     guard let choice = input.first else { return }
     let bytes = Array(input.dropFirst())
@@ -18,16 +18,16 @@ package func fuzzPairing(_ input: [UInt8]) {
     }
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_pairing")
 package func fuzzOnePairing(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzPairing(Array(UnsafeBufferPointer(start: bytes, count: count)))
     return 0
 }
 
-// MARK: - Strangers
+// MARK: - Attackers without the code
 
-/// Who has not seen the code gets nothing, stores nothing, and never hears more than it has said.
+/// Checks that an attacker without the code cannot store anything or get an amplified response.
 private func fuzzMachine(_ bytes: [UInt8]) {
     var machine = Scene.machine
     var random = SeededGenerator(seed: 8)
@@ -48,7 +48,8 @@ private func fuzzMachine(_ bytes: [UInt8]) {
     }
 }
 
-/// A member asks nobody about words, and sends the token nowhere, before somebody has shown the code.
+/// Checks that a member neither prompts for the words nor sends the token before the code is
+/// proven.
 private func fuzzMember(_ bytes: [UInt8]) {
     guard var member = Scene.member else { preconditionFailure("the package is too large") }
     var random = SeededGenerator(seed: 9)
@@ -69,7 +70,8 @@ private func fuzzMember(_ bytes: [UInt8]) {
     }
 }
 
-/// The bytes as one datagram, and then as several: each has a byte for its kind, one for its length, and that.
+/// Returns the input as one datagram, then split into several by kind byte, length byte and
+/// payload.
 private func datagrams(of bytes: [UInt8], session: [UInt8]) -> [[UInt8]] {
     var result = [bytes]
     var rest = bytes[...]
@@ -80,9 +82,9 @@ private func datagrams(of bytes: [UInt8], session: [UInt8]) -> [[UInt8]] {
     return result
 }
 
-// MARK: - Who has seen the code
+// MARK: - Peers with the code
 
-/// What can be read is written so that it says the same.
+/// Checks that a decoded message survives a round trip.
 private func fuzzTexts(_ bytes: [UInt8]) {
     if let request = try? PairingRequest(decoding: bytes) {
         let again = try? PairingRequest(decoding: request.encoded)
@@ -109,10 +111,11 @@ private func fuzzCode(_ bytes: [UInt8]) {
     precondition((try? PairingCode(parsing: code.short))?.digits == code.digits)
 }
 
-// MARK: - The wire
+// MARK: - Unreliable network
 
-/// A machine and a member whose person looks closely, on a wire that loses, repeats and garbles what the bytes
-/// say: the machine has everything or nothing, and the member never believes what is not so.
+/// Pairs over a network that drops, duplicates and corrupts datagrams, with a user who compares the
+/// words correctly. The machine must store everything or nothing, and the member must never report
+/// a false success.
 private func fuzzWire(_ bytes: [UInt8]) {
     guard var member = Scene.member else { preconditionFailure("the package is too large") }
     var machine = Scene.machine
@@ -126,7 +129,7 @@ private func fuzzWire(_ bytes: [UInt8]) {
     var actions: [ConfiguratorAction] = []
     member.start(at: now, random: &random, into: &actions)
 
-    /// What arrives of a datagram.
+    /// Returns the datagrams that arrive when `datagram` is sent.
     func carry(_ datagram: [UInt8]) -> [[UInt8]] {
         guard let fate = fates.popFirst(), fate >= 192 else { return [datagram] }
         switch fate % 3 {
@@ -139,7 +142,7 @@ private func fuzzWire(_ bytes: [UInt8]) {
         }
     }
 
-    // A pairing without mishaps takes some thirty steps, and each mishap a few more.
+    // A clean pairing takes about 30 steps, and each fault adds a few.
     for _ in 0..<(500 + 4 * bytes.count) {
         for action in actions {
             switch action {
@@ -200,7 +203,7 @@ private enum Scene {
     private static let key = SigningKey(
         seed: SecretBytes(copying: [UInt8](repeating: 3, count: 32)))
 
-    /// Its first two digits are known to everybody who has listened.
+    /// The first two digits are visible to any eavesdropper.
     static let code: PairingCode = {
         var random = SeededGenerator(seed: 4)
         return PairingCode(key: key.publicKey, random: &random)

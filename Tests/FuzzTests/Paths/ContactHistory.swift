@@ -3,10 +3,10 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// What a lying member says about paths, and what a stranger repeats, to a node that has an honest
-/// peer, in any order, with time that passes and restarts in between. Every datagram is authentic.
+/// Fuzzes path discovery with a malicious member's messages and replayed datagrams, interleaved
+/// with time steps and restarts. Every datagram is authentic.
 ///
-/// Whatever comes, the honest peer is heard, nobody else is flooded, and nothing is kept for ever.
+/// The honest peer must stay reachable, no third party may be flooded, and all state must expire.
 package func fuzzContacts(_ input: [UInt8]) {
     var history = ContactHistory.start
     for step in Step.all(in: input, shorterThan: 64) {
@@ -15,7 +15,7 @@ package func fuzzContacts(_ input: [UInt8]) {
     history.finish()
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_contacts")
 package func fuzzOneContact(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzContacts(Array(UnsafeBufferPointer(start: bytes, count: count)))
@@ -23,13 +23,13 @@ package func fuzzOneContact(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int
 }
 
 private struct ContactHistory {
-    /// Made once and only copied from.
+    /// Created once and only ever copied.
     static let start = ContactHistory()
 
     private var network = ContactNetwork()
-    /// The first message of each of more identities than a node keeps.
+    /// Hellos from more identities than a node keeps.
     private let hellos = (UInt8(10)..<80).map(ContactNetwork.hello)
-    /// Floods take long, and a second one of a kind shows nothing new.
+    /// The floods that have already run. They are slow, and repeating one finds nothing new.
     private var floods: Set<UInt8> = []
 
     mutating func play(_ step: UInt8, _ number: UInt8, _ text: [UInt8]) {

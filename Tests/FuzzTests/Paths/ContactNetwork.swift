@@ -3,7 +3,8 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// A node, an honest peer and a liar that have met; datagrams arrive at once. A fourth member is away.
+/// A node connected to an honest peer and a malicious one, with instant delivery. A fourth member
+/// is offline.
 struct ContactNetwork {
     private static let configurations = (UInt8(1)...4).map(configuration)
     static let members = configurations.map {
@@ -13,9 +14,9 @@ struct ContactNetwork {
     var node = finder(0, boot: 1)
     var isLiarDeaf = false
     private(set) var now = BootInstant(nanoseconds: 1_000_000_000)
-    /// The first datagrams of the peer, in all of its lives.
+    /// The peer's first datagrams, across all of its restarts.
     private(set) var recordings: [[UInt8]] = []
-    /// The node's datagrams by where they went.
+    /// The number of datagrams the node sent to each address.
     private(set) var sent: [SocketAddress: Int] = [:]
     /// The node's extra sockets that are open.
     private(set) var sockets: Set<UInt32> = []
@@ -61,7 +62,7 @@ struct ContactNetwork {
         return finder
     }
 
-    /// With what the identity of this number introduces itself.
+    /// Returns the hello of the identity with this number.
     static func hello(of number: UInt8) -> (node: NodeID, datagram: [UInt8]) {
         var finder = PathFinder(configuration: configuration(number))
         var random = SeededGenerator(seed: UInt64(number))
@@ -118,7 +119,7 @@ struct ContactNetwork {
         }
     }
 
-    /// How many channels of relays the node has when it has heard nobody for so long.
+    /// Returns the number of relay channels left after `span` without traffic.
     mutating func channels(afterSilenceOf span: Duration) -> Int {
         var lost: [PathAction] = []
         now = now + span
@@ -143,7 +144,7 @@ struct ContactNetwork {
         }
     }
 
-    /// - Returns: what the node did about the datagrams among `actions`.
+    /// - Returns: the node's actions in response to the datagrams in `actions`.
     @discardableResult
     private mutating func deliver(
         _ actions: [PathAction], from source: SocketAddress
@@ -156,7 +157,7 @@ struct ContactNetwork {
         return results
     }
 
-    /// - Returns: what the node did about it.
+    /// - Returns: the node's actions in response.
     @discardableResult
     mutating func receive(_ datagram: [UInt8], from source: SocketAddress) -> [PathAction] {
         var actions: [PathAction] = []

@@ -3,9 +3,8 @@ import MeshBase
 import NetAddress
 import PathDiscovery
 
-/// What fuzzers call, and what the tests call with the corpus: bytes of a member, of a stranger and
-/// of a gateway through what reads them about paths. The first byte chooses the reader; a broken
-/// promise traps.
+/// Fuzzes path discovery and port mapping with input from a member, a non-member or a gateway. The
+/// first byte selects the target. A violated invariant traps.
 package func fuzzPaths(_ input: [UInt8]) {
     guard let choice = input.first else { return }
     let bytes = Array(input.dropFirst())
@@ -18,14 +17,14 @@ package func fuzzPaths(_ input: [UInt8]) {
     }
 }
 
-/// What `.scripts/fuzz` links as the entry point of libFuzzer.
+/// The libFuzzer entry point that `.scripts/fuzz` links.
 @_cdecl("fuzz_paths")
 package func fuzzOnePath(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int32 {
     fuzzPaths(Array(UnsafeBufferPointer(start: bytes, count: count)))
     return 0
 }
 
-/// What can be read is written so that it says the same.
+/// Checks that a decoded message survives a round trip.
 private func fuzzProbe(_ bytes: [UInt8]) {
     guard let message = try? PathMessage(decoding: bytes) else { return }
     precondition((try? PathMessage(decoding: message.encode())) == message)
@@ -35,7 +34,7 @@ private func fuzzProbe(_ bytes: [UInt8]) {
     }
 }
 
-/// Strangers change nothing and get no answer.
+/// Checks that a non-member's datagram changes no state and gets no response.
 private func fuzzEnvelope(_ bytes: [UInt8]) {
     var finder = FuzzedNode.finder
     var random = SeededGenerator(seed: 5)
@@ -52,7 +51,7 @@ private func fuzzEnvelope(_ bytes: [UInt8]) {
     }
 }
 
-/// A stream says the same however it is cut into pieces, and never more than was put in.
+/// Checks that framing is independent of read boundaries and yields only bytes from the input.
 private func fuzzStream(_ bytes: [UInt8]) {
     for limit in [StreamFraming.strangerLimit, StreamFraming.memberLimit] {
         let whole = frames(of: [bytes], limit: limit)
@@ -81,7 +80,7 @@ private func frames(of pieces: [[UInt8]], limit: Int) -> (frames: [[UInt8]], isB
     return (result, false)
 }
 
-/// Whatever a gateway says, what is mapped is an address, and little is sent.
+/// Checks that any gateway response yields a valid mapping or none, and causes few datagrams.
 private func fuzzGateway(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 6)
     var mapper = PortMapper(internalPort: 41_641, random: &random)
@@ -89,7 +88,7 @@ private func fuzzGateway(_ bytes: [UInt8]) {
     let gateway = IPAddress.v4(0xC0A8_0101)
     var now = FuzzedNode.now
     mapper.setGateway(gateway, client: .v4(0xC0A8_0102), at: now, into: &actions)
-    // Every speech has its turn: PCP, NAT-PMP, UPnP.
+    // Cycle through PCP, NAT-PMP and UPnP.
     for _ in 0..<8 {
         let before = actions.count
         for port: UInt16 in [5_351, 1_900] {
@@ -105,7 +104,7 @@ private func fuzzGateway(_ bytes: [UInt8]) {
     }
 }
 
-/// The pages of a UPnP device, each given where the next is awaited.
+/// Fuzzes UPnP by returning the input as the response to each HTTP request.
 private func fuzzPages(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 7)
     var mapper = PortMapper(internalPort: 41_641, random: &random)

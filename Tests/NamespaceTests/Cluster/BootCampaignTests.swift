@@ -1,17 +1,18 @@
 import Foundation
 import Testing
 
-/// A site of five machines boots for the first time, again and again: in any order, with clocks that
-/// are wrong by decades, while its network splits and machines and daemons are killed. Every time
-/// it must end as one cluster that was founded once.
+/// Repeats the first boot of a five-machine site in random order, with clocks that are off by
+/// decades, network partitions, and killed machines and daemons. Each boot must end with one
+/// cluster that was bootstrapped once.
 ///
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///      \     \    |    /     /
 ///       +-----+-switch-+----+        split: some ports move to a second bridge
 ///
-/// SITE_BOOTS says how many times (2), SITE_BOOT_SEED where the seeds begin (1).
-@Suite(.serialized) struct BootCampaignTests {
-    @Test func everyBootFoundsExactlyOneCluster() async throws {
+/// SITE_BOOTS sets the number of boots (default 2) and SITE_BOOT_SEED the first seed (default 1).
+@Suite("First boot with fault injection", .serialized) struct BootCampaignTests {
+    @Test("Every first boot with random faults bootstraps exactly one cluster")
+    func everyBootFoundsExactlyOneCluster() async throws {
         let first = setting("SITE_BOOT_SEED", default: 1)
         var durations: [Duration] = []
         for seed in first..<first + setting("SITE_BOOTS", default: 2) {
@@ -34,7 +35,7 @@ import Testing
     }
 }
 
-/// One first boot with everything that goes wrong in it.
+/// One first boot with random faults.
 struct SiteBoot {
     let cluster: ClusterLab
     private(set) var story: [String] = []
@@ -86,7 +87,7 @@ struct SiteBoot {
         try await Task.sleep(for: .milliseconds(time))
     }
 
-    /// Up to four machines are on their own for a while.
+    /// Partitions up to four machines from the rest for a while.
     private mutating func split() async throws {
         let count = Int.random(in: 1...4, using: &random)
         let away = Array(cluster.nodes.shuffled(using: &random).prefix(count))
@@ -114,7 +115,7 @@ struct SiteBoot {
         try start(node)
     }
 
-    /// Waits for three servers and two agents that every machine sees, with K3s up on all.
+    /// Waits until every node sees three servers and two agents, and K3s runs on all of them.
     func settle() async throws -> Duration {
         let begin = ContinuousClock.now
         try await cluster.settle(cluster.nodes, servers: 3, agents: 2, within: .seconds(420))
@@ -124,7 +125,7 @@ struct SiteBoot {
         return ContinuousClock.now - begin
     }
 
-    /// One machine founded, and one authority exists, also among what was set aside.
+    /// Expects exactly one founder and one CA, including in backup directories.
     func expectOneFounding() throws {
         let founders = cluster.nodes.filter {
             $0.log.contains("this node is bootstrapping the cluster")

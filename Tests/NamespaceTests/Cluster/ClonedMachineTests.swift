@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@Suite(.serialized) struct ClonedMachineTests {
+@Suite("Cloned machines", .serialized) struct ClonedMachineTests {
     @Test("Three machines from an image taken after `token new` become one cluster")
     func imageOfTheFounder() async throws {
         try await withClusterLab(count: 3, policy: ["--no-found"]) { cluster in
@@ -21,7 +21,7 @@ import Testing
     }
 
     @Test(
-        "A clone of a running server joins under a new identity and leaves the original alone",
+        "A clone of a running server joins with a new identity and does not affect the original",
         arguments: [ClusterLab.Kind.etcd, .k3s])
     func cloneOfAServer(kind: ClusterLab.Kind) async throws {
         try await withClusterLab(count: 2, policy: ["--no-found"], kind: kind) { cluster in

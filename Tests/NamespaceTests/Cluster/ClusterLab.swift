@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What `status --json` says that these tests ask for.
+/// The fields of `status --json` that these tests use.
 struct ClusterStatus: Decodable, Sendable {
     struct Node: Decodable, Sendable {
         var id: String
@@ -26,24 +26,24 @@ struct ClusterStatus: Decodable, Sendable {
     var cluster: Cluster
 }
 
-/// Machines on one LAN, each with a node that takes part in the founding.
+/// Machines on one LAN, each with a node that takes part in the bootstrap.
 final class ClusterLab {
     let lab: Lab
     private(set) var nodes: [ClusterNode] = []
 
     enum Kind {
         case etcd
-        /// The stand-in for K3s.
+        /// The fake K3s.
         case k3s
-        /// The stand-in for k0s.
+        /// The fake k0s.
         case k0s
-        /// The example of an operator's program, over etcd without certificates.
+        /// The example `exec:` driver, which runs etcd without TLS.
         case program
     }
 
     /// - Parameters:
-    ///   - count: how many machines; none of their nodes runs yet.
-    ///   - policy: what `token new` is told besides the DHT mode.
+    ///   - count: the number of machines. Their nodes are not started yet.
+    ///   - policy: options for `token new`, in addition to the DHT mode.
     init(_ lab: Lab, count: Int, policy: [String], kind: Kind = .etcd) async throws {
         for (tool, package) in [("etcd", "etcd-server"), ("etcdctl", "etcd-client")] {
             try Lab.requireTool(tool, package: package)
@@ -78,10 +78,10 @@ final class ClusterLab {
     let hub: LabHost
     let token: String
     private let tokenFile: String
-    /// The file with the mesh's root key.
+    /// The path of the admin key file.
     let adminKey: String
 
-    /// Ends everything in the namespaces and removes the nodes' directories.
+    /// Kills all processes in the namespaces and removes the nodes' directories.
     func clear() async throws {
         for node in nodes { node.killEverything() }
         for node in nodes {
@@ -100,7 +100,7 @@ final class ClusterLab {
         }
     }
 
-    /// The nodes' own words, for a failing test.
+    /// Returns each node's status and recent log lines, for failure messages.
     func story(_ nodes: [ClusterNode]? = nil) async -> String {
         var lines: [String] = []
         for node in nodes ?? self.nodes {
@@ -112,9 +112,9 @@ final class ClusterLab {
         return lines.joined(separator: "\n")
     }
 
-    /// Waits until the cluster is complete in the eyes of every node in `running`.
+    /// Waits until every node in `running` reports a complete cluster.
     ///
-    /// - Returns: everybody's status, in the order of `running`.
+    /// - Returns: the nodes' statuses, in the order of `running`.
     @discardableResult
     func settle(
         _ running: [ClusterNode], servers: Int, agents: Int, within limit: Duration
@@ -142,12 +142,12 @@ final class ClusterLab {
     }
 }
 
-/// A wall clock that is wrong by a number of seconds, and a boot clock that tells of sleep.
+/// A wall clock with an offset in seconds, and a boot clock that simulates suspend.
 struct WrongClock: Sendable {
     var seconds: Int
-    /// Tests/WrongClock, compiled.
+    /// The path of the library compiled from Tests/WrongClock.
     var library: String
-    /// A file with the seconds that the machine has slept.
+    /// A file with the number of seconds that the machine was suspended.
     var slept: String?
 }
 
@@ -164,7 +164,7 @@ extension ClusterLab {
         try await hub.ip("link delete rest")
     }
 
-    /// Compiles what a daemon with a wrong clock is started with.
+    /// Compiles the preload library that fakes a daemon's clock.
     func wrongClockLibrary() async throws -> String {
         let source = URL(filePath: standInK3s).deletingLastPathComponent()
             .deletingLastPathComponent().appending(path: "WrongClock/wrong_clock.c").path
@@ -179,7 +179,7 @@ extension ClusterLab {
 }
 
 extension ClusterLab {
-    /// Watches `running` for longer than the founding waits for more voters.
+    /// Expects no bootstrap on `running`, for longer than the bootstrap waits for more voters.
     func expectNoFounding(of running: [ClusterNode], needing quorum: Int) async throws {
         try await eventually("\(running.count) machines know each other") {
             for node in running {
@@ -208,7 +208,7 @@ extension ClusterLab {
         }
     }
 
-    /// The node that has just gathered its holds.
+    /// Waits for a node to start bootstrapping and returns it.
     func firstFounder() async throws -> ClusterNode {
         var founder: ClusterNode?
         try await eventually("somebody founds", within: .seconds(60), every: .milliseconds(10)) {
@@ -218,7 +218,7 @@ extension ClusterLab {
         return try #require(founder)
     }
 
-    /// The datastore of `founder` works, and nobody may know it yet.
+    /// Expects the founder's datastore to work although its bootstrap is not yet certified.
     func expectUncertifiedDatastore(on founder: ClusterNode) async throws {
         try await eventually("the founder waits for its certificate", within: .seconds(30)) {
             try await founder.status()?.cluster.reason?.contains("voters to certify the bootstrap")
@@ -235,7 +235,7 @@ extension ClusterLab {
 /// One machine of a ``ClusterLab``.
 final class ClusterNode {
     let host: LabHost
-    /// Everything of this node, on a disk that survives a power cut.
+    /// The directory with all of this node's files, which survives a simulated power cut.
     let directory: String
     private let tokenFile: String
     let kind: ClusterLab.Kind
@@ -255,17 +255,17 @@ final class ClusterNode {
     var name: String { host.name }
     var state: String { "\(directory)/state" }
     var files: String { "\(state)/cluster" }
-    /// What the daemon's present run writes of its founding; that of the one before has `.1` behind.
+    /// The bootstrap log of the daemon's current run. The previous run's has the suffix `.1`.
     var foundingLog: String { "\(directory)/founding.log" }
     var daemon: LabProcess? { runs.last }
 
-    /// What every run of the daemon printed.
+    /// The output of all runs of the daemon.
     var log: String { runs.map(\.output).joined() }
 
     /// - Parameters:
-    ///   - clock: by how many seconds the daemon's wall clock is wrong. Its children have the right
-    ///     time, since it gives them no environment.
-    ///   - wrapper: a command that becomes the daemon; the machine is its business then.
+    ///   - clock: the offset of the daemon's wall clock. Its children have the correct time,
+    ///     because they do not inherit its environment.
+    ///   - wrapper: a command that sets up the machine and then execs the daemon.
     func start(
         _ options: [String] = [], clock: WrongClock? = nil, wrapper: [String] = []
     ) throws {
@@ -306,12 +306,12 @@ final class ClusterNode {
         }
     }
 
-    /// Runs a command that asks this node's daemon.
+    /// Runs a CLI command against this node's daemon.
     func ask(_ words: [String]) async throws -> (status: Int32, output: String) {
         try await host.attempt([try Lab.binary()] + words + ["--api", "unix:\(directory)/api"])
     }
 
-    /// `nil` while the daemon does not answer.
+    /// Returns `nil` if the daemon does not respond.
     func status() async throws -> ClusterStatus? {
         let (code, text) = try await ask(["status", "--json"])
         return code == 0
@@ -320,7 +320,7 @@ final class ClusterNode {
 
     // MARK: - Processes
 
-    /// Every process of this machine, ascending.
+    /// Returns the PIDs of this machine's processes, in ascending order.
     func processes() -> [Int32] {
         guard let wanted = Self.namespace("\(Lab.namespaceDirectory)/\(host.namespace)") else {
             return []
@@ -345,7 +345,7 @@ final class ClusterNode {
         processes().first { Lab.contents(of: "/proc/\($0)/comm") == "etcd\n" }
     }
 
-    /// As if the machine lost its power, but for the disk's cache.
+    /// Simulates a power cut, except that the disk cache survives.
     func killEverything() {
         for process in processes() { kill(process, SIGKILL) }
     }
@@ -365,7 +365,7 @@ final class ClusterNode {
             ] + words)
     }
 
-    /// Writes and reads a value; whether both worked.
+    /// Returns whether writing and then reading a value both succeed.
     func canUse(_ endpoints: [String], key: String) async throws -> Bool {
         let value = "value of \(name)"
         guard try await etcdctl(["put", key, value], at: endpoints).status == 0 else {
@@ -376,12 +376,12 @@ final class ClusterNode {
     }
 }
 
-/// Runs `body` with a fresh cluster lab; ends what it started, whatever happened.
+/// Runs `body` with a new cluster lab and always cleans up afterward.
 func withClusterLab(
     count: Int, policy: [String], kind: ClusterLab.Kind = .etcd,
     _ body: (ClusterLab) async throws -> Void
 ) async throws {
-    // A Kubernetes on a machine is twice the work of etcd alone.
+    // A Kubernetes machine causes twice the load of one with etcd alone.
     let load = LabLoad.cluster(machines: kind == .k3s || kind == .k0s ? 2 * count : count)
     try await withLab(load) { lab in
         let cluster = try await ClusterLab(lab, count: count, policy: policy, kind: kind)

@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// Everything that only its owner may know, and the places where others look.
+/// Collects a cluster's secrets and checks that none of them leaks.
 struct ClusterSecrets {
     private var patterns: [(name: String, bytes: Data)] = []
     private var serverSecrets: [(name: String, bytes: Data)] = []
 
-    /// Reads the secrets of every machine from where they belong.
+    /// Reads every machine's secrets from their files.
     init(_ cluster: ClusterLab) throws {
         try addMesh(cluster)
         for node in cluster.nodes {
@@ -17,7 +17,7 @@ struct ClusterSecrets {
             add("\(node.name)'s tunnel secret", identity[84..<116])
             let key = try String(contentsOfFile: "\(node.files)/node.key", encoding: .utf8)
             let lines = key.split(separator: "\n").filter { !$0.hasPrefix("-----") }
-            // A P-256 key begins with the same bytes everywhere; the secret is behind them.
+            // A P-256 key has a fixed prefix, followed by the secret.
             let body = try #require(Data(base64Encoded: lines.joined()))
             add("\(node.name)'s datastore key", body[36..<68])
             for line in lines.dropFirst() where line.count >= 24 {
@@ -33,7 +33,7 @@ struct ClusterSecrets {
         serverSecrets = patterns.filter { $0.name.hasPrefix("the authority's key") }
     }
 
-    /// The same for machines with K3s.
+    /// Reads the secrets of machines that run K3s.
     init(k3s cluster: ClusterLab) throws {
         try addMesh(cluster)
         for node in cluster.nodes {
@@ -63,7 +63,7 @@ struct ClusterSecrets {
             for name in ["server-ca", "client-ca", "etcd/server-ca", "etcd/peer-ca"] {
                 let key = node.text(of: "\(tls)/\(name).key").split(separator: "\n")
                     .filter { !$0.hasPrefix("-----") }.joined()
-                // SEC1: the secret's 32 bytes stand behind seven bytes of structure.
+                // SEC1: the 32-byte secret follows a seven-byte header.
                 guard let body = Data(base64Encoded: key), body.count > 39 else { continue }
                 add("the key of \(name) on \(node.name)", body[7..<39])
             }
@@ -75,13 +75,13 @@ struct ClusterSecrets {
         try #require(serverSecrets.count >= 18, "three servers, a token and five keys each")
     }
 
-    /// A secret that is text, in pieces, so that a part of it is a leak, too.
+    /// Adds a text secret and a substring of it, so that partial leaks are detected too.
     private mutating func addText(_ name: String, _ text: String) {
         patterns.append((name, Data(text.utf8)))
         patterns.append((name, Data(text.utf8.dropFirst(8).prefix(24))))
     }
 
-    /// Agents hold a token of their own and nothing that belongs to servers, in no file at all.
+    /// Expects that no file on an agent contains a server secret.
     func expectServersOnly(agents: [ClusterNode]) throws {
         for agent in agents {
             for root in [agent.state, agent.k3sData, agent.k3sConfiguration] {
@@ -95,7 +95,7 @@ struct ClusterSecrets {
         }
     }
 
-    /// What the mesh rests on; docs/development/protocols/token.md has the layout of both.
+    /// Adds the token and the admin key. See docs/development/protocols/token.md for their layouts.
     private mutating func addMesh(_ cluster: ClusterLab) throws {
         try addToken(cluster.token)
         let line = try String(contentsOfFile: cluster.adminKey, encoding: .utf8)
@@ -125,7 +125,7 @@ struct ClusterSecrets {
         let hex = bytes.map { String(format: "%02x", $0) }.joined()
         patterns.append((name, Data(bytes)))
         patterns.append((name + " in hexadecimal", Data(hex.utf8)))
-        // Whatever stands before it moves base64 by up to two bytes.
+        // Preceding data can shift the base64 alignment by up to two bytes.
         for shift in 0..<3 {
             let shifted = Data(bytes.dropFirst(shift).prefix(27)).base64EncodedString()
             patterns.append((name + " in base64", Data(shifted.utf8)))
@@ -136,12 +136,12 @@ struct ClusterSecrets {
         patterns.filter { content.range(of: $0.bytes) != nil }.map(\.name)
     }
 
-    /// What core files would hold: the daemon's no secret of another machine and never the root key,
-    /// those of other processes nothing of the mesh, those of supervisors nothing at all, and on an
-    /// agent none that only servers have.
+    /// Checks what a core dump would contain. No process may hold the admin key or another node's
+    /// secrets, only the daemon may hold mesh secrets, supervisors may hold no secrets, and agents
+    /// may hold no server secrets.
     func expectOwnersOnlyInMemory(of cluster: ClusterLab, agents: [ClusterNode]) throws {
         try #require(!serverSecrets.isEmpty)
-        // In memory secrets are as they are, or as their text.
+        // In memory, secrets are raw bytes or in their own text form.
         let plain = patterns.filter { !$0.name.contains(" in ") }
         let ownProgram = try Lab.binary()
         var supervisors = 0
@@ -149,7 +149,7 @@ struct ClusterSecrets {
             let daemon = try #require(node.daemon).identifier
             for process in node.processes() {
                 let program = ProcessMemory.program(of: process)
-                // A question to the datastore is a process that ends by itself.
+                // A short-lived datastore client may already have exited.
                 guard let memory = try? ProcessMemory(of: process) else {
                     #expect(process != daemon)
                     continue
@@ -157,7 +157,7 @@ struct ClusterSecrets {
                 let found = memory.names(of: plain)
                 let place = "in the memory of \(program ?? "?") on \(node.name)"
                 if process == daemon {
-                    // Guards the guard: its own seed is there.
+                    // Positive control: the daemon's own seed must be found.
                     #expect(
                         found.contains("\(node.name)'s signing seed"), "\(memory.size) bytes read")
                 } else if program == ownProgram {
@@ -181,14 +181,14 @@ struct ClusterSecrets {
         #expect(supervisors >= cluster.nodes.count - agents.count)
     }
 
-    /// Whether a datastore has nothing to do with it.
+    /// Whether this is a mesh secret, which a datastore never needs.
     private func isOfTheMesh(_ name: String) -> Bool {
         ["the token", "the discovery", "the admission", "the voter", "the member", "the mesh's"]
             .contains { name.hasPrefix($0) }
             || name.hasSuffix("'s signing seed") || name.hasSuffix("'s tunnel secret")
     }
 
-    /// Looks wherever another user or machine could read.
+    /// Expects no secret anywhere that another user or machine could read.
     func expectNowhere(in cluster: ClusterLab) async throws {
         var places = 0
         func look(_ place: String, _ content: Data) {
@@ -228,11 +228,11 @@ struct ClusterSecrets {
             }
             try expectPrivate(node.state)
         }
-        // Guards the guard: every node has a log, a command line and its answers.
+        // Positive control: every node has a log, a command line and command output.
         #expect(places >= cluster.nodes.count * 14)
     }
 
-    /// Files below `path` are nobody else's.
+    /// Expects that only the owner can access the files under `path`.
     private func expectPrivate(_ path: String) throws {
         for name in try FileManager.default.subpathsOfDirectory(atPath: path) {
             let attributes = try FileManager.default.attributesOfItem(atPath: "\(path)/\(name)")
@@ -243,7 +243,7 @@ struct ClusterSecrets {
 }
 
 extension Data {
-    /// Base64 with the URL's letters, with or without padding.
+    /// Decodes base64url, with or without padding.
     fileprivate init?(base64URL text: String) {
         let usual = text.replacing("-", with: "+").replacing("_", with: "/")
         let padding = String(repeating: "=", count: (4 - usual.count % 4) % 4)

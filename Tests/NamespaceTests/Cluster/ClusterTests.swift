@@ -1,15 +1,16 @@
 import Foundation
 import Testing
 
-/// The founding and what follows it, with real nodes and real etcd.
+/// The bootstrap and cluster lifecycle, with real nodes and real etcd.
 ///
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///      \     \    |    /     /
 ///       +-----+-switch-+----+         nothing else: they find each other by multicast DNS
 ///
-/// Limits are generous: these tests are about what happens. How long it took is printed.
-@Suite(.serialized) struct ClusterTests {
-    @Test func fiveMachinesFoundOneClusterAndKeepIt() async throws {
+/// Timeouts are generous, because these tests check behavior. Durations are only printed.
+@Suite("etcd cluster lifecycle", .serialized) struct ClusterTests {
+    @Test("Five nodes bootstrap one cluster that survives crashes and a lost disk")
+    func fiveMachinesFoundOneClusterAndKeepIt() async throws {
         try await withClusterLab(
             count: 5, policy: ["--nodes", "5", "--servers", "3"]
         ) { cluster in
@@ -25,7 +26,8 @@ import Testing
     }
 
     /// Until READY is certified the datastore must not outlive the daemon.
-    @Test func threeOfFiveAreTooFewAndAFounderMayDie() async throws {
+    @Test("Three of five nodes do not bootstrap, and a founder killed midway resumes")
+    func threeOfFiveAreTooFewAndAFounderMayDie() async throws {
         try await withClusterLab(
             count: 4, policy: ["--nodes", "5", "--servers", "3"]
         ) { cluster in
@@ -36,7 +38,7 @@ import Testing
             try late.start()
             let founder = try await cluster.firstFounder()
             let others = cluster.nodes.filter { $0 !== founder }
-            // READY needs four votes, and from now on there is one.
+            // READY needs four votes, and now only the founder can vote.
             for node in others { node.daemon?.send(SIGSTOP) }
             try await cluster.expectUncertifiedDatastore(on: founder)
             founder.daemon?.send(SIGKILL)
@@ -58,8 +60,9 @@ import Testing
         }
     }
 
-    /// Its claim would be for ever, and nobody would found anything.
-    @Test func aMachineThatCannotRunTheDatastoreDoesNotStart() async throws {
+    /// Its claim would never expire, which would block the bootstrap permanently.
+    @Test("A node that cannot run the datastore exits at startup")
+    func aMachineThatCannotRunTheDatastoreDoesNotStart() async throws {
         try await withClusterLab(count: 1, policy: ["--nodes", "3"]) { cluster in
             let node = cluster.nodes[0]
             let start = try node.command(["--dns", "off"]).joined(separator: " ")
@@ -78,7 +81,8 @@ import Testing
         }
     }
 
-    @Test func withoutAPolicyTheMeshWorksAndFoundingIsRefused() async throws {
+    @Test("Without a bootstrap policy, the mesh works and the bootstrap is rejected")
+    func withoutAPolicyTheMeshWorksAndFoundingIsRefused() async throws {
         try await withClusterLab(count: 2, policy: []) { cluster in
             try await cluster.start(cluster.nodes)
             let (first, second) = (cluster.nodes[0], cluster.nodes[1])
@@ -103,15 +107,15 @@ import Testing
     }
 }
 
-/// The life of one cluster of three servers and two agents, chapter by chapter.
+/// The lifecycle of a cluster with three servers and two agents, one step per method.
 struct ClusterStory {
     let cluster: ClusterLab
     private var nodes: [ClusterNode] { cluster.nodes }
-    /// By node, as of the founding.
+    /// Each node's status right after the bootstrap.
     private var statuses: [ClusterStatus]
     private var members: [EtcdMember] = []
 
-    /// Chapter one: started in any order, they found one cluster.
+    /// Starts the nodes in random order and expects them to bootstrap one cluster.
     init(founding cluster: ClusterLab) async throws {
         self.cluster = cluster
         let order = cluster.nodes.shuffled()
@@ -163,7 +167,8 @@ struct ClusterStory {
         return lists.first ?? []
     }
 
-    /// The simulator's cores want and are what the daemons' were; a changed line is named.
+    /// Expects each bootstrap log to replay identically in the simulator, and a modified line to be
+    /// reported.
     func whatTheNodesWroteReplays() async throws {
         let replay = [try Lab.binary(), "simulate", "--replay"]
         for node in nodes {
@@ -193,7 +198,7 @@ struct ClusterStory {
         }
     }
 
-    /// Killed alone after READY, the daemon leaves the datastore running and finds it again.
+    /// After READY, the datastore survives a killed daemon, which adopts it on restart.
     func theDatastoreOutlivesTheDaemon() async throws {
         let node = try #require(servers.first)
         let process = try #require(node.datastore())
@@ -209,7 +214,8 @@ struct ClusterStory {
         try await nothingChanged()
     }
 
-    /// Kills the machine that leads the datastore; another takes over, and it comes back as itself.
+    /// Kills the datastore leader's machine. Another server takes over, and the machine rejoins
+    /// with its identity.
     func theLeadersMachineDies() async throws {
         let leader = try await leader()
         let survivor = try #require(servers.first { $0 !== leader })
@@ -241,8 +247,7 @@ struct ClusterStory {
         #expect(read.output.contains("the leader"))
     }
 
-    /// Comes back as a new identity under its old host name, and gets its former place in what it
-    /// once founded.
+    /// The wiped founder returns with a new identity and its old hostname, and rejoins as a server.
     func theFounderLosesItsDisk() async throws {
         let founder = try #require(nodes.first { statuses[index($0)].cluster.phase == "ready" })
         let old = statuses[index(founder)]
@@ -262,7 +267,7 @@ struct ClusterStory {
         #expect(lines.count { $0.contains("this node is bootstrapping the cluster") } == 1)
     }
 
-    /// Same nodes, addresses, founder and members as at the founding.
+    /// Expects the same nodes, addresses, founder and members as after the bootstrap.
     private func nothingChanged() async throws {
         let now = try await cluster.settle(nodes, servers: 3, agents: 2, within: .seconds(60))
         #expect(now.map(\.node.id) == statuses.map(\.node.id))
@@ -287,7 +292,7 @@ struct ClusterStory {
     }
 
     func secretsStayWhereTheyBelong() async throws {
-        // The root key signs where it is, also what the node then refuses.
+        // The CLI signs with the admin key even if the node then rejects the request.
         let reset = try await nodes[0].ask(["cluster", "reset", "--admin-key", cluster.adminKey])
         #expect(reset.status == 3, "\(reset.output)")
         let secrets = try ClusterSecrets(cluster)
@@ -315,7 +320,7 @@ struct EtcdMember: Hashable {
     }
 }
 
-/// Says how long something took; nobody fails because a machine is slow.
+/// Prints how long something took. A slow machine does not fail the test.
 func measured(_ what: String, since begin: ContinuousClock.Instant) {
     let seconds = (ContinuousClock.now - begin) / .seconds(1)
     print("measured: \(what): \(Int(seconds * 10) / 10).\(Int(seconds * 10) % 10) s")

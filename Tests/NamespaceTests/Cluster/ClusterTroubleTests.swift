@@ -1,13 +1,14 @@
 import Foundation
 import Testing
 
-/// What goes wrong around a cluster of three, one mishap after the other.
+/// Injects a series of faults into a three-node cluster.
 ///
 ///     n1   n2   n3      172.31.78.1 ... .3 on eth0
 ///      \    |   /
 ///       +-switch
-@Suite(.serialized) struct ClusterTroubleTests {
-    @Test func threeMachinesSurviveTheirMishaps() async throws {
+@Suite("Cluster fault recovery", .serialized) struct ClusterTroubleTests {
+    @Test("A three-node cluster recovers from crashes, a link failure and quorum loss")
+    func threeMachinesSurviveTheirMishaps() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
             let nodes = cluster.nodes
             try await cluster.start(nodes.shuffled())
@@ -39,7 +40,7 @@ extension ClusterLab {
         try #require(try await node.status()?.node.ipv4)
     }
 
-    /// The whole machine, before anybody has joined.
+    /// Kills the founder's machine before any other node has joined.
     fileprivate func machineDiesAfterReady(_ founder: ClusterNode) async throws {
         try await eventually("READY is certified", within: .seconds(60), every: .milliseconds(50)) {
             try await founder.status()?.cluster.phase == "ready"
@@ -52,7 +53,7 @@ extension ClusterLab {
         try founder.start()
     }
 
-    /// Between its admission as a learner and its promotion, or soon after.
+    /// Kills a joining machine between its admission as a learner and its promotion, or soon after.
     fileprivate func machineDiesWhileJoining(_ joiners: [ClusterNode]) async throws -> ClusterNode {
         var joiner: ClusterNode?
         try await eventually(
@@ -68,7 +69,7 @@ extension ClusterLab {
         return found
     }
 
-    /// The supervisor takes the datastore with it; the daemon brings it back.
+    /// The datastore dies with its supervisor, and the daemon restarts it.
     fileprivate func supervisorDies(on node: ClusterNode) async throws {
         let supervisor = try #require(
             node.processes().first {
@@ -84,7 +85,7 @@ extension ClusterLab {
         measured("the datastore is back after its supervisor was killed", since: begin)
     }
 
-    /// Nobody is there to notice that the datastore ends; the next start of the daemon does.
+    /// The datastore dies while the daemon is down, and the daemon restarts it at its next start.
     fileprivate func daemonAndDatastoreDieInTurn(on node: ClusterNode) async throws {
         node.daemon?.send(SIGKILL)
         try await node.daemon?.end(within: .seconds(5))
@@ -97,7 +98,7 @@ extension ClusterLab {
         }
     }
 
-    /// An orderly goodbye leaves the datastore alone too.
+    /// A graceful shutdown also leaves the datastore running.
     fileprivate func daemonLeaves(_ node: ClusterNode) async throws {
         let process = try #require(node.datastore())
         node.daemon?.send(SIGTERM)
@@ -135,7 +136,7 @@ extension ClusterLab {
         measured("the leader's machine caught up", since: back)
     }
 
-    /// Each command says what is broken, on which machines, and what to do.
+    /// Expects each command to report what is broken, on which machines, and how to fix it.
     private func expectWords(on last: ClusterNode, about dead: [ClusterNode]) async throws {
         let begin = ContinuousClock.now
         try await eventually("the doctor sees it", within: .seconds(60)) {
@@ -150,14 +151,15 @@ extension ClusterLab {
             for node in dead {
                 #expect(answer.output.contains("server \(node.name) is down"), "\(words)")
             }
-            // Members change with a quorum only.
+            // Membership changes require a quorum.
             #expect(!answer.output.contains("cluster remove"), "\(words)")
             #expect(!answer.output.contains("cluster is ready"), "\(answer.output)")
         }
         #expect(try await last.ask(["wait-for", "cluster", "--timeout", "1"]).status == 1)
     }
 
-    /// The last one says that it cannot serve, founds nothing, and serves again with company.
+    /// The survivor reports the outage, does not bootstrap again, and recovers when the others
+    /// return.
     fileprivate func majorityDies(leaving last: ClusterNode) async throws {
         let dead = nodes.filter { $0 !== last }
         for node in dead { node.killEverything() }

@@ -1,22 +1,23 @@
 import Foundation
 import Testing
 
-/// One of the programs in Tests/DatastoreStandIns.
+/// Returns the path of a fake in Tests/DatastoreStandIns.
 func datastoreStandIn(_ name: String) -> String {
     checkout.appending(path: "Tests/DatastoreStandIns/\(name)").path
 }
 
-/// Datastores behind a driver: k0s, by a stand-in, and the example of an operator's program. Both over
-/// real etcd.
+/// Datastores run through a driver: a fake k0s and the example `exec:` driver, both on real etcd.
 ///
 ///     n1    n2    n3    n4      172.31.78.1 ... .4 on eth0
 ///      \     \    |    /
 ///       +-----+-switch
-@Suite(.serialized) struct DrivenDatastoreTests {
-    @Test(arguments: [
-        (ClusterLab.Kind.program, "state/cluster/data", "state/cluster/data/etcd/member/wal"),
-        (.k0s, "k0s", "k0s/etcd/member/wal"),
-    ])
+@Suite("Datastore drivers", .serialized) struct DrivenDatastoreTests {
+    @Test(
+        "A driver's cluster bootstraps and survives a power cut and the founder's data loss",
+        arguments: [
+            (ClusterLab.Kind.program, "state/cluster/data", "state/cluster/data/etcd/member/wal"),
+            (.k0s, "k0s", "k0s/etcd/member/wal"),
+        ])
     func threeServersAndAnAgent(
         _ kind: ClusterLab.Kind, _ data: String, _ wal: String
     ) async throws {
@@ -38,14 +39,14 @@ func datastoreStandIn(_ name: String) -> String {
             for index in servers {
                 #expect(FileManager.default.fileExists(atPath: "\(nodes[index].directory)/\(wal)"))
             }
-            // What admitted a machine is gone from its disk.
+            // The join credentials are deleted after use.
             for node in nodes {
                 let names = try FileManager.default.contentsOfDirectory(atPath: node.files)
                 #expect(!names.contains("token") && !names.contains("data.grant"), "\(names)")
             }
             if kind == .k0s { try await expectUsableK0s(nodes, server: nodes[servers[0]]) }
 
-            // The whole site loses its power.
+            // Simulate a site-wide power cut.
             for node in nodes { node.killEverything() }
             for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
             for node in nodes.shuffled() { try node.start(wrapper: machine) }
@@ -54,7 +55,7 @@ func datastoreStandIn(_ name: String) -> String {
             #expect(after.map(\.node.ipv4) == before.map(\.node.ipv4))
             #expect(after.map(\.cluster.role) == before.map(\.cluster.role))
 
-            // The founder loses the datastore's data: it joins and founds nothing.
+            // The founder loses its datastore data. It must rejoin without bootstrapping again.
             let founder = try #require(
                 nodes.indices.first { before[$0].node.id == before[0].cluster.founder })
             nodes[founder].killEverything()

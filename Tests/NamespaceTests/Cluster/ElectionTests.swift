@@ -1,19 +1,19 @@
 import Foundation
 import Testing
 
-/// `elect` with real nodes, real jobs, kill -9 and a network that splits.
+/// `elect` with real nodes, real jobs, kill -9 and network partitions.
 ///
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///      \     \    |    /     /        each runs the same `elect` line
 ///       +-----+-switch-+----+         split: some ports move to a second bridge
 ///
-/// The job writes its fencing number and its machine into one file again and again. In that file
-/// numbers never go back, and no number has two machines: so no earlier job worked after a later
-/// one had begun, and no two at once.
+/// Each job repeatedly appends its fencing number and hostname to one file. If the numbers never
+/// decrease and none has two hostnames, then no two jobs overlapped.
 ///
-/// `ELECTION_KILLS=100` kills that many holders, `ELECTION_SEED` chooses how.
-@Suite(.serialized) struct ElectionTests {
-    @Test func numbersNeverGoBackHoweverHoldersDie() async throws {
+/// `ELECTION_KILLS` sets the number of holders to kill and `ELECTION_SEED` the random seed.
+@Suite("Leader election and locks", .serialized) struct ElectionTests {
+    @Test("Fencing numbers never decrease when holders are killed or partitioned")
+    func numbersNeverGoBackHoweverHoldersDie() async throws {
         try await withClusterLab(count: 5, policy: ["--nodes", "5", "--servers", "3"]) { cluster in
             var campaign = try ElectionCampaign(
                 cluster: cluster, seed: UInt64(setting("ELECTION_SEED", default: 1)))
@@ -38,8 +38,8 @@ import Testing
         }
     }
 
-    /// A lock is for one at a time, tells its number, and gives the job's exit code back.
-    @Test func whoWaitsForALockIsToldWhy() async throws {
+    @Test("A waiting lock command prints the reason and exits on SIGTERM")
+    func whoWaitsForALockIsToldWhy() async throws {
         try await withMesh { mesh in
             let anna = try await mesh.lan(["anna"])[0]
             _ = try await anna.up(["--interface", "none"])
@@ -52,7 +52,8 @@ import Testing
         }
     }
 
-    @Test func aLockIsHeldByOneAndPassedOn() async throws {
+    @Test("A lock has one holder at a time and returns the job's exit code")
+    func aLockIsHeldByOneAndPassedOn() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
             try await cluster.start(cluster.nodes)
             let waited = try await cluster.nodes[2].ask([
@@ -84,8 +85,9 @@ import Testing
         }
     }
 
-    /// A job that a signal ended gives the code that shells give; nobody stands for election again.
-    @Test func aJobThatEndsByASignalIsNotALostLease() async throws {
+    /// The exit code follows the shell convention, and `elect` does not run for election again.
+    @Test("A job killed by a signal is not reported as a lost lease")
+    func aJobThatEndsByASignalIsNotALostLease() async throws {
         try await withClusterLab(count: 2, policy: ["--nodes", "2"]) { cluster in
             try await cluster.start(cluster.nodes)
             let node = cluster.nodes[0]
@@ -102,8 +104,8 @@ import Testing
         }
     }
 
-    /// What scripts wait for: it comes true, or the exit code says that it did not.
-    @Test func scriptsWaitForConditions() async throws {
+    @Test("wait-for succeeds when its condition holds and fails on timeout")
+    func scriptsWaitForConditions() async throws {
         try await withClusterLab(count: 2, policy: ["--nodes", "2"]) { cluster in
             let (first, second) = (cluster.nodes[0], cluster.nodes[1])
             try first.start()
@@ -123,7 +125,7 @@ import Testing
     }
 }
 
-/// Five candidates, and everything that happens to the one that holds.
+/// Runs five candidates and injects faults into the lease holder.
 private struct ElectionCampaign {
     struct Entry: Equatable {
         var number: UInt64
@@ -134,7 +136,7 @@ private struct ElectionCampaign {
     let journal: String
     let script: String
     private(set) var kills = 0
-    /// Kills after which somebody else had to be elected.
+    /// The number of kills that forced a new election.
     private(set) var changes = 0
     private(set) var story: [String] = []
     private var random: SeededDice
@@ -157,8 +159,8 @@ private struct ElectionCampaign {
     mutating func begin() async throws {
         try await cluster.start(cluster.nodes)
         try await cluster.settle(cluster.nodes, servers: 3, agents: 2, within: .seconds(180))
-        // The founder alone decides at first; one server joins it after the other, and machines
-        // that are no servers ask for what they missed.
+        // The founder starts as the only lease voter. Servers are added one at a time, and the
+        // other nodes then catch up.
         do {
             try await eventually("three machines decide", within: .seconds(180)) {
                 for node in cluster.nodes {
@@ -174,15 +176,15 @@ private struct ElectionCampaign {
         for node in cluster.nodes { candidates[node.name] = try node.leased("elect", script) }
     }
 
-    /// Kills what holds, in one of three ways, with the network whole or split, and waits for the
-    /// next holder.
+    /// Kills the holder in one of three ways, with or without a partition, and waits for the next
+    /// holder.
     mutating func killTheHolder() async throws {
         let holder = try await holder(after: kills == 0 ? 0 : nil)
         let node = try #require(cluster.nodes.first { $0.name == holder.name })
         let isSplit = Int.random(in: 0..<3, using: &random) == 0
         var away: [ClusterNode] = []
         if isSplit {
-            // A side of one or two, so that three of the servers' machines may still talk.
+            // Partition one or two machines, so that the other three stay connected.
             away = Array(
                 cluster.nodes.shuffled(using: &random)
                     .prefix(Int.random(in: 1...2, using: &random)))
@@ -197,8 +199,8 @@ private struct ElectionCampaign {
             candidates[node.name]?.send(SIGKILL)
             try await candidates[node.name]?.end(within: .seconds(5))
         case 1:
-            // Nobody answers the command any more, so its job ends in time by itself, unless the next
-            // daemon is there before and gets the lease back.
+            // Without its daemon, the command stops its job before the lease expires, unless a
+            // restarted daemon regains the lease first.
             mayGoOn = true
             story.append("kill the daemon of \(node.name)")
             node.daemon?.send(SIGKILL)
@@ -210,7 +212,7 @@ private struct ElectionCampaign {
             try await candidates[node.name]?.end(within: .seconds(5))
         }
         kills += 1
-        // Some splits last until somebody else is elected on one side.
+        // Some partitions last long enough for one side to elect a new holder.
         let pause = Int.random(in: 0...(isSplit ? 25_000 : 3_000), using: &random)
         try await Task.sleep(for: .milliseconds(pause))
         if isSplit { try await cluster.heal(away) }
@@ -222,7 +224,7 @@ private struct ElectionCampaign {
             candidates[node.name] = try node.leased("elect", script)
         }
         if mayGoOn {
-            // What the dead daemon said is over by then.
+            // The dead daemon's lease has expired by then.
             try await Task.sleep(until: begin + .seconds(12), clock: .continuous)
             let known = try entries().count
             try await eventually("work goes on", within: .seconds(180)) {
@@ -236,7 +238,7 @@ private struct ElectionCampaign {
         }
     }
 
-    /// What a failing campaign tells of itself.
+    /// Returns diagnostics for a failure message.
     func lastWords() throws -> String {
         let commands = candidates.sorted { $0.key < $1.key }.map { name, process in
             let end = process.exitCode.map { "ended with \($0)" } ?? "runs"
@@ -266,7 +268,7 @@ private struct ElectionCampaign {
 }
 
 extension ClusterNode {
-    /// Runs a job under a lease; it is told this machine's name.
+    /// Runs a job under a lease, with this machine's name as its argument.
     fileprivate func leased(_ verb: String, _ script: String) throws -> LabProcess {
         try host.start([
             try Lab.binary(), verb, "the-job", "--api", "unix:\(directory)/api", "--", "sh",

@@ -1,9 +1,9 @@
 import Foundation
 import Testing
 
-/// What an operator does with a plain etcd of three servers and an agent.
-@Suite(.serialized) struct EtcdOperationTests {
-    @Test("etcdctl reaches the cluster, which is restored from a snapshot and after a lost quorum")
+/// Operating a plain etcd cluster of three servers and an agent.
+@Suite("etcd operations", .serialized) struct EtcdOperationTests {
+    @Test("etcdctl works, and the cluster is restored from a snapshot and after quorum loss")
     func clientsAndRestores() async throws {
         let policy = ["--nodes", "3", "--servers", "3"]
         try await withClusterLab(count: 4, policy: policy) { cluster in
@@ -35,7 +35,7 @@ import Testing
                 return list.split(separator: ",").count == 3
             }
 
-            // One server fails and clients go on; then the quorum is lost.
+            // Clients survive the loss of one server. Then the quorum is lost.
             servers[0].killEverything()
             try await eventually("the agent writes", within: .seconds(60)) {
                 try await agent.shell("etcdctl put /app/new 1").status == 0

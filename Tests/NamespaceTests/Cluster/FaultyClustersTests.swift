@@ -2,12 +2,12 @@ import Foundation
 import Glibc
 import Testing
 
-/// Faults of a datastore and of its machines, mended by what the program says.
+/// Datastore and machine faults, each fixed by following the printed advice.
 extension FaultyWorldsTests {
-    /// Their own name servers are not the subject: the labs have no others to ask.
+    /// DNS is not under test here, and the labs have no upstream server.
     private static let options = ["--dns", "off"]
 
-    /// A cluster of three servers that works.
+    /// Runs `body` with a healthy cluster of three servers.
     private func withServers(
         kind: ClusterLab.Kind = .etcd, _ body: (ClusterLab, [Operator]) async throws -> Void
     ) async throws {
@@ -21,13 +21,14 @@ extension FaultyWorldsTests {
         }
     }
 
-    /// Takes a member out as the doctor of `one` says it.
+    /// Removes a member with the command that doctor suggests on `one`.
     private func removeLost(_ name: String, by one: Operator) async throws {
         let words = try await one.diagnosis("edgevpn-swift cluster remove \(name)")
         try await one.types(one.command("edgevpn-swift cluster remove \(name)", in: words))
     }
 
-    @Test func aFirewallThatDeniesByDefault() async throws {
+    @Test("Doctor's advice fixes a default-deny firewall")
+    func aFirewallThatDeniesByDefault() async throws {
         try await withClusterLab(count: 2, policy: ["--nodes", "2", "--servers", "1"]) { cluster in
             for node in cluster.nodes { try await FirewallTests.denyByDefault(node.host) }
             for node in cluster.nodes { try node.start(Self.options) }
@@ -40,7 +41,7 @@ extension FaultyWorldsTests {
             try await cluster.settle(cluster.nodes, servers: 1, agents: 1, within: .seconds(120))
             for node in cluster.nodes {
                 let one = Operator(node)
-                // The agent's own firewall is as it was.
+                // The agent's firewall has not been fixed yet.
                 if node !== founder {
                     let words = try await one.diagnosis("the firewall of \(node.name) drops")
                     try await one.types(one.command("nft ", in: words))
@@ -50,7 +51,8 @@ extension FaultyWorldsTests {
         }
     }
 
-    @Test func oneServerOfThreeIsDeadForGood() async throws {
+    @Test("Doctor's advice removes a permanently dead server")
+    func oneServerOfThreeIsDeadForGood() async throws {
         try await withServers { cluster, operators in
             cluster.nodes[2].killEverything()
             try await removeLost("n3-", by: operators[0])
@@ -60,7 +62,8 @@ extension FaultyWorldsTests {
         }
     }
 
-    @Test func aServerInstalledAnew() async throws {
+    @Test("Doctor's advice lets a reinstalled server rejoin")
+    func aServerInstalledAnew() async throws {
         try await withServers { cluster, operators in
             let machine = cluster.nodes[2]
             machine.killEverything()
@@ -73,7 +76,8 @@ extension FaultyWorldsTests {
         }
     }
 
-    @Test func aDatastoreWithoutItsNode() async throws {
+    @Test("Doctor's advice fixes a datastore that outlived its node's state")
+    func aDatastoreWithoutItsNode() async throws {
         try await withServers { cluster, operators in
             let machine = cluster.nodes[2]
             machine.daemon?.send(SIGKILL)
@@ -87,7 +91,8 @@ extension FaultyWorldsTests {
         }
     }
 
-    @Test func twoServersOfThreeAreDeadForGood() async throws {
+    @Test("Doctor's advice restores the cluster after two of three servers are lost")
+    func twoServersOfThreeAreDeadForGood() async throws {
         try await withServers(kind: .k3s) { cluster, operators in
             for node in cluster.nodes[1...] { node.killEverything() }
             let words = try await operators[0].diagnosis("--without n2 --without n3")
@@ -105,7 +110,8 @@ extension FaultyWorldsTests {
         }
     }
 
-    @Test func aProgramThatIsNotExecutable() async throws {
+    @Test("The error's advice fixes a K3s binary that is not executable")
+    func aProgramThatIsNotExecutable() async throws {
         try await withLonelyK3s { one, k3s in
             #expect(chmod(k3s, 0o644) == 0)
             let refused = try await one.reads("edgevpn-swift up")
@@ -115,14 +121,15 @@ extension FaultyWorldsTests {
         }
     }
 
-    @Test func aClockThatIsYearsOff() async throws {
+    @Test("Doctor's advice fixes a clock that is off by years")
+    func aClockThatIsYearsOff() async throws {
         try await withLonelyK3s { machine, _ in
             let lab = machine.host.lab
             let source = URL(filePath: standInK3s).deletingLastPathComponent()
                 .deletingLastPathComponent().appending(path: "WrongClock/wrong_clock.c").path
             let library = "\(lab.directory)/wrong_clock.so"
             try await machine.types("cc -shared -fPIC -O2 -o \(library) \(source)")
-            // The machine has its time from the network once somebody asks for it.
+            // The fake clock becomes correct once NTP is enabled.
             let isSet = "\(lab.directory)/clock-is-set"
             try lab.program("timedatectl", "[ \"$*\" = 'set-ntp true' ] && touch \(isSet)")
             var one = machine
@@ -139,7 +146,8 @@ extension FaultyWorldsTests {
         }
     }
 
-    /// One machine that is to found a K3s alone, with a program of its own.
+    /// Runs `body` with one machine that is set up to bootstrap K3s alone, from its own copy of the
+    /// binary.
     private func withLonelyK3s(_ body: (Operator, String) async throws -> Void) async throws {
         try await withMesh(.cluster(machines: 2), policy: ["--nodes", "1"]) { mesh in
             let machine = try await mesh.machine("anna")
@@ -160,7 +168,7 @@ extension FaultyWorldsTests {
 }
 
 extension Operator {
-    /// Starts the node and founds the cluster, which one machine does when it is told to.
+    /// Starts the node and bootstraps a single-node cluster with `cluster init`.
     fileprivate func foundsAlone() async throws {
         try await starts()
         let words = try await diagnosis("edgevpn-swift cluster init")

@@ -1,12 +1,13 @@
-// Faults that happen to people, each mended by an operator who has only what the program says. The
-// machines are on one LAN, 192.168.60.1 and so on, unless a test says otherwise.
+// Common faults, each fixed by an operator who only follows the printed advice. Unless a test
+// specifies otherwise, the machines share one LAN, starting at 192.168.60.1.
 
 import Foundation
 import Glibc
 import Testing
 
-@Suite struct FaultyWorldsTests {
-    /// Two machines; the node of the first one runs.
+@Suite("Troubleshooting advice")
+struct FaultyWorldsTests {
+    /// Runs `body` with machines on a LAN, of which only the first has a running node.
     private func withMachines(
         _ names: [String] = ["anna", "bert"], _ settings: [String: String] = [:],
         _ body: (MeshLab, [MeshMachine], [Operator]) async throws -> Void
@@ -24,9 +25,10 @@ import Testing
         #expect(try await process.end(within: waitLimit) == 0)
     }
 
-    // MARK: - The node does not start
+    // MARK: - Startup failures
 
-    @Test func aTokenThatWasCut() async throws {
+    @Test("The error's advice fixes a truncated token")
+    func aTokenThatWasCut() async throws {
         try await withMachines { mesh, machines, operators in
             _ = try mesh.lab.file("token-bert", String(mesh.token.prefix(120)))
             try mesh.lab.program("scp", "cp \"\(mesh.lab.directory)/token-${1%%:*}\" \"$2\"")
@@ -39,7 +41,8 @@ import Testing
         }
     }
 
-    @Test func aPortOfAnotherProgram() async throws {
+    @Test("The error's advice fixes a port that is in use")
+    func aPortOfAnotherProgram() async throws {
         try await withMachines { mesh, machines, operators in
             let other = try machines[1].host.start([
                 "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file", "--port=7777",
@@ -58,7 +61,8 @@ import Testing
         }
     }
 
-    @Test func noTunDevice() async throws {
+    @Test("The error's advice fixes a missing /dev/net/tun")
+    func noTunDevice() async throws {
         try await withMachines { mesh, machines, operators in
             let bert = try await operators[1].withMounts("mount -t tmpfs none /dev/net")
             let refused = try await bert.reads("edgevpn-swift up")
@@ -69,7 +73,8 @@ import Testing
         }
     }
 
-    @Test func aMisspelledOption() async throws {
+    @Test("The error's suggestion fixes a misspelled option")
+    func aMisspelledOption() async throws {
         try await withMachines { mesh, machines, operators in
             var bert = operators[1]
             let file = try mesh.lab.file("config.yaml", "mdns: true\nintreface: edgevpn7\n")
@@ -87,9 +92,10 @@ import Testing
         }
     }
 
-    // MARK: - Commands come to nothing
+    // MARK: - Command failures
 
-    @Test func aNodeThatIsStopped() async throws {
+    @Test("Commands suggest starting the node when it is not running")
+    func aNodeThatIsStopped() async throws {
         try await withMachines { mesh, machines, operators in
             for command in ["status", "peers", "ping anna", "cluster status", "doctor"] {
                 let answer = try await operators[1].reads("edgevpn-swift \(command)")
@@ -102,7 +108,8 @@ import Testing
         }
     }
 
-    @Test func anOrdinaryUserAsks() async throws {
+    @Test("Commands suggest sudo to an unprivileged user")
+    func anOrdinaryUserAsks() async throws {
         try await withMachines { mesh, machines, operators in
             try await operators[1].starts()
             try await operators[1].isWell(beside: "anna")
@@ -123,9 +130,10 @@ import Testing
         }
     }
 
-    // MARK: - Machines do not meet
+    // MARK: - Discovery failures
 
-    @Test func aMachineOfAnotherMesh() async throws {
+    @Test("Doctor's advice fixes a node with another mesh's token")
+    func aMachineOfAnotherMesh() async throws {
         try await withMachines { mesh, machines, operators in
             let wrong = try await MeshLab.newToken(mesh.lab)
             _ = try mesh.lab.file("token-bert", wrong)
@@ -142,7 +150,8 @@ import Testing
         }
     }
 
-    @Test func aPeerWithoutAddress() async throws {
+    @Test("Doctor's advice fixes a peer hostname that does not resolve")
+    func aPeerWithoutAddress() async throws {
         try await withMachines(
             ["anna", "bert"], ["MDNS": "false", "LISTEN": "7001"]
         ) { mesh, machines, operators in
@@ -157,7 +166,8 @@ import Testing
         }
     }
 
-    @Test func twoMachinesWithOneHostName() async throws {
+    @Test("Doctor's advice fixes a duplicate hostname")
+    func twoMachinesWithOneHostName() async throws {
         try await withMachines(["anna", "bert", "carl"]) { mesh, machines, operators in
             var pair = Array(operators[1...])
             for index in pair.indices { pair[index].settings["EDGEVPN_HOSTNAME"] = "dora" }
@@ -165,7 +175,7 @@ import Testing
             for one in pair { processes.append(try await one.starts()) }
             let words = try await pair[0].diagnosis("2 nodes use the hostname dora")
             let command = try pair[0].command("edgevpn-swift up --hostname", in: words)
-            // The one that the mesh calls otherwise.
+            // Find the node that was renamed.
             let name = try #require(command.split(separator: " ").last)
             let status = try await pair[0].types("edgevpn-swift status")
             let renamed = status.contains(name) ? 0 : 1
@@ -175,7 +185,8 @@ import Testing
         }
     }
 
-    @Test func aCopiedStateDirectory() async throws {
+    @Test("Nodes with a copied state directory become healthy without intervention")
+    func aCopiedStateDirectory() async throws {
         try await withMachines(["anna", "bert", "copy"]) { mesh, machines, operators in
             let (bert, copy) = (operators[1], operators[2])
             try await stop(try await bert.starts())
@@ -186,9 +197,10 @@ import Testing
         }
     }
 
-    // MARK: - The machine's surroundings
+    // MARK: - Host environment
 
-    @Test func anotherNetworkHasTheAddresses() async throws {
+    @Test("Doctor's advice fixes an address range conflict")
+    func anotherNetworkHasTheAddresses() async throws {
         try await withMachines { mesh, machines, operators in
             for words in ["link add lan9 type bridge", "link set lan9 up"] {
                 try await machines[1].host.ip(words)
@@ -202,7 +214,8 @@ import Testing
         }
     }
 
-    @Test func aSilentNameServer() async throws {
+    @Test("Doctor's advice fixes an unresponsive upstream DNS server")
+    func aSilentNameServer() async throws {
         try await withMachines { mesh, machines, operators in
             _ = try machines[0].host.start([
                 "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file", "--no-resolv",
@@ -225,7 +238,8 @@ import Testing
         }
     }
 
-    @Test func theStateDiskIsFull() async throws {
+    @Test("Doctor's advice fixes a full state disk")
+    func theStateDiskIsFull() async throws {
         try await withMachines(["anna", "bert", "carl"]) { mesh, machines, operators in
             let disk = "\(mesh.lab.directory)/disk"
             var bert = try await operators[1].withMounts(
@@ -233,7 +247,7 @@ import Testing
             bert.settings["EDGEVPN_STATE_DIR"] = "\(disk)/state"
             try await bert.starts()
             try await bert.types("cat /dev/zero >\(disk)/old-logs 2>/dev/null || true")
-            // Somebody whom it wants to remember.
+            // A new peer forces a write to the disk.
             try await operators[2].starts()
             let words = try await bert.diagnosis("free up disk space")
             let largest = try await bert.types(bert.command("du ", in: words))

@@ -1,18 +1,18 @@
 import Foundation
 import Testing
 
-/// The founding as operators steer it, with real nodes and real etcd.
+/// Operator-controlled bootstrap, with real nodes and real etcd.
 ///
 ///     n1    n2    n3      172.31.78.1 ... .3 on eth0
 ///      \     |    /
 ///       +-switch-+        they find each other by multicast DNS
-@Suite(.serialized) struct FoundingModeTests {
-    /// Voters that the admin key names found; a reset with it ends what they founded, everywhere.
-    @Test func namedVotersFoundAndTheAdminKeyEndsIt() async throws {
+@Suite("Bootstrap modes", .serialized) struct FoundingModeTests {
+    @Test("Designated voters bootstrap, and an admin key reset stops the cluster on all nodes")
+    func namedVotersFoundAndTheAdminKeyEndsIt() async throws {
         try await withClusterLab(
             count: 3, policy: ["--nodes", "3", "--genesis", "voters"]
         ) { cluster in
-            // Without a name nobody votes.
+            // No node votes until the admin key designates it.
             try await cluster.start(cluster.nodes)
             try await eventually("they say what is missing") {
                 for node in cluster.nodes {
@@ -57,8 +57,8 @@ import Testing
         }
     }
 
-    /// A holder of the token whom the admin key did not name gets no server's place, though one is free.
-    @Test func whoWasNotNamedDoesNotServe() async throws {
+    @Test("A node that is not a designated voter joins as an agent despite a free server slot")
+    func whoWasNotNamedDoesNotServe() async throws {
         try await withClusterLab(
             count: 4, policy: ["--nodes", "3", "--disk-losses", "0", "--genesis", "voters"]
         ) { cluster in
@@ -85,7 +85,8 @@ import Testing
         }
     }
 
-    @Test func oneMachineFoundsWhenItIsTold() async throws {
+    @Test("In single mode, a node bootstraps only after cluster init")
+    func oneMachineFoundsWhenItIsTold() async throws {
         try await withClusterLab(count: 1, policy: ["--genesis", "single"]) { cluster in
             let node = cluster.nodes[0]
             try await cluster.start(cluster.nodes)
@@ -101,7 +102,7 @@ import Testing
 }
 
 extension ClusterLab {
-    /// The token with the admin key's word that this machine may vote.
+    /// Returns the token with the admin key's signature that designates `id` as a voter.
     func named(voter id: String, in token: String) async throws
         -> String
     {

@@ -1,14 +1,15 @@
 import Foundation
 import Testing
 
-/// How long a cold start took, from what every node wrote of it in its founding log. Boot time is one
-/// clock for all namespaces of a machine.
+/// Cold start timings, computed from the nodes' bootstrap logs. All namespaces share the boot
+/// clock.
 struct FoundingTimes {
-    /// Until the last node held the proof of who founds.
+    /// Seconds until the last node had the founder's certificate.
     private(set) var decided: Double
-    /// Until the last datastore was a running part of the cluster.
+    /// Seconds until the last datastore was running in the cluster.
     private(set) var complete: Double
-    /// Of that, how long some machine's datastore was starting, joining or taking somebody in.
+    /// The part of that time during which any datastore was starting, joining or admitting a
+    /// member.
     private(set) var datastore: Double
 
     /// - Parameter begin: boot time in nanoseconds when the first node was started.
@@ -27,7 +28,7 @@ struct FoundingTimes {
         datastore = seconds(FoundingTimes.length(of: work))
     }
 
-    /// Of the union.
+    /// Returns the length of the union of `ranges`.
     private static func length(of ranges: [ClosedRange<UInt64>]) -> UInt64 {
         var (length, covered) = (UInt64(0), UInt64(0))
         for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
@@ -55,7 +56,7 @@ struct FoundingTimes {
     }
 }
 
-/// One node's part: docs/development/protocols/founding-log.md has the lines.
+/// One node's timings. See docs/development/protocols/founding-log.md for the format.
 private struct NodeTimes {
     private(set) var decided: UInt64?
     private(set) var work: [ClosedRange<UInt64>] = []

@@ -1,15 +1,17 @@
 import Foundation
 import Testing
 
-/// One machine without a device, and what people do with it.
-@Suite struct OperatorTests {
-    @Test func whatPeopleTypeIsDoneOrExplained() async throws {
+/// Everyday commands on one node without an interface.
+@Suite("Everyday CLI use")
+struct OperatorTests {
+    @Test("Common commands succeed or explain how to fix the error")
+    func whatPeopleTypeIsDoneOrExplained() async throws {
         try await withLab { lab in
             let host = try await lab.host("a")
             let program = try Lab.binary()
             let token = try await host.run([program, "token", "new", "--nodes", "1"])
             let line = try #require(token.split(separator: "\n").first { $0.hasPrefix("evpn1") })
-            // As systemd, Docker and Kubernetes make it.
+            // systemd, Docker and Kubernetes create the state directory with this mode.
             let state = "\(lab.directory)/state"
             defer { try? FileManager.default.removeItem(atPath: state) }
             try await host.run(["mkdir", "--mode", "755", state])
@@ -34,7 +36,7 @@ import Testing
             #expect(try await ask(["ledger", "put", "app", "word", "-hello"]).status == 0)
             #expect(try await ask(["ledger", "get", "app", "word"]).output.contains("-hello"))
 
-            // Another user gets to the program and not through the socket.
+            // Another user can run the binary but cannot open the socket.
             #expect(chmod(lab.directory, 0o711) == 0)
             try await host.run(["install", "-m", "755", program, "\(lab.directory)/program"])
             let told = try await host.attempt([

@@ -1,13 +1,15 @@
 import Foundation
 import Testing
 
-/// A server dies for good, and its machine comes back under another name.
+/// A server dies permanently, and its machine returns under another hostname.
 ///
 ///     n1    n2    n3    n4      172.31.78.1 ... .4 on eth0
 ///      \     \    |    /
 ///       +-----+-switch
-@Suite(.serialized) struct RemovalTests {
-    @Test(arguments: [ClusterLab.Kind.etcd, .k3s])
+@Suite("Server removal", .serialized) struct RemovalTests {
+    @Test(
+        "cluster remove removes only a dead server, and a new machine takes its slot",
+        arguments: [ClusterLab.Kind.etcd, .k3s])
     func anOperatorTakesADeadServerOut(_ kind: ClusterLab.Kind) async throws {
         try await withClusterLab(
             count: 4, policy: ["--nodes", "4", "--servers", "3"], kind: kind
@@ -21,7 +23,7 @@ import Testing
             let (asked, dead) = (nodes[servers[0]], nodes[servers[1]])
             let living = nodes.filter { $0 !== dead }
 
-            // What lives is not removed, and who serves nothing removes nobody.
+            // A live server cannot be removed, and an agent cannot remove anything.
             let hasty = try await asked.remove(dead.name)
             #expect(
                 hasty.status == 3 && hasty.output.contains("is still reachable"), "\(hasty.output)")
@@ -41,7 +43,7 @@ import Testing
             try await cluster.settle(living, servers: 2, agents: 1, within: .seconds(60))
             #expect(try await asked.remove(dead.name).status == 2)
 
-            // A new machine has the free place.
+            // A new machine takes the free server slot.
             try dead.wipe()
             try dead.start(["--hostname", "fresh"])
             let after = try await cluster.settle(
@@ -57,7 +59,7 @@ import Testing
 }
 
 extension ClusterLab {
-    /// What it copied of its token is worth nothing; when it comes back, it asks for another.
+    /// A removed agent's token is revoked, and the agent gets a new one when it returns.
     fileprivate func agentIsTakenOut(_ agent: ClusterNode, by server: ClusterNode) async throws {
         let copy = agent.agentToken
         #expect(try await server.answer(to: copy) == "200")
@@ -81,7 +83,7 @@ extension ClusterNode {
             .components(separatedBy: "::").last ?? ""
     }
 
-    /// The status with which this server's supervisor answers whoever shows `token`.
+    /// Returns the HTTP status with which this server's supervisor responds to `token`.
     fileprivate func answer(to token: String) async throws -> String {
         let header = try host.lab.file("header", "Authorization: Bearer \(token)\n")
         return try await host.attempt([

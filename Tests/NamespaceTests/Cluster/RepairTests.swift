@@ -2,8 +2,9 @@ import Foundation
 import Testing
 
 /// One of three servers with real etcd gets an old disk, and then a corrupt one.
-@Suite struct RepairTests {
-    @Test("A server rejoins by itself after a rollback, and by one command after a corruption")
+@Suite("Server repair")
+struct RepairTests {
+    @Test("A server rejoins automatically after a rollback, and by command after corruption")
     func damagedServerRejoins() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
             for node in cluster.nodes { try node.start(["--dns", "off"]) }

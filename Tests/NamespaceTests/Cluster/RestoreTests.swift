@@ -1,14 +1,14 @@
 import Foundation
 import Testing
 
-/// An operator goes back to a snapshot with one command, and K3s moves to another version with another
-/// one.
+/// Restoring a snapshot and upgrading K3s, each with one command.
 ///
 ///     n1    n2    n3      172.31.78.1 ... .3 on eth0
 ///      \     |    /
 ///       +-switch-+
-@Suite(.serialized) struct RestoreTests {
-    @Test func oneCommandGoesBackToASnapshot() async throws {
+@Suite("K3s restore and upgrade", .serialized) struct RestoreTests {
+    @Test("cluster restore restores a snapshot, resumes after a crash and recovers quorum")
+    func oneCommandGoesBackToASnapshot() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             let nodes = cluster.nodes
             // Uploading snapshots to S3 must not prevent restoring a local file.
@@ -24,14 +24,14 @@ import Testing
             let snapshot = try await nodes[0].snapshot()
             try await nodes[1].keep("late")
 
-            // What must not be restored stops nothing.
+            // An invalid snapshot is rejected without stopping anything.
             let foreign = "\(nodes[0].directory)/foreign"
             try Data(count: 512 * 9 + 32).write(to: URL(filePath: foreign))
             let refused = try await nodes[0].restore([foreign])
             #expect(refused.status == 3, "\(refused.output)")
             #expect(nodes.allSatisfy { $0.k3s() != nil })
 
-            // The node dies in the middle and goes on by itself.
+            // The node dies during the restore and resumes it automatically.
             let broken = try nodes[0].host.start(try nodes[0].restoreCommand([snapshot]))
             try await eventually("the reset begins", within: .seconds(60), every: .milliseconds(20))
             {
@@ -48,7 +48,7 @@ import Testing
             #expect(after.map(\.node.ipv4) == before.map(\.node.ipv4))
             #expect(after.map(\.cluster.founder) == before.map(\.cluster.founder))
 
-            // Two of three are lost: this machine's own data is enough.
+            // With two of three servers lost, this machine's own data is enough.
             for node in nodes[1...] { node.killEverything() }
             let lost = nodes[1...].map(\.name)
             try await eventually("their death is known", within: .seconds(90)) {
@@ -59,7 +59,7 @@ import Testing
             let alone = try await nodes[0].restore(lost.flatMap { ["--without", $0] })
             #expect(alone.status == 0, "\(alone.output)\n\(nodes[0].lastWords)")
             try await nodes[0].holds(["early"])
-            // They come back with data of before.
+            // They return with stale data.
             for node in nodes[1...] { try node.start() }
             try await nodes[0].keep("new")
             for node in nodes { try await node.holds(["early", "new"]) }
@@ -67,7 +67,8 @@ import Testing
         }
     }
 
-    @Test func oneCommandMovesEveryMachineToAnotherK3s() async throws {
+    @Test("cluster upgrade upgrades K3s on every machine and rejects unsafe versions")
+    func oneCommandMovesEveryMachineToAnotherK3s() async throws {
         try await withClusterLab(
             count: 2, policy: ["--nodes", "2", "--servers", "1"], kind: .k3s
         ) { cluster in
@@ -98,7 +99,8 @@ import Testing
 }
 
 extension ClusterLab {
-    /// A program that says it is of this version, and is the stand-in where its parts are beside it.
+    /// Returns a copy of the fake K3s that reports `version`. It needs the fake's library next to
+    /// it to run.
     fileprivate func k3s(version: String) throws -> String {
         let text = try String(contentsOfFile: standInK3s, encoding: .utf8)
         let said = """
@@ -120,7 +122,7 @@ extension ClusterLab {
 }
 
 extension ClusterNode {
-    /// A copy of the stand-in for this machine alone.
+    /// Installs a private copy of the fake K3s on this machine.
     fileprivate func ownK3s(_ source: String) async throws -> String {
         let files = FileManager.default
         let place = "\(directory)/bin"
@@ -140,7 +142,7 @@ extension ClusterNode {
             ], within: .seconds(240))
     }
 
-    /// Writes something that a snapshot has or has not.
+    /// Writes a marker that shows which snapshot was restored.
     func keep(_ name: String) async throws {
         let answer = try await kubectl([
             "-n", "kube-system", "create", "configmap", "kept-\(name)",

@@ -1,18 +1,19 @@
 import Foundation
 import Testing
 
-/// Four machines whose network is in two halves when they boot for the first time.
+/// Four machines whose network is partitioned at first boot.
 ///
 ///     n1    n2          n3    n4      172.31.78.1 ... .4 on eth0
 ///      \    /            \    /
-///      switch            rest         two of four are not three, on either side
+///      switch            rest         neither side has the quorum of three
 ///
-/// A founding waits 10 s for more voters before it would be content with fewer. Longer and other
-/// numbers of splits:
+/// The bootstrap waits 10 s for more voters before it settles for fewer. For more or longer
+/// partitions:
 ///
 ///     SPLIT_BOOTS=20 SPLIT_SECONDS=180 .scripts/test --filter SplitBootTests
-@Suite(.serialized) struct SplitBootTests {
-    @Test func twoHalvesFoundNothingAndTheWholeFoundsOnce() async throws {
+@Suite("Partitioned first boot", .serialized) struct SplitBootTests {
+    @Test("Neither half of a partition bootstraps, and the healed network bootstraps once")
+    func twoHalvesFoundNothingAndTheWholeFoundsOnce() async throws {
         for number in 1...setting("SPLIT_BOOTS", default: 1) {
             try await splitBoot()
             print("split \(number): one founding after the halves met")
@@ -26,7 +27,7 @@ import Testing
             try await cluster.split(away)
             try await cluster.start(nodes.shuffled())
             let end = ContinuousClock.now + .seconds(setting("SPLIT_SECONDS", default: 25))
-            // Each half sees two voters, waits and says for whom.
+            // Each half sees two voters and reports what it is waiting for.
             for half in [Array(nodes.prefix(2)), away] {
                 try await cluster.expectNoFounding(of: half, needing: 3)
             }

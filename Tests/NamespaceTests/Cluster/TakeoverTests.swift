@@ -1,17 +1,18 @@
 import Foundation
 import Testing
 
-/// What operators can do about a founder that is gone, with real nodes and real etcd, to its end.
+/// Recovering from a lost founder, end to end, with real nodes and real etcd.
 ///
 ///     n1    n2    n3    n4      172.31.78.1 ... .4 on eth0
 ///      \     \    /     /
-///       +-switch-+---+          their boot clocks can be told that the machines slept
+///       +-switch-+---+          their boot clocks can simulate a suspend
 ///
-/// Voters keep a founder's claim for 20 minutes after its last hold and after their own start. All of that is
-/// boot time, which counts sleep; so here the machines sleep for 25 minutes in an instant.
-@Suite(.serialized) struct TakeoverTests {
-    @Test func aFounderThatIsGoneIsSucceededAndJoinsItsSuccessor() async throws {
-        // q = 3 of 4: three are enough to give up on the fourth.
+/// Voters honor a founder's claim for 20 minutes after its last hold and after their own start.
+/// Boot time includes suspend, so the tests skip the wait with a simulated 25-minute suspend.
+@Suite("Founder takeover and reset", .serialized) struct TakeoverTests {
+    @Test("A takeover replaces a lost founder, which later joins the new cluster")
+    func aFounderThatIsGoneIsSucceededAndJoinsItsSuccessor() async throws {
+        // The quorum is 3 of 4, so three nodes can replace the fourth.
         let policy = ["--nodes", "4", "--disk-losses", "0", "--servers", "3"]
         try await withClusterLab(count: 4, policy: policy) { cluster in
             let site = try await SleepySite(cluster)
@@ -38,7 +39,7 @@ import Testing
                 others, servers: 3, agents: 0, within: .seconds(180))
             #expect(Set(statuses.map(\.cluster.generation)) == [2])
 
-            // It comes back with a claim, perhaps with data, and finds that time went on.
+            // The old founder returns with a stale claim, and possibly data.
             try site.start([founder])
             let all = try await cluster.settle(
                 cluster.nodes, servers: 3, agents: 1, within: .seconds(180))
@@ -47,9 +48,9 @@ import Testing
         }
     }
 
-    /// Where all must agree only the admin key helps: the reset voids everything, and after the wait
-    /// the same machines found anew.
-    @Test func afterAResetTheMachinesFoundAnew() async throws {
+    /// If the quorum is all voters, only the admin key can discard a bootstrap.
+    @Test("After a reset and its waiting period, the nodes bootstrap a new cluster")
+    func afterAResetTheMachinesFoundAnew() async throws {
         let key = "/tmp/evlab-reset-key-\(ProcessInfo.processInfo.processIdentifier)"
         defer { try? FileManager.default.removeItem(atPath: key) }
         try await withClusterLab(count: 3, policy: ["--nodes", "3", "--admin-key", key]) {
@@ -77,7 +78,7 @@ import Testing
     }
 }
 
-/// Machines whose boot clocks leap at a word.
+/// Machines whose boot clocks can be advanced on demand.
 private struct SleepySite {
     let clock: WrongClock
     private let file: String
@@ -92,7 +93,7 @@ private struct SleepySite {
         for node in nodes { try node.start(clock: clock) }
     }
 
-    /// In place, since the daemons have the file open.
+    /// Writes in place, since the daemons have the file open.
     func sleep(seconds: Int) throws {
         let handle = try #require(FileHandle(forWritingAtPath: file))
         try handle.write(contentsOf: Data("\(seconds)".utf8))

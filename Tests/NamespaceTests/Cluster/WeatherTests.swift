@@ -1,4 +1,4 @@
-// A core that loses packets, and one that does not carry everything, between members behind NATs:
+// Packet loss and partitions in the core, between members behind NATs:
 //
 //     anna --- port-restricted router ---+
 //                                        +--- core --- rosa, public
@@ -8,8 +8,10 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct WeatherTests {
-        @Test func aFifthLostKeepsNobodyApart() async throws {
+    @Suite("Packet loss and partitions")
+    struct WeatherTests {
+        @Test("Nodes get a direct path despite 20% packet loss")
+        func aFifthLostKeepsNobodyApart() async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 try await nat.lose(permille: 200)
@@ -20,7 +22,8 @@ extension MeshTests {
             }
         }
 
-        @Test func whereTheDirectWayBreaksARelayCarriesUntilItIsBack() async throws {
+        @Test("Traffic uses a relay while the direct path is down, then switches back")
+        func whereTheDirectWayBreaksARelayCarriesUntilItIsBack() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(.portRestricted, .portRestricted)
                 try await trio.anna.reaches(trio.bert)

@@ -1,8 +1,8 @@
-// One namespace with nothing but loopback, and three servers of the same two zones:
+// One namespace with only loopback, and three servers for the same two zones:
 //
-//     the test -> 127.0.0.1:5300  name server of the mesh
-//              -> 127.0.0.2:5300  unbound, as authority from zone files
-//              -> 127.0.0.3:5300  dnsmasq, as far as its configuration can say the same
+//     the test -> 127.0.0.1:5300  the mesh's DNS server
+//              -> 127.0.0.2:5300  unbound, authoritative from zone files
+//              -> 127.0.0.3:5300  dnsmasq, as closely as it can be configured
 
 import DNS
 import DNSServer
@@ -13,11 +13,12 @@ import NetAddress
 import Runtime
 import Testing
 
-@Suite struct ConformanceTests {
-    /// CONFORMANCE_QUERIES questions, 2,000 if it is not set. Identifier, TTL, order and the
-    /// additional section are not compared. What differs has a reason, and the document that gives
-    /// it; a difference without one fails the test.
-    @Test func unboundAndDnsmasqSayTheSame() throws {
+@Suite("DNS conformance")
+struct ConformanceTests {
+    /// Sends CONFORMANCE_QUERIES queries (default 2,000). The ID, TTL, order and additional section
+    /// are not compared. Any difference that no RFC-backed rule explains fails the test.
+    @Test("DNS responses match unbound and dnsmasq, except where an RFC explains the difference")
+    func unboundAndDnsmasqSayTheSame() throws {
         let count = setting("CONFORMANCE_QUERIES", default: 2_000)
         let results = try inNewNamespace { try compare(count) }
         var reasons: [String: Int] = [:]
@@ -38,7 +39,7 @@ import Testing
     }
 }
 
-/// A question, and what the servers said that was not the same.
+/// A query and each server's response to it.
 private struct Comparison: Sendable {
     var question: DNSQuestion
     var way: Way
@@ -47,7 +48,7 @@ private struct Comparison: Sendable {
 
     var differences: [(String, String)] {
         others.sorted { $0.key < $1.key }.compactMap { server, said in
-            // dnsmasq is no authority: it has no SOA record, and does not say that it is one.
+            // dnsmasq is not authoritative: it has no SOA record and does not set AA.
             let same =
                 server == "unbound"
                 ? said == ours
@@ -57,14 +58,14 @@ private struct Comparison: Sendable {
     }
 }
 
-/// How a question travels.
+/// The transport and EDNS size of a query.
 private struct Way: Hashable, Sendable {
     var isStream: Bool
     /// `nil` without EDNS.
     var payload: UInt16?
 }
 
-/// What is compared of a response.
+/// The fields of a response that are compared.
 private struct Said: Hashable, Sendable {
     var code: UInt16
     var isAuthoritative: Bool
@@ -74,8 +75,8 @@ private struct Said: Hashable, Sendable {
     var echoesQuestion: Bool
 }
 
-/// Why a server's answer is another one than ours, with the document that decides: each rule says
-/// what both must have answered, so that nothing else hides behind it.
+/// Returns why a server's response differs from ours, citing the RFC. Each rule matches both
+/// responses, so that it cannot mask another difference.
 private func explain(_ server: String, _ result: Comparison) -> String? {
     guard let theirs = result.others[server] else { return nil }
     let ours = result.ours
@@ -106,7 +107,7 @@ private func explainDnsmasq(
     if name == "apps.\(zone)" || name.hasSuffix(".apps.\(zone)"),
         theirs.answers == ["\(name) a 10.1.0.9"]
     {
-        // Its `address=` covers the name, all names below, and everything below those.
+        // dnsmasq's `address=` covers the name and all of its descendants.
         if name == "apps.\(zone)", isEmpty {
             return "a wildcard does not cover its parent, which exists (RFC 4592 section 2.2.2)"
         }
@@ -167,7 +168,7 @@ private func ourTable() throws -> NameTable {
             (DNSName(owner) ?? .root).appending(apex) ?? .root,
             try RecordData(RecordType(type) ?? .a, text: text, zone: apex), ttl: 20)
     }
-    // Machines bring their reverse names, other records do not.
+    // Only hosts get reverse records.
     var hosts: [String: [IPAddress]] = [:]
     for record in parsed {
         guard case .address(let ip) = record.data else { continue }
@@ -238,7 +239,7 @@ private func startDnsmasq(in directory: String) throws -> RunningProgram {
     return try startProgram(["dnsmasq", "-k", "-C", path])
 }
 
-// MARK: - Asking
+// MARK: - Queries
 
 private func compare(_ count: Int) throws -> [Comparison] {
     var template = Array("/tmp/evlab-names-XXXXXX".utf8CString)
@@ -303,7 +304,7 @@ private func ask(
     return Said(
         code: message.code.rawValue, isAuthoritative: message.flags.contains(.authoritative),
         isCut: isCut,
-        // What is cut off says nothing.
+        // Ignore the records of a truncated response.
         answers: isCut
             ? []
             : message.answers.map {
@@ -313,7 +314,8 @@ private func ask(
         echoesQuestion: message.questions.first?.name.wire == question.name.wire)
 }
 
-/// Names that exist, names beside and below them, all types, case, transports and sizes.
+/// Generates a query for an existing, sibling or child name, with a random type, case, transport
+/// and size.
 private func generated(_ random: inout SeededGenerator) -> (DNSQuestion, Way) {
     let owners = Set(records.map(\.0)).sorted()
     var name: String

@@ -1,4 +1,4 @@
-// A machine whose resolv.conf leads to its node, a container on it, and a neighbour:
+// A machine whose resolv.conf points to its node, a container on it, and a LAN neighbor:
 //
 //     box 172.17.0.2 --- docker0 [alpha] lan0 --- bert 192.168.60.2
 
@@ -6,9 +6,11 @@ import Glibc
 import Testing
 
 extension MeshTests {
-    @Suite struct ContainerNamesTests {
+    @Suite("DNS for containers")
+    struct ContainerNamesTests {
         /// Docker and Kubernetes give containers a copy of the machine's resolv.conf.
-        @Test func containersFindNamesAndNeighboursDoNot() async throws {
+        @Test("The DNS server responds to local containers and refuses LAN neighbors")
+        func containersFindNamesAndNeighboursDoNot() async throws {
             try await withMesh { mesh in
                 let alpha = try await mesh.machine("alpha")
                 let (box, bert) = (try await mesh.machine("box"), try await mesh.machine("bert"))
@@ -18,7 +20,7 @@ extension MeshTests {
                 let server = try #require(own.ipv4)
                 #expect(try await world.resolvConf.contains("nameserver \(server)\n"))
 
-                // The first container comes when the node has long been there.
+                // The container network appears after the node has started.
                 for words in [
                     "link add docker0 type bridge", "addr add 172.17.0.1/16 dev docker0",
                     "link set docker0 up",
@@ -45,7 +47,7 @@ extension MeshTests {
                 node.send(SIGTERM)
                 try await node.end(within: .seconds(20))
 
-                // Whom the owner names may ask, and nobody else.
+                // With --dns-client, only the listed clients may query.
                 let other = try world.start(
                     try alpha.upCommand + ["--no-mdns", "--dns-client", "192.168.60.0/24"])
                 try await alpha.answers(other)

@@ -2,9 +2,9 @@ import Glibc
 import LinuxIO
 import NetAddress
 
-/// Messages to a name server with sockets that wait, for tests.
+/// A blocking DNS client for tests.
 enum DNSExchange {
-    /// The next datagram that comes back; `nil` when none does within `timeout` milliseconds.
+    /// Sends a query over UDP. Returns `nil` if there is no response within `timeout` milliseconds.
     static func udp(
         _ bytes: [UInt8], to server: SocketAddress, timeout: Int32 = 3_000
     ) throws -> [UInt8]? {
@@ -19,7 +19,7 @@ enum DNSExchange {
         return reply.bytes
     }
 
-    /// The next message on a connection of its own; `nil` when it ends or takes too long.
+    /// Sends a query over a new TCP connection. Returns `nil` if it closes or times out.
     static func tcp(
         _ bytes: [UInt8], to server: SocketAddress, timeout: Int32 = 3_000
     ) throws -> [UInt8]? {

@@ -6,13 +6,15 @@ import NetAddress
 import Runtime
 import Testing
 
-/// One namespace with nothing but loopback:
+/// One namespace with only loopback:
 ///
-///     dig -> 127.0.0.1:5300  name server of the mesh  -> 127.0.0.2:5300  upstream
+///     dig -> 127.0.0.1:5300  the mesh's DNS server  -> 127.0.0.2:5300  upstream
 ///
-/// The upstream is a second name server that owns `example`.
-@Suite struct DNSServerTests {
-    @Test func digSeesNamesOfTheMeshOverUDPAndTCP() throws {
+/// The upstream is a second DNS server, authoritative for `example`.
+@Suite("DNS server")
+struct DNSServerTests {
+    @Test("dig resolves mesh names over UDP and TCP")
+    func digSeesNamesOfTheMeshOverUDPAndTCP() throws {
         let results = try withServers { dig in
             [
                 "a": try dig(["node-1.mesh.internal", "A"]),
@@ -52,7 +54,8 @@ import Testing
         }
     }
 
-    @Test func digSeesTheRightRefusals() throws {
+    @Test("Unsupported queries get the correct error codes")
+    func digSeesTheRightRefusals() throws {
         let results = try withServers { dig in
             [
                 "axfr": try dig(["mesh.internal", "AXFR"]),
@@ -71,14 +74,15 @@ import Testing
         #expect(results["norecurse"]?.field("status") == "REFUSED")
     }
 
-    @Test func foreignNamesComeFromTheUpstreamAndThenFromTheCache() throws {
+    @Test("External names resolve through the upstream, then from the cache")
+    func foreignNamesComeFromTheUpstreamAndThenFromTheCache() throws {
         let results = try withServers { dig in
             [
                 "first": try dig(["host.example", "A"]),
                 "second": try dig(["HOST.example", "A"]),
                 "missing": try dig(["nobody.example", "A"]),
                 "tcp": try dig(["host.example", "A", "+tcp"]),
-                // Sixty addresses fit no UDP message: the server itself must go to TCP.
+                // These addresses do not fit in a UDP message, so the server must query over TCP.
                 "large": try dig(["large.example", "A"]),
                 "cut": try dig(["large.example", "A", "+ignore", "+bufsize=512"]),
             ]
@@ -93,22 +97,24 @@ import Testing
         #expect(results["missing"]?.field("AUTHORITY") == "1")
         #expect(results["large"]?.answers.count == 100)
         #expect(results["cut"]?.field("flags") == "qr tc rd ra")
-        // As many as fit, for clients that never come back over TCP.
+        // A truncated response has as many records as fit, for clients that never retry over TCP.
         #expect((1..<100).contains(results["cut"]?.answers.count ?? 0))
     }
 
-    @Test func anUpstreamThatIsNotThereIsAServerFailureSoon() throws {
+    @Test("An unreachable upstream causes a prompt SERVFAIL")
+    func anUpstreamThatIsNotThereIsAServerFailureSoon() throws {
         let result = try inNewNamespace {
             let server = try makeServer(
                 at: "127.0.0.1:5300", upstreams: ["127.0.0.9:5300"], table: meshTable())
             defer { server.stop() }
             return try runDig(["host.example", "A"])
         }
-        // Loopback reports the closed port at once, so no timeout is waited for.
+        // Loopback reports the closed port immediately, so there is no timeout.
         #expect(result.field("status") == "SERVFAIL")
     }
 
-    @Test func anUpstreamThatIsTheServerItselfIsNoUpstream() throws {
+    @Test("The server ignores an upstream that is its own address")
+    func anUpstreamThatIsTheServerItselfIsNoUpstream() throws {
         let result = try inNewNamespace {
             let server = try makeServer(
                 at: "127.0.0.1:5300", upstreams: ["127.0.0.1:5300"], table: meshTable())
@@ -118,7 +124,8 @@ import Testing
         #expect(result.field("status") == "REFUSED")
     }
 
-    @Test func publishedNamesAndNewAddressesTakeEffect() throws {
+    @Test("New records and new listen addresses take effect at run time")
+    func publishedNamesAndNewAddressesTakeEffect() throws {
         let (before, after, moved, old) = try inNewNamespace {
             let server = try makeServer(at: nil, upstreams: [], table: meshTable())
             defer { server.stop() }
@@ -139,12 +146,13 @@ import Testing
         #expect(old.output.contains("refused") || old.output.contains("timed out"))
     }
 
-    @Test func repliesComeFromTheAddressThatWasAsked() throws {
+    @Test("Responses come from the address that was queried")
+    func repliesComeFromTheAddressThatWasAsked() throws {
         let (wildcard, six) = try inNewNamespace {
             let everywhere = try makeServer(
                 at: "0.0.0.0:5300", upstreams: [], table: meshTable())
             defer { everywhere.stop() }
-            // Left to itself the kernel would answer from 127.0.0.1.
+            // By default, the kernel would respond from 127.0.0.1.
             let wildcard = try runDig(["node-1.mesh.internal", "A"], server: "127.0.0.5")
             let other = try makeServer(at: "[::1]:5300", upstreams: [], table: meshTable())
             defer { other.stop() }
@@ -154,7 +162,8 @@ import Testing
         #expect(six.answers.count == 1, "\(six.output)")
     }
 
-    @Test func anAddressThatIsTakenIsAWarning() throws {
+    @Test("A listen address that is in use causes a warning, and the others still work")
+    func anAddressThatIsTakenIsAWarning() throws {
         let (warnings, result) = try inNewNamespace {
             let taken = try DatagramSocket(boundTo: try address("127.0.0.1:5300"))
             defer { withExtendedLifetime(taken) {} }
@@ -173,7 +182,8 @@ import Testing
         #expect(result.answers.count == 1)
     }
 
-    @Test func oneConnectionCarriesManyQueries() throws {
+    @Test("One TCP connection serves many pipelined queries")
+    func oneConnectionCarriesManyQueries() throws {
         let replies = try inNewNamespace {
             let server = try makeServer(at: "127.0.0.1:5300", upstreams: [], table: meshTable())
             defer { server.stop() }
@@ -191,7 +201,8 @@ import Testing
         #expect(replies.allSatisfy { $0.answers.count == 1 })
     }
 
-    @Test func aClientThatLeavesMegabytesUnreadLosesItsConnection() throws {
+    @Test("A TCP client that leaves megabytes unread is disconnected")
+    func aClientThatLeavesMegabytesUnreadLosesItsConnection() throws {
         let count = try inNewNamespace {
             let host = HostNames(name: "node-1", addresses: (0..<1_500).map { .v4($0 + 1) })
             let zone = DNSName("mesh.internal") ?? .root
@@ -204,14 +215,16 @@ import Testing
             let socket = try StreamSocket(connectingTo: place)
             guard try runQuery(on: socket) else { return 0 }
             _ = socket.send(Array(repeatElement(framedQuery(), count: 1_000).joined())[...])
-            // One thread serves both: when the second is answered, the first was served.
+            // One thread serves both connections, so a response on the second means that the first
+            // was handled.
             guard try runQuery(on: StreamSocket(connectingTo: place)) else { return 0 }
             return try exchange(socket, [], expecting: 1_000).count
         }
         #expect((1..<1_000).contains(count))
     }
 
-    @Test func aHundredAndFiftyConnectionsAreServedWithinTheBound() throws {
+    @Test("TCP connections over the limit evict the longest idle ones")
+    func aHundredAndFiftyConnectionsAreServedWithinTheBound() throws {
         let counts = try inNewNamespace {
             let server = try makeServer(at: "127.0.0.1:5300", upstreams: [], table: meshTable())
             defer { server.stop() }
@@ -233,7 +246,7 @@ import Testing
     }
 }
 
-// MARK: - The bench
+// MARK: - Helpers
 
 private typealias Dig = ([String]) throws -> ProgramResult
 
@@ -300,7 +313,7 @@ extension ProgramResult {
 }
 
 private final class Collector: @unchecked Sendable {
-    /// Written and read by one thread, the one that owns the namespace.
+    /// Accessed only by the thread that owns the namespace.
     private(set) var all: [String] = []
 
     func append(_ text: String) {
@@ -319,7 +332,7 @@ private func framedQuery() -> [UInt8] {
     return [UInt8(encoded.count >> 8), UInt8(encoded.count & 255)] + encoded
 }
 
-/// Sends `bytes` and takes framed messages until there are `count` or the connection ends.
+/// Sends `bytes` and reads framed messages until there are `count` or the connection closes.
 private func exchange(
     _ socket: StreamSocket, _ bytes: [UInt8], expecting count: Int
 ) throws -> [DNSMessage] {

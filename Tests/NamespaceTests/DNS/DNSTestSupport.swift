@@ -3,12 +3,12 @@ import LinuxIO
 import MeshBase
 import Synchronization
 
-/// What a program printed and how it ended.
+/// A process's exit status and output.
 struct ProgramResult: Sendable {
     let status: Int32
     let output: String
 
-    /// The value behind `key:` in dig's header comment, such as `status` or `flags`.
+    /// Returns the value after `key:` in dig's header comment, such as `status` or `flags`.
     func field(_ key: String) -> String? {
         guard let range = output.firstRange(of: "\(key): ") else { return nil }
         let rest = output[range.upperBound...]
@@ -18,9 +18,8 @@ struct ProgramResult: Sendable {
     var lines: [String] { output.split(separator: "\n").map(String.init) }
 }
 
-/// Runs `body` on a thread of its own inside a new, empty network namespace, whose loopback is up.
-/// The namespace goes with the thread. Expectations belong in the caller: a foreign thread has no
-/// current test.
+/// Runs `body` on a new thread in a new network namespace with loopback up. The namespace is
+/// destroyed with the thread. Put expectations in the caller, since the thread has no current test.
 func inNewNamespace<Value: Sendable>(
     _ body: @escaping @Sendable () throws -> Value
 ) throws -> Value {
@@ -31,8 +30,8 @@ func inNewNamespace<Value: Sendable>(
     }
 }
 
-/// Runs `body` on a thread of its own inside the namespace called `name`; sockets that it opens
-/// stay there.
+/// Runs `body` on a new thread in the namespace `name`. Sockets that it opens stay in that
+/// namespace.
 func inNamespace<Value: Sendable>(
     _ name: String, _ body: @escaping @Sendable () throws -> Value
 ) throws -> Value {
@@ -64,7 +63,7 @@ private final class ResultBox<Value: Sendable>: Sendable {
     }
 }
 
-/// Runs a program of the system from the calling thread, in its namespaces, and waits for it.
+/// Runs a command in the calling thread's namespaces and waits for it.
 @discardableResult
 func runProgram(_ arguments: [String], input: [UInt8] = []) throws -> ProgramResult {
     let running = try startProgram(arguments)
@@ -73,16 +72,16 @@ func runProgram(_ arguments: [String], input: [UInt8] = []) throws -> ProgramRes
 
 struct RunningProgram {
     let process: pid_t
-    /// The reading end of what the program prints.
+    /// The read end of the output pipe.
     let output: Int32
     fileprivate let input: Int32
 
-    /// Gives the program a line to read.
+    /// Writes a newline to the process's standard input.
     func goOn() {
         _ = write(input, "\n", 1)
     }
 
-    /// What the program has printed since the last call, without waiting; `nil` when it ended.
+    /// Returns new output without blocking, or `nil` once the process has exited.
     func read() -> String? {
         var entry = pollfd(fd: output, events: Int16(POLLIN), revents: 0)
         guard poll(&entry, 1, 0) > 0 else { return "" }
@@ -91,7 +90,7 @@ struct RunningProgram {
         return count > 0 ? String(decoding: chunk[..<count], as: UTF8.self) : nil
     }
 
-    /// Gives the input, takes the whole output, waits for the end.
+    /// Writes the input, reads all output and waits for the process to exit.
     func finish(input bytes: [UInt8] = []) -> ProgramResult {
         _ = bytes.withUnsafeBytes { write(input, $0.baseAddress, $0.count) }
         close(input)
@@ -110,7 +109,7 @@ struct RunningProgram {
             output: String(decoding: collected, as: UTF8.self))
     }
 
-    /// Ends the program, if it has not ended, and takes what is left of what it printed.
+    /// Kills the process and returns its remaining output.
     @discardableResult
     func terminate() -> ProgramResult {
         kill(process, SIGKILL)
@@ -118,7 +117,7 @@ struct RunningProgram {
     }
 }
 
-/// Starts a program with its output, errors included, in a pipe.
+/// Starts a process with its standard output and error redirected to a pipe.
 func startProgram(_ arguments: [String]) throws -> RunningProgram {
     var output: [Int32] = [0, 0]
     var input: [Int32] = [0, 0]

@@ -4,7 +4,8 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct HostDNSServerTests {
+    @Suite("Coexistence with the host's DNS server")
+    struct HostDNSServerTests {
         @Test("The host's DNS server starts before or after the node, and both respond")
         func bothServersRespond() async throws {
             try await withMesh { mesh in
@@ -43,7 +44,7 @@ extension MeshTests {
             }
         }
 
-        @Test("dnsmasq finds its upstream in a resolv.conf that the node has covered")
+        @Test("dnsmasq keeps its upstream when the node overrides resolv.conf")
         func dnsmasqKeepsItsUpstream() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["alpha", "router"])

@@ -1,4 +1,4 @@
-// One machine with nothing but loopback, and a whole node that answers at 127.0.0.1:5300.
+// One machine with only loopback, and a full node that serves DNS at 127.0.0.1:5300.
 
 import DNS
 import Foundation
@@ -9,9 +9,11 @@ import NetAddress
 import Testing
 
 extension MeshTests {
-    @Suite struct HostileQueriesTests {
-        /// Each message by UDP and by TCP: the right code, or silence, and the process lives on.
-        @Test func everyHostileMessageGetsItsCodeOrSilence() async throws {
+    @Suite("Malicious DNS queries")
+    struct HostileQueriesTests {
+        /// Sends each message over UDP and TCP. The process must survive.
+        @Test("Each malformed DNS message gets the correct error code or no response")
+        func everyHostileMessageGetsItsCodeOrSilence() async throws {
             try await withNameServer { node in
                 for message in hostileMessages() {
                     let codes = try node.inside { server in
@@ -33,8 +35,9 @@ extension MeshTests {
             }
         }
 
-        /// The largest messages that TCP carries: one that is a query, one that is not.
-        @Test func streamsOfTheLargestMessagesAreAnswered() async throws {
+        /// Sends one valid and one invalid message of the maximum TCP size.
+        @Test("Maximum-size DNS messages over TCP get responses")
+        func streamsOfTheLargestMessagesAreAnswered() async throws {
             try await withNameServer { node in
                 let codes = try node.inside { server in
                     var query = goodQuery()
@@ -58,9 +61,10 @@ extension MeshTests {
             }
         }
 
-        /// Sixty clients send a byte now and then; others are served at once meanwhile, and the slow
-        /// ones lose their connection in the end.
-        @Test func slowConnectionsHoldNobodyUp() async throws {
+        /// Sixty clients trickle bytes. Other clients are served promptly, and the slow ones are
+        /// eventually disconnected.
+        @Test("Slow TCP clients do not block other clients")
+        func slowConnectionsHoldNobodyUp() async throws {
             try await withNameServer { node in
                 let (answered, ended) = try node.inside { server -> (Int, Int) in
                     var slow = try (0..<60).map { _ in try StreamSocket(connectingTo: server) }
@@ -92,8 +96,10 @@ extension MeshTests {
             }
         }
 
-        /// The client ends its side and then resets the connection, while the upstream is silent.
-        @Test func aResetConnectionIsClosedBeforeItsAnswerComes() async throws {
+        /// The client half-closes and then resets the connection while the upstream is
+        /// unresponsive.
+        @Test("A reset connection is closed without waiting for the upstream")
+        func aResetConnectionIsClosedBeforeItsAnswerComes() async throws {
             try await withNameServer(["--dns-upstream", "127.0.0.2:5300"]) { node in
                 let isClosed = try node.inside { server in
                     let upstream = try DatagramSocket(
@@ -109,7 +115,7 @@ extension MeshTests {
                     client?.endSending()
                     var reset = linger(l_onoff: 1, l_linger: 0)
                     setsockopt(client?.descriptor ?? -1, SOL_SOCKET, SO_LINGER, &reset, 8)
-                    // The server has read the end before the reset comes.
+                    // Let the server read the EOF before the reset arrives.
                     _ = try node.openFiles()
                     client = nil
                     return try !node.openFiles().isSuperset(of: accepted)
@@ -118,15 +124,15 @@ extension MeshTests {
             }
         }
 
-        /// A hundred thousand damaged queries: what the process holds does not grow.
-        @Test func memoryStaysFlat() async throws {
+        @Test("Memory stays bounded after 100,000 corrupted queries")
+        func memoryStaysFlat() async throws {
             try await withNameServer { node in
                 try node.flood(40_000, seed: 1)
                 let before = node.residentKiB
                 try node.flood(100_000, seed: 2)
                 let growth = node.residentKiB - before
                 print("measured: 100,000 damaged queries let the process grow by \(growth) KiB")
-                // The cache may fill, with 8 MB at most; a kilobyte kept of every message would be 100 MB.
+                // The cache may grow to 8 MB. Leaking 1 KB per message would be 100 MB.
                 #expect(growth < 16_384)
                 #expect(try node.answers())
             }
@@ -138,7 +144,7 @@ extension MeshTests {
 
 private struct HostileMessage: Sendable {
     var name: String
-    /// `nil` for silence.
+    /// `nil` if no response is expected.
     var code: UInt16?
     var bytes: [UInt8]
 }
@@ -220,7 +226,7 @@ private func hostileMessages() -> [HostileMessage] {
     return messages
 }
 
-/// The code of a response, EDNS bits included; throws for what is no response to `query`.
+/// Returns the extended response code. Throws if `reply` is not a response to `query`.
 private func responseCode(_ reply: [UInt8], to query: [UInt8]) throws -> UInt16 {
     let message = try DNSMessage(decoding: reply)
     guard message.isResponse, Array(reply[..<2]) == Array(query[..<2]) else {
@@ -231,7 +237,7 @@ private func responseCode(_ reply: [UInt8], to query: [UInt8]) throws -> UInt16 
 
 // MARK: - The node
 
-/// A whole node without a device, and a way into its namespace.
+/// A full node without an interface, and access to its namespace.
 private struct NameServerNode: Sendable {
     let machine: MeshMachine
     let process: LabProcess
@@ -244,12 +250,12 @@ private struct NameServerNode: Sendable {
         try inNamespace(machine.host.namespace) { try body(NameServerNode.place) }
     }
 
-    /// Whether a good query has its answer, and the process never ended.
+    /// Returns whether the process is still running and resolves a valid query.
     func answers() throws -> Bool {
         guard process.exitCode == nil else { return false }
         return try inside { server in
             let query = goodQuery().encoded()
-            // Right behind a flood the kernel may have no room for it.
+            // Right after a flood, the socket buffer may still be full.
             for _ in 0..<5 {
                 if let reply = try DNSExchange.udp(query, to: server, timeout: 1_000) {
                     return try responseCode(reply, to: query) == 0
@@ -259,8 +265,8 @@ private struct NameServerNode: Sendable {
         }
     }
 
-    /// What the process has open once the name server's thread has handled all that came before.
-    /// For a thread in the node's namespace.
+    /// Returns the process's open files once the DNS thread has handled all earlier input. Call it
+    /// from a thread in the node's namespace.
     func openFiles() throws -> Set<String> {
         for _ in 0..<3 { _ = try DNSExchange.udp(goodQuery().encoded(), to: Self.place) }
         let directory = "/proc/\(process.identifier)/fd"
@@ -268,7 +274,7 @@ private struct NameServerNode: Sendable {
         return Set(names.compactMap { SystemFile.linkTarget("\(directory)/\($0)") })
     }
 
-    /// Sends queries with damaged bytes, and reads what comes back.
+    /// Sends corrupted queries and drains the responses.
     func flood(_ count: Int, seed: UInt8) throws {
         try inside { server in
             var random = SeededGenerator(

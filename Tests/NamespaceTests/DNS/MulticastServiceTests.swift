@@ -10,22 +10,25 @@ import Testing
 ///
 ///     peer:  node, 192.168.77.1 on v0 =====veth===== v1, 192.168.77.2, avahi-daemon
 ///     same:  node and avahi-daemon share v0, 192.168.77.1, and port 5353
-@Suite(.serialized) struct MulticastServiceTests {
-    @Test func avahiOnTheLinkSeesUsAndWeSeeIt() throws {
+@Suite("mDNS interoperability", .serialized) struct MulticastServiceTests {
+    @Test("The node and Avahi discover each other across a link")
+    func avahiOnTheLinkSeesUsAndWeSeeIt() throws {
         let story = try inNewNamespace {
             try Story(isSameHost: false, theirAddress: "192.168.77.2")
         }
         story.check(interface: "v1")
     }
 
-    @Test func avahiOnTheSameMachineSharesThePort() throws {
+    @Test("The node shares port 5353 with Avahi on the same machine")
+    func avahiOnTheSameMachineSharesThePort() throws {
         let story = try inNewNamespace {
             try Story(isSameHost: true, theirAddress: "192.168.77.1")
         }
         story.check(interface: "v0")
     }
 
-    @Test func aPlainResolverGetsAnAnswer() throws {
+    @Test("A legacy unicast mDNS query gets a response")
+    func aPlainResolverGetsAnAnswer() throws {
         let (result, label) = try inNewNamespace {
             try makeLink()
             let node = try DiscoveryNode(texts: ["v=1"])
@@ -47,7 +50,8 @@ import Testing
         #expect(result.contains("PTR\t\(label)._edgevpn._udp.local."))
     }
 
-    @Test func aSecondNodeFindsTheFirst() throws {
+    @Test("A second node discovers the first by mDNS")
+    func aSecondNodeFindsTheFirst() throws {
         let found = try inNewNamespace {
             try makeLink()
             let first = try DiscoveryNode(texts: ["n=1"])
@@ -68,7 +72,7 @@ import Testing
     }
 }
 
-/// What both sides saw.
+/// Runs the scenario and records what both sides observed.
 private struct Story: Sendable {
     var label = ""
     var output = ""
@@ -122,7 +126,7 @@ private struct Story: Sendable {
         #expect(phases[0].contains(seen), "\(phases[0])")
         #expect(phases[0].contains("\"n=1\" \"v=1\"") || phases[0].contains("\"v=1\" \"n=1\""))
         #expect(!phases[2].contains(label), "said goodbye, and is still there: \(phases[2])")
-        // The last report: on which link a service with several is heard first is chance.
+        // Use the last report, since it is random which of a service's links is seen first.
         let foreign = found.last { $0.instance.description == "Foreign._edgevpn._udp.local" }
         #expect(foreign?.port == 4711)
         #expect(foreign?.texts == [Array("a=b".utf8)])
@@ -167,12 +171,12 @@ private final class DiscoveryNode {
     /// The first label of the instance.
     var label: String { String(discovery.instance.description.prefix { $0 != "." }) }
 
-    /// Whether a service was reported at this address. A link without IPv4 may be heard first.
+    /// Whether a service was reported at this address. A link without IPv4 may be reported first.
     func hasFound(_ address: String) -> Bool {
         found.contains { $0.addresses.contains { $0.description == address } }
     }
 
-    /// Runs until `isDone`, which is asked after every round, or until the time is over.
+    /// Runs until `isDone`, which is checked after every iteration, or until `duration` has passed.
     func run(for duration: Duration, until isDone: (DiscoveryNode) -> Bool) {
         let end = SystemClock.boot() + duration
         while SystemClock.boot() < end {
@@ -210,12 +214,12 @@ private final class DiscoveryNode {
     }
 }
 
-/// Makes the link of the topologies; its far end goes to the namespace of `program`.
+/// Creates the veth pair and moves its far end to the namespace of `program`.
 private func makeLink(movingPeerTo program: RunningProgram? = nil) throws {
     try runProgram(["ip", "link", "add", "v0", "type", "veth", "peer", "name", "v1"])
     try runProgram(["ip", "addr", "add", "192.168.77.1/24", "dev", "v0"])
     if let program {
-        // Until the program has its own namespace the peer stays here.
+        // Retry until the process has entered its own namespace.
         for _ in 0..<100 {
             try runProgram(["ip", "link", "set", "v1", "netns", "\(program.process)"])
             if try runProgram(["ip", "link", "show", "v1"]).status != 0 { break }
@@ -226,8 +230,8 @@ private func makeLink(movingPeerTo program: RunningProgram? = nil) throws {
     try runProgram(["ip", "link", "set", "v0", "up"])
 }
 
-/// A private bus, avahi on the interface `$1`, a service of its own, and browsing. The temporary
-/// file systems and all processes go with the namespaces.
+/// Runs a private D-Bus and Avahi on the interface `$1`, publishes a service and browses. The
+/// mounts and processes are destroyed with the namespaces.
 private let avahiScript = """
     set -u
     mount --make-rprivate /

@@ -1,14 +1,16 @@
-// One machine with nothing but loopback:
+// One machine with only loopback:
 //
-//     dig -> 127.0.0.1:5300  the node -> 127.0.0.2:5300  who knows the world
-//                                     -> 127.0.0.3:5300  who knows cluster.local
+//     dig -> 127.0.0.1:5300  the node -> 127.0.0.2:5300  default upstream
+//                                     -> 127.0.0.3:5300  server for cluster.local
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct NameRoutesTests {
-        @Test func namesBelowASuffixGoToItsOwnServerAndNowhereElse() async throws {
+    @Suite("Split DNS")
+    struct NameRoutesTests {
+        @Test("Queries under a routed suffix go only to that suffix's server")
+        func namesBelowASuffixGoToItsOwnServerAndNowhereElse() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("alpha")
                 let world = try machine.upstream(
@@ -28,21 +30,22 @@ extension MeshTests {
                 }
                 #expect(try await ask("Api.Cluster.LOCAL").data == ["10.43.0.1"])
                 #expect(try await ask("cluster.local").data == ["10.43.0.1"])
-                // A whole label decides, not the letters at the end.
+                // Suffixes match on label boundaries.
                 #expect(try await ask("mycluster.local").data == ["192.0.2.7"])
-                // Addresses of local networks are for suffixes with a route.
+                // Private addresses are accepted only for routed suffixes.
                 #expect(try await ask("rebind.example").data == [])
 
-                // Without its server a suffix has no answers, and the world does not hear of it.
+                // If the suffix's server is down, queries fail and do not leak to the default
+                // upstream.
                 cluster.send(SIGKILL)
                 try await cluster.end(within: .seconds(5))
                 #expect(try await ask("secret.cluster.local").code == "SERVFAIL")
                 #expect(try await ask("www.example").data == ["192.0.2.7"])
-                // Spelled with random case on the way.
+                // Forwarded names have randomized case.
                 #expect(world.output.lowercased().contains("www.example"))
                 #expect(!world.output.lowercased().contains(".cluster.local"))
 
-                // The log: client, question, code and source, and again from the cache.
+                // The query log shows the client, question, code and source, including cache hits.
                 #expect(try await ask("www.example").data == ["192.0.2.7"])
                 #expect(try await ask("nobody.lab.internal").code == "NXDOMAIN")
                 let expected = [
@@ -58,8 +61,8 @@ extension MeshTests {
             }
         }
 
-        /// What people ask for is nobody's business: without the option no name is written.
-        @Test func withoutTheQueryLogNoNameIsWritten() async throws {
+        @Test("Queried names are not logged without --dns-query-log")
+        func withoutTheQueryLogNoNameIsWritten() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("alpha")
                 _ = try machine.upstream("127.0.0.2", ["--address=/#/192.0.2.7"])
@@ -79,7 +82,7 @@ extension MeshTests {
 }
 
 extension MeshMachine {
-    /// For a node that is a name server and little else.
+    /// Options for a node that only serves DNS.
     fileprivate var options: [String] {
         [
             "--interface", "none", "--no-mdns", "--role", "none", "--dns", "127.0.0.1:5300",
@@ -87,7 +90,7 @@ extension MeshMachine {
         ]
     }
 
-    /// A dnsmasq that prints what it is asked.
+    /// Starts a dnsmasq that logs its queries.
     fileprivate func upstream(_ address: String, _ records: [String]) throws -> LabProcess {
         try host.start(
             [

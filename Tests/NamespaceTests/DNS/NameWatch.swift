@@ -5,8 +5,8 @@ import MeshBase
 import NetAddress
 import Testing
 
-/// A socket in each machine's namespace, connected to the machine's own name server: to look at all
-/// of them every few milliseconds costs next to nothing, so that what is measured is the mesh.
+/// Polls every machine's DNS server through a socket in its namespace. Polling is cheap enough not
+/// to distort the measurement.
 struct NameWatch: Sendable {
     private let servers: [(machine: String, socket: DatagramSocket)]
 
@@ -25,7 +25,7 @@ struct NameWatch: Sendable {
         self.servers = servers
     }
 
-    /// Waits until every server has an address for `name`, or every one says that there is none.
+    /// Waits until every server resolves `name`, or until every server returns NXDOMAIN.
     func all(answer name: String, _ isThere: Bool, within limit: Duration) async throws {
         var query = DNSMessage(id: UInt16.random(in: 1 ... .max), flags: .recursionDesired)
         query.questions = [DNSQuestion(try #require(DNSName("\(name).lab.internal")), .aaaa)]

@@ -1,4 +1,4 @@
-// Whole nodes on one LAN, found by multicast DNS:
+// Full nodes on one LAN that discover each other by mDNS:
 //
 //     machines 192.168.60.1, .2, ... ---- switch
 
@@ -6,8 +6,10 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct NamesTests {
-        @Test func whatOneMachinePublishesAllOthersAnswer() async throws {
+    @Suite("DNS records")
+    struct NamesTests {
+        @Test("Records published on one node resolve on all nodes")
+        func whatOneMachinePublishesAllOthersAnswer() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "carl"])
                 let (anna, bert, carl) = (machines[0], machines[1], machines[2])
@@ -28,7 +30,7 @@ extension MeshTests {
                     try await machine.resolves("www", "A", to: ["db.lab.internal.", address])
                     try await machine.resolves("x.apps", "A", to: ["anna.lab.internal.", address])
                     try await machine.resolves("web-7", "A", to: [address])
-                    // What a browser of services asks (RFC 6763 sections 4, 9 and 11).
+                    // The queries of a DNS-SD browser (RFC 6763 sections 4, 9 and 11).
                     try await machine.resolves("b._dns-sd._udp", "PTR", to: ["lab.internal."])
                     try await machine.resolves(
                         "_services._dns-sd._udp", "PTR", to: ["_http._tcp.lab.internal."])
@@ -36,7 +38,7 @@ extension MeshTests {
                         "_http._tcp", "PTR", to: ["Wiki._http._tcp.lab.internal."])
                 }
 
-                // Only the author's signature withdraws a record; a host's name is the host's.
+                // Only its author can delete a record, and no node can override another's hostname.
                 #expect(try await bert.ask(["dns", "rm", "db"]).status == 2)
                 #expect(try await bert.ask(["dns", "add", "anna", "A", "10.1.0.1"]).status == 2)
                 try await bert.does("dns add extra TXT hello")
@@ -46,7 +48,7 @@ extension MeshTests {
                 try await anna.does("dns rm www")
                 try await carl.resolves("www", "A", to: nil)
 
-                // A machine that dies takes with it what leads to it.
+                // Records that point to a dead node disappear.
                 process.send(SIGKILL)
                 for name in ["anna", "db", "wiki._http._tcp", "_services._dns-sd._udp"] {
                     try await carl.resolves(name, "ANY", to: nil, within: .seconds(60))
@@ -54,9 +56,10 @@ extension MeshTests {
             }
         }
 
-        /// NAMES_NODES machines, twenty if it is not set: how long until all answer, and until none
-        /// does.
-        @Test func namesSpreadAndGoInALargeMesh() async throws {
+        /// Measures how long a hostname takes to appear and disappear on NAMES_NODES nodes (default
+        /// 20).
+        @Test("Hostnames appear and disappear on every node of a large mesh")
+        func namesSpreadAndGoInALargeMesh() async throws {
             try await withMesh(.nodes(20)) { mesh in
                 let names = (1...setting("NAMES_NODES", default: 20)).map { "node\($0)" }
                 let machines = try await mesh.lan(names + ["late", "lost"])
@@ -92,13 +95,14 @@ extension MeshTests {
 }
 
 extension MeshMachine {
-    /// Runs a command that must succeed; words separated by spaces.
+    /// Runs a CLI command with space-separated arguments, which must succeed.
     func does(_ words: String) async throws {
         let answer = try await ask(words.split(separator: " ").map(String.init))
         guard answer.status == 0 else { throw LabFailure("\(words): \(answer.output)") }
     }
 
-    /// Waits until this machine's name server says so; `nil` for a name or type that is not there.
+    /// Waits until this node's DNS server returns `expected`. `nil` means that the name or type
+    /// does not exist.
     func resolves(
         _ name: String, _ type: String, to expected: [String]?,
         within limit: Duration = waitLimit

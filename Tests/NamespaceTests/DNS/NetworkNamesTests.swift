@@ -1,13 +1,15 @@
-// A LAN with a name server of its own, behind rita; anna and bert are elsewhere:
+// A LAN with its own DNS server, behind rita. anna and bert are remote:
 //
-//     anna, bert ---- lan0 ---- rita ---- lan1 ---- who knows home.lan 192.168.7.9
+//     anna, bert ---- lan0 ---- rita ---- lan1 ---- server for home.lan 192.168.7.9
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct NetworkNamesTests {
-        @Test func namesOfANetworkFollowItsRoute() async throws {
+    @Suite("DNS for subnet routes")
+    struct NetworkNamesTests {
+        @Test("A subnet's DNS suffix resolves only on nodes that accept its route")
+        func namesOfANetworkFollowItsRoute() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "rita"])
                 let (anna, bert, rita) = (machines[0], machines[1], machines[2])
@@ -27,7 +29,7 @@ extension MeshTests {
                     "--route-dns", "corp.example=192.168.7.9", "--route-dns",
                     "lab.internal=192.168.7.9",
                 ])
-                // What anna's user says about a suffix holds, and bert does not take the network.
+                // anna's own --dns-route takes precedence, and bert does not accept the route.
                 _ = try await anna.up([
                     "--accept-routes", "192.168.0.0/16", "--dns-route", "example=127.0.0.1:5399",
                 ])
@@ -50,7 +52,7 @@ extension MeshTests {
                 #expect(
                     try await bert.resolve("printer.home.lan", "A", at: other).code != "NOERROR")
 
-                // Members get there by a name of the mesh as well.
+                // A mesh record can also point into the subnet.
                 #expect(try await rita.ask(["dns", "add", "printer", "192.168.7.9"]).status == 0)
                 try await eventually("anna finds the name that rita published") {
                     try await anna.resolve("printer.lab.internal", "A", at: address).data

@@ -1,14 +1,17 @@
-// One machine without any network but loopback, in a mount namespace of its own:
+// One machine with only loopback, in its own mount namespace:
 //
-//     getent -> resolv.conf | systemd-resolved | resolvconf -> node -> 192.0.2.53, which knows all
-//                                                                     names as 192.0.2.7
+//     getent -> resolv.conf | systemd-resolved | resolvconf -> node -> 192.0.2.53, which resolves
+//                                                                     all names to 192.0.2.7
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct ResolverIntegrationTests {
-        @Test(arguments: ResolverWorld.Manager.allCases)
+    @Suite("System resolver integration")
+    struct ResolverIntegrationTests {
+        @Test(
+            "Mesh names resolve system-wide, and the resolver is restored after any exit",
+            arguments: ResolverWorld.Manager.allCases)
         func programsFindTheMeshAndNothingElseChanges(_ manager: ResolverWorld.Manager) async throws
         {
             try await withMesh { mesh in
@@ -40,7 +43,7 @@ extension MeshTests {
                 try await works()
                 if manager == .file {
                     #expect(try await world.resolvConf.contains("search lab.internal corp.example"))
-                    // The file itself is untouched: a machine that loses its power has it back.
+                    // The file on disk is unchanged, so a power cut restores it.
                     #expect(try await world.onDisk("resolv.conf") == before)
                 }
                 let doctor = try await world.run(
@@ -60,7 +63,8 @@ extension MeshTests {
                 try await node.end(within: waitLimit)
                 try await isBack("after SIGKILL")
 
-                // The worst: the child that cleans up is killed, too. The next life mends it.
+                // Worst case: the cleanup child is killed too. The next run must repair the
+                // settings.
                 node = try await world.up("auto")
                 try await works()
                 for child in try await world.children(of: node) {
@@ -74,7 +78,7 @@ extension MeshTests {
                 try await node.end(within: waitLimit)
                 try await isBack("after a life that mended the one before")
 
-                // The power is cut: nobody gets to clean up, and memory is empty afterwards.
+                // A power cut: no cleanup runs, and all memory is lost.
                 node = try await world.up("auto")
                 try await works()
                 for child in try await world.children(of: node) {
@@ -136,9 +140,9 @@ extension MeshTests {
             }
         }
 
-        /// NetworkManager replaces resolv.conf by renaming, which the node's file does not let it;
-        /// it also keeps a list of its own, and that is what the node follows.
-        @Test(arguments: [SIGTERM, SIGKILL])
+        /// NetworkManager replaces resolv.conf by renaming, which the node's mount prevents. The
+        /// node therefore follows NetworkManager's own server list.
+        @Test("The node follows NetworkManager's upstream changes", arguments: [SIGTERM, SIGKILL])
         func networkManagersNewUpstreamsAreFollowed(_ end: Int32) async throws {
             try await withMesh { mesh in
                 let world = try await ResolverWorld(
@@ -167,7 +171,7 @@ extension MeshTests {
                 #expect([own.ipv4, own.ipv6].contains(found))
                 node.send(end)
                 try await node.end(within: waitLimit)
-                // It could not write this while the node's file lay over its own.
+                // NetworkManager could not write this while the node's file was mounted over it.
                 try await eventually("NetworkManager's file is up to date") {
                     try await world.resolvConf.contains("nameserver 127.0.0.54")
                 }
@@ -175,8 +179,10 @@ extension MeshTests {
             }
         }
 
-        /// An update changes no machine: only nodes that are made new join the resolver by themselves.
-        @Test func aNewNodeJoinsTheResolverUnasked() async throws {
+        /// An upgrade must not change a machine, so only new nodes configure the resolver by
+        /// default.
+        @Test("A new node configures the system resolver by default, and an upgraded one does not")
+        func aNewNodeJoinsTheResolverUnasked() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["alpha", "bert"])
                 let world = try await ResolverWorld(.file, machines[0])
@@ -205,7 +211,7 @@ extension MeshTests {
                 }
                 let told = try await world.upUnasked(["--dns-integration", "off"])
                 try await staysAsItIs(world, told, before)
-                // What a node of an earlier release left.
+                // Simulate the state directory of an earlier release.
                 _ = try await world.run(["rm", "\(world.machine.state)/defaults"])
                 let old = try await world.upUnasked()
                 try await staysAsItIs(world, old, before)
@@ -213,10 +219,12 @@ extension MeshTests {
             }
         }
 
-        @Test(arguments: [
-            ("# Generated by dhcpcd\\nnameserver 192.0.2.99\\n", "dhcpcd"),
-            ("nameserver 127.0.0.1\\n", "a DNS server on this machine"),
-        ])
+        @Test(
+            "A resolver that other software manages is left unchanged",
+            arguments: [
+                ("# Generated by dhcpcd\\nnameserver 192.0.2.99\\n", "dhcpcd"),
+                ("nameserver 127.0.0.1\\n", "a DNS server on this machine"),
+            ])
         func aResolverOfOthersIsLeftAlone(_ file: String, _ reason: String) async throws {
             try await withMesh { mesh in
                 let world = try await ResolverWorld(.file, try await mesh.machine("alpha"))
@@ -233,15 +241,16 @@ extension MeshTests {
         private func staysAsItIs(
             _ world: ResolverWorld, _ node: LabProcess, _ before: String
         ) async throws {
-            // It takes a moment where it happens.
+            // Give the node time to change the file, if it were going to.
             try await Task.sleep(for: .seconds(2))
             #expect(try await world.resolvConf == before)
             node.send(SIGTERM)
             #expect(try await node.end(within: .seconds(20)) == 0)
         }
 
-        /// Whoever captures all names must know whom to ask for them.
-        @Test func aMachineWithoutUpstreamsKeepsItsResolver() async throws {
+        /// The node must have an upstream before it captures all queries.
+        @Test("The resolver is not configured until the machine has an upstream")
+        func aMachineWithoutUpstreamsKeepsItsResolver() async throws {
             try await withMesh { mesh in
                 let world = try await ResolverWorld(.file, try await mesh.machine("alpha"))
                 _ = try await world.run(["sh", "-c", "echo '# nobody' >/etc/resolv.conf"])
@@ -249,7 +258,7 @@ extension MeshTests {
                     try world.machine.upCommand + ["--no-mdns", "--dns-integration", "file"])
                 try await node.prints("resolv.conf lists no upstream DNS server yet")
                 #expect(try await world.resolvConf == "# nobody\n")
-                // DHCP is late.
+                // Simulate a late DHCP lease.
                 _ = try await world.run([
                     "sh", "-c", "echo nameserver 192.0.2.53 >/etc/resolv.conf",
                 ])
@@ -261,8 +270,8 @@ extension MeshTests {
             }
         }
 
-        /// The upstreams of the machine change while the node runs.
-        @Test func newUpstreamsAreNoticed() async throws {
+        @Test("The node picks up upstream changes in resolv.conf while running")
+        func newUpstreamsAreNoticed() async throws {
             try await withMesh { mesh in
                 let world = try await ResolverWorld(.file, try await mesh.machine("alpha"))
                 _ = try await world.run([

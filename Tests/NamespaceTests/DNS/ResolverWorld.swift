@@ -1,15 +1,15 @@
 import Glibc
 import Testing
 
-/// A machine whose /etc and /run are its own, with one of the ways of resolving names. Elsewhere, at
-/// 192.0.2.53, a server knows every name as 192.0.2.7 and 2001:db8::7, and one of the LAN.
+/// A machine with a private /etc and /run, and one kind of resolver manager. The upstream at
+/// 192.0.2.53 resolves every name to 192.0.2.7 and 2001:db8::7, except for one LAN name.
 ///
-/// /etc lies on a disk and survives a ``reboot()``; /run and all processes do not.
+/// /etc is on disk and survives ``rebooted()``. /run and all processes do not.
 struct ResolverWorld: Sendable {
     enum Manager: String, CaseIterable, Sendable {
         case resolved, openresolv, debianResolvconf, file, networkManager
 
-        /// What `--dns-integration` calls it.
+        /// The value for `--dns-integration`.
         var method: String {
             switch self {
             case .resolved: "resolved"
@@ -18,7 +18,7 @@ struct ResolverWorld: Sendable {
             }
         }
 
-        /// How the doctor calls it while a node runs.
+        /// How doctor describes it while a node runs.
         var words: String {
             switch self {
             case .resolved: "is managed by systemd-resolved"
@@ -28,7 +28,7 @@ struct ResolverWorld: Sendable {
         }
     }
 
-    /// What the server elsewhere says of every name.
+    /// The address that the upstream returns for every name.
     static let elsewhere = "2001:db8::7"
 
     let manager: Manager
@@ -36,8 +36,8 @@ struct ResolverWorld: Sendable {
     private let root: LabProcess
     private let others: [LabProcess]
 
-    /// Where packages lie that must not be installed: systemd-resolved and both resolvconfs take the
-    /// resolver of the machine that they are installed on.
+    /// Where packages are unpacked instead of installed. systemd-resolved and both resolvconfs
+    /// would take over the host's resolver.
     static let packages = "/opt/edgevpn-test-packages"
 
     /// Installs and boots the machine.
@@ -48,8 +48,7 @@ struct ResolverWorld: Sendable {
         }
     }
 
-    /// What the machine is like after its power was cut: everything that ran is killed, memory is
-    /// empty, the disk is what it was.
+    /// Simulates a power cut: kills all processes and boots again from the same disk.
     func rebooted() async throws -> ResolverWorld {
         for process in others.reversed() + [root] {
             process.send(SIGKILL)
@@ -61,7 +60,7 @@ struct ResolverWorld: Sendable {
     private init(booting manager: Manager, _ machine: MeshMachine) async throws {
         self.manager = manager
         self.machine = machine
-        // Beside the states of nodes, which are removed with the lab.
+        // Use the prefix of state directories, which are removed with the lab.
         let disk = "\(machine.directory)/state-disk-\(machine.name)"
         let boot = """
             set -e
@@ -129,14 +128,14 @@ struct ResolverWorld: Sendable {
         self.others = others
     }
 
-    /// NetworkManager leaves a device alone that has an address already.
+    /// NetworkManager does not manage an interface that already has an address.
     private static func addresses(_ manager: Manager) -> String {
         manager == .networkManager
             ? "ip address replace 192.0.2.53/32 dev lo"
             : "ip link set net0 up; ip address add 192.0.2.53/24 dev net0"
     }
 
-    /// What a package's installation leaves on the disk.
+    /// Returns a script that emulates installing the manager's package.
     private static func installation(_ manager: Manager) -> String {
         switch manager {
         case .file:
@@ -173,7 +172,7 @@ struct ResolverWorld: Sendable {
         }
     }
 
-    /// What the machine's services do when it starts.
+    /// Returns a script that emulates the manager's boot-time setup.
     private static func startOfDay(_ manager: Manager) -> String {
         switch manager {
         case .file: ""
@@ -221,7 +220,7 @@ struct ResolverWorld: Sendable {
     private static func startBus(
         _ machine: MeshMachine, _ start: ([String]) throws -> LabProcess
     ) async throws -> LabProcess {
-        // The packaged policy names users that this world does not have.
+        // The packaged policy refers to users that do not exist here.
         let types = ["method_call", "method_return", "error", "signal"]
         let rules = types.map { #"<allow send_type="\#($0)"/><allow receive_type="\#($0)"/>"# }
         let policy = try machine.host.lab.file(
@@ -240,7 +239,7 @@ struct ResolverWorld: Sendable {
         return bus
     }
 
-    /// Starts a program in this world.
+    /// Starts a process in this machine's namespaces.
     func start(_ arguments: [String]) throws -> LabProcess {
         try machine.host.start(["nsenter", "-t", "\(root.identifier)", "-m"] + arguments)
     }
@@ -251,32 +250,32 @@ struct ResolverWorld: Sendable {
         return (status, process.output)
     }
 
-    /// The IPv4 or IPv6 address that programs of the C library get for `name`.
+    /// Returns the IPv4 or IPv6 address that libc resolves `name` to.
     func lookUp(_ name: String) async throws -> String? {
         let answer = try await run(["getent", "hosts", name])
         guard answer.status == 0 else { return nil }
         return answer.output.split(separator: " ").first.map(String.init)
     }
 
-    /// What /etc/resolv.conf says to programs.
+    /// The content of /etc/resolv.conf as processes see it.
     var resolvConf: String {
         get async throws { try await run(["cat", "/etc/resolv.conf"]).output }
     }
 
-    /// What lies on the disk below /etc, whatever covers it.
+    /// Returns a file in /etc as it is on disk, ignoring any mount over it.
     func onDisk(_ name: String) async throws -> String {
         let disk = "\(machine.directory)/state-disk-\(machine.name)"
         return try await run(["cat", "\(disk)/\(name)"]).output
     }
 
-    /// Starts the node; `how` is what `--dns-integration` says.
+    /// Starts the node with `--dns-integration` set to `how`.
     func up(_ how: String) async throws -> LabProcess {
         let process = try start(try machine.upCommand + ["--no-mdns", "--dns-integration", how])
         try await process.prints("configured the system resolver (\(manager.method))")
         return process
     }
 
-    /// Starts the node and says nothing about the resolver.
+    /// Starts the node with the default DNS integration.
     func upUnasked(_ options: [String] = []) async throws -> LabProcess {
         let process = try start(try machine.plainCommand + ["--no-mdns"] + options)
         try await machine.answers(process)

@@ -1,6 +1,6 @@
-// One namespace with nothing but loopback:
+// One namespace with only loopback:
 //
-//     the test -> 127.0.0.1:5300  name server of the mesh  == TLS ==> 127.0.0.2:853  unbound
+//     the test -> 127.0.0.1:5300  the mesh's DNS server  == TLS ==> 127.0.0.2:853  unbound
 
 import DNS
 import DNSServer
@@ -11,8 +11,9 @@ import NetAddress
 import Runtime
 import Testing
 
-@Suite(.serialized) struct SecureUpstreamTests {
-    @Test func questionsGoOverOneTLSConnection() throws {
+@Suite("DNS over TLS", .serialized) struct SecureUpstreamTests {
+    @Test("Queries share one TLS connection")
+    func questionsGoOverOneTLSConnection() throws {
         let (answers, connections) = try withSecureUpstream { server, ask in
             let place = SocketAddress(ip: .v4(0x7F00_0002), port: 853)
             let made = try server([place: "dns.example"])
@@ -26,7 +27,9 @@ import Testing
         #expect(connections == 1)
     }
 
-    @Test(arguments: ["other.example", ""])
+    @Test(
+        "A query fails if the upstream's certificate does not match its name",
+        arguments: ["other.example", ""])
     func anUpstreamThatCannotProveItsNameHearsNothing(_ name: String) throws {
         let answer = try withSecureUpstream { server, ask in
             let made = try server([SocketAddress(ip: .v4(0x7F00_0002), port: 853): name])
@@ -36,7 +39,8 @@ import Testing
         #expect(answer == "code 2")
     }
 
-    @Test func anAddressInTheCertificateIsAProof() throws {
+    @Test("An upstream without a name is verified by the IP address in its certificate")
+    func anAddressInTheCertificateIsAProof() throws {
         let answer = try withSecureUpstream(names: "IP:127.0.0.2") { server, ask in
             let made = try server([SocketAddress(ip: .v4(0x7F00_0002), port: 853): ""])
             defer { made.stop() }
@@ -49,7 +53,7 @@ import Testing
 private typealias Start = ([SocketAddress: String]) throws -> NameServer
 private typealias Ask = (String) throws -> String
 
-/// Runs `body` beside an unbound whose certificate is for `names` and trusted.
+/// Runs `body` with an unbound that has a trusted certificate for `names`.
 private func withSecureUpstream<Value: Sendable>(
     names: String = "DNS:dns.example", _ body: @escaping @Sendable (Start, Ask) throws -> Value
 ) throws -> Value {

@@ -1,6 +1,6 @@
-// One namespace with nothing but loopback:
+// One namespace with only loopback:
 //
-//     the test -> 127.0.0.1:5300  name server of the mesh -> 127.0.0.2, .3, .4: dnsmasq, port 5300
+//     the test -> 127.0.0.1:5300  the mesh's DNS server -> 127.0.0.2, .3, .4: dnsmasq, port 5300
 
 import DNS
 import DNSServer
@@ -11,8 +11,10 @@ import NetAddress
 import Runtime
 import Testing
 
-@Suite struct UpstreamLossTests {
-    @Test func twoOfThreeUpstreamsMayDieAndThenTheThird() throws {
+@Suite("DNS server resilience")
+struct UpstreamLossTests {
+    @Test("Queries survive two of three upstreams dying, and stale answers cover the third")
+    func twoOfThreeUpstreamsMayDieAndThenTheThird() throws {
         let story = try inNewNamespace { () throws -> Story in
             var upstreams: [RunningProgram] = []
             let places = (2...4).map { SocketAddress(ip: .v4(0x7F00_0000 + $0), port: 5300) }
@@ -36,7 +38,7 @@ import Testing
 
             var story = Story()
             for number in 0..<60 {
-                // In the middle of it, one after the other, without a goodbye.
+                // Kill the upstreams one after the other during the run.
                 if number == 10 { upstreams[0].terminate() }
                 if number == 30 { upstreams[1].terminate() }
                 let first = try ask("n\(number).example", at: own, timeout: 2_500)
@@ -48,7 +50,7 @@ import Testing
             }
             upstreams[2].terminate()
             upstreams = []
-            // The answers that are there have ended, and nobody has newer ones.
+            // Let the cached records expire.
             usleep(1_500_000)
             story.stale = try ask("n59.example", at: own, timeout: 10_000)
             story.unknown = try ask("never.example", at: own, timeout: 10_000)
@@ -61,9 +63,9 @@ import Testing
         #expect(story.unknown?.code == .serverFailure)
     }
 
-    /// What the fuzzers' corpus holds, and worse, over both transports: the server answers as it
-    /// should afterwards, and has not grown.
-    @Test func hostileBytesLeaveTheServerAsItWas() throws {
+    /// Sends corrupted queries and oversized garbage over both transports.
+    @Test("The DNS server still responds and has not grown after a flood of malformed input")
+    func hostileBytesLeaveTheServerAsItWas() throws {
         let (isAlive, growth, slow) = try inNewNamespace { () throws -> (Bool, Int, Bool) in
             let own = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)
             let zone = DNSName("mesh.internal") ?? .root
@@ -91,7 +93,7 @@ import Testing
                     if number % 7 == 0 { bytes.removeLast(Int(random.next() % 20)) }
                     socket.send(bytes, to: nil)
                     while case .datagram = socket.receive() {}
-                    // A whole stream of the largest messages, now and then.
+                    // Occasionally send a near-maximum message over TCP.
                     if number % 20_000 == 0 {
                         let huge = (0..<65_000).map { _ in UInt8(truncatingIfNeeded: random.next())
                         }
@@ -103,7 +105,7 @@ import Testing
             let before = residentKiB()
             try flood(60_000)
             let growth = residentKiB() - before
-            // A client that sends a byte and waits loses its connection, not the server.
+            // A client that trickles bytes is disconnected.
             let lazy = try StreamSocket(connectingTo: own)
             var isClosed = false
             for _ in 0..<300 where !isClosed {
@@ -121,7 +123,7 @@ import Testing
             return (alive?.answers.count == 1, growth, isClosed)
         }
         #expect(isAlive)
-        // Other tests run in this process; a kilobyte kept of every message would show.
+        // Other tests share this process, but leaking 1 KB per message would still show.
         #expect(growth < 49_152, "resident memory grew by \(growth) KiB")
         #expect(slow, "a connection without a whole query in ten seconds is closed")
     }

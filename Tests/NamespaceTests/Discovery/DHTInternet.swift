@@ -1,7 +1,7 @@
-// A DHT on a small Internet: public machines, each in a /24 of its own, see NATLab.swift.
+// A DHT on a simulated Internet of public machines, each in its own /24. See NATLab.swift.
 //
 //     core --- 45.18.201.2 crowd, with 45.19.1.2, 45.19.2.2 ...: libtorrent, a node per address
-//      |------ 45.18.N.2   machines of ours, and other programs
+//      |------ 45.18.N.2   our nodes, and other implementations
 //      |------ 45.18.N.2   sites behind routers
 
 import Cryptography
@@ -12,7 +12,7 @@ import MeshNode
 import NetAddress
 import Testing
 
-/// libtorrent's DHT in a machine of its own, driven by words on its command line.
+/// libtorrent DHT nodes on their own machine, scripted by command-line arguments.
 struct LibtorrentCrowd: Sendable {
     let host: LabHost
 
@@ -33,11 +33,11 @@ struct LibtorrentCrowd: Sendable {
 
     static func address(_ index: Int) -> String { "45.19.\(index).2:6881" }
 
-    /// Starts nodes at the addresses with these numbers. They begin with `contacts`, in addition to
-    /// each other, and do what `words` say, one after the other.
+    /// Starts nodes at the addresses with these indices. They bootstrap from `contacts` and each
+    /// other, then run the commands in `words` in order.
     ///
-    /// - Parameter isStrict: libtorrent's own settings, which ask for names that addresses earned
-    ///   and for one node per network.
+    /// - Parameter isStrict: use libtorrent's defaults, which require IDs derived from addresses
+    ///   and allow one node per network.
     func start(
         _ indices: ClosedRange<Int>, knowing contacts: [String] = [], isStrict: Bool = false,
         _ words: [String]
@@ -51,9 +51,10 @@ struct LibtorrentCrowd: Sendable {
             ] + words)
     }
 
-    /// Words: `size=N` waits for N nodes in the first one's table; `put=SEED,PUBLIC,SALT,TEXT`,
-    /// `get=PUBLIC,SALT,TEXT` (that text, not a former one), `iput=TEXT`, `iget=TARGET`, `announce=HASH`,
-    /// `peers=HASH` (or `peers=HASH,PEER` for one that gives this peer) do it until it succeeds; `hold` stays.
+    /// Commands: `size=N` waits for N nodes in the first node's routing table.
+    /// `put=SEED,PUBLIC,SALT,TEXT`, `get=PUBLIC,SALT,TEXT` (which waits for exactly that text),
+    /// `iput=TEXT`, `iget=TARGET`, `announce=HASH` and `peers=HASH` (or `peers=HASH,PEER` to wait
+    /// for that peer) retry until they succeed. `hold` keeps running.
     private static let program = """
         import hashlib, sys, time
         import libtorrent as lt
@@ -190,7 +191,7 @@ struct LibtorrentCrowd: Sendable {
         """
 }
 
-/// Speaks KRPC as it is to one address, from a socket in a machine.
+/// Sends raw KRPC to one address from a socket on a lab machine.
 struct KRPCProbe {
     let socket: LabDatagrams
     let target: SocketAddress
@@ -203,10 +204,10 @@ struct KRPCProbe {
         id = KademliaID(random: &random)
     }
 
-    /// Sends bytes; the answer as bencode, or `nil` when there is none.
+    /// Sends `bytes` and returns the bencoded response, or `nil` if there is none.
     mutating func exchange(_ bytes: [UInt8]) async throws -> Bencode? {
         socket.send(bytes, to: target)
-        // Their own questions to us come in between.
+        // Skip the remote node's own queries.
         let end = ContinuousClock.now + .seconds(2)
         while ContinuousClock.now < end {
             guard let (bytes, _) = try await socket.next(within: .seconds(2)) else { return nil }
@@ -229,7 +230,7 @@ struct KRPCProbe {
         return answer
     }
 
-    /// Asks until there is an answer: something may be lost.
+    /// Retries the query until it gets a response, to tolerate packet loss.
     mutating func insist(_ method: KRPCQuery.Method) async throws -> Bencode {
         for _ in 0..<10 {
             if let answer = try await ask(method) { return answer }
@@ -237,7 +238,7 @@ struct KRPCProbe {
         throw LabFailure("\(target) does not answer")
     }
 
-    /// The peers of a name that this node alone knows of.
+    /// Returns the peers that this node itself stores for `infoHash`.
     mutating func peers(of infoHash: KademliaID) async throws -> [String] {
         let answer = try await insist(.getPeers(infoHash: infoHash))
         return (answer["r"]?["values"]?.listValue ?? []).compactMap {
@@ -247,7 +248,7 @@ struct KRPCProbe {
 }
 
 extension MeshLab {
-    /// The name under which members announce themselves this hour.
+    /// Returns the info hash under which members announce themselves this hour.
     func announcedName() throws -> KademliaID {
         let parsed = try NetworkToken(parsing: token)
         let hour = Int64(Date().timeIntervalSince1970) / 3_600
@@ -256,7 +257,7 @@ extension MeshLab {
 }
 
 extension NATLab {
-    /// Drops so many of a hundred packets that cross the core.
+    /// Drops this percentage of the packets that cross the core.
     func lose(percent: Int) async throws {
         guard percent > 0 else { return }
         let path = try mesh.lab.file(
@@ -271,8 +272,8 @@ extension NATLab {
         try await core.run(["nft", "-f", path])
     }
 
-    /// Public machines of ours with plain KRPC on port 6881; the first is everybody's first
-    /// contact. They are strangers to the mesh under test.
+    /// Starts public nodes from another mesh that serve plain KRPC on port 6881. All bootstrap from
+    /// the first.
     func strangers(_ indices: ClosedRange<Int>, _ options: [String] = []) async throws
         -> [MeshMachine]
     {

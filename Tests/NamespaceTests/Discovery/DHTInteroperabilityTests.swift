@@ -1,4 +1,4 @@
-// Other people's DHT nodes and ours on one small Internet: see DHTInternet.swift.
+// Our DHT nodes and other implementations on one simulated Internet. See DHTInternet.swift.
 
 import Cryptography
 import Foundation
@@ -8,13 +8,14 @@ import NetAddress
 import Testing
 
 extension MeshTests {
-    @Suite struct DHTInteroperabilityTests {
+    @Suite("DHT interoperability")
+    struct DHTInteroperabilityTests {
         private let seed = [UInt8](repeating: 5, count: 32)
         private var signer: SigningKey { SigningKey(seed: SecretBytes(copying: seed)) }
         private let infoHash = "aabbccddeeff00112233445566778899aabbccdd"
 
-        /// The same questions to libtorrent and to us get answers of the same kind.
-        @Test func theyAnswerAsLibtorrentDoes() async throws {
+        @Test("KRPC queries get the same kinds of response as from libtorrent")
+        func theyAnswerAsLibtorrentDoes() async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 let crowd = try await LibtorrentCrowd(nat, count: 1)
@@ -33,10 +34,11 @@ extension MeshTests {
             }
         }
 
-        /// Members behind routers ask and write, and serve nobody: all that helps them is
-        /// libtorrent, with the settings that it has in the world.
-        @Test(arguments: [0, 20]) func membersMeetThroughLibtorrent(_ lossPercent: Int) async throws
-        {
+        /// The members are behind NATs and serve no queries, so they depend on libtorrent with its
+        /// default settings.
+        @Test(
+            "Members behind NATs discover each other through a libtorrent DHT", arguments: [0, 20])
+        func membersMeetThroughLibtorrent(_ lossPercent: Int) async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 let crowd = try await LibtorrentCrowd(nat, count: 10)
@@ -57,13 +59,15 @@ extension MeshTests {
                     [ContinuousClock.now - begin])
                 let dht = try #require(try await anna.machine.status().dht)
                 #expect(dht.mode == "public" && !dht.reachable && dht.storedItems == 0)
-                // libtorrent tells what it sees (BEP 42): the router's address.
+                // libtorrent reports the observed address (BEP 42), which is the router's.
                 #expect(dht.observedIPv4?.hasPrefix("45.18.2.2:") == true)
             }
         }
 
-        /// One libtorrent writes and goes; another one reads what only our nodes can have kept.
-        @Test(arguments: [0, 20]) func weKeepWhatLibtorrentWrites(_ lossPercent: Int) async throws {
+        /// One libtorrent node writes and exits. Another then reads data that only our nodes can
+        /// have stored.
+        @Test("Our DHT nodes store and serve items written by libtorrent", arguments: [0, 20])
+        func weKeepWhatLibtorrentWrites(_ lossPercent: Int) async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 let machines = try await nat.strangers(1...4)
@@ -72,7 +76,8 @@ extension MeshTests {
                 }
                 let crowd = try await LibtorrentCrowd(nat, count: 2)
                 try await nat.lose(percent: lossPercent)
-                // It looks around once, at its start: where packets are lost it may miss some for good.
+                // libtorrent bootstraps only once, so under packet loss it may never find some
+                // nodes.
                 let ours = (1...4).map { "45.18.\($0).2:6881" }
                 let first = try crowd.start(
                     1...1, knowing: ours,
@@ -81,8 +86,8 @@ extension MeshTests {
                         "put=\(seed.hex),\(signer.publicKey.bytes.bytes.hex),spice,two",
                         "iput=stays", "announce=\(infoHash)", "hold",
                     ])
-                // A put takes it 15 to 30 s, and it repeats nothing that was lost: the program puts
-                // anew until three keep it.
+                // A put takes 15 to 30 s and libtorrent does not retransmit, so the script retries
+                // until three nodes store the item.
                 try await first.prints("announced", within: .seconds(600))
                 try await eventually("somebody has the peer", within: .seconds(60)) {
                     for machine in machines where try await machine.status().dht?.storedPeers == 1 {
@@ -115,10 +120,10 @@ extension MeshTests {
             }
         }
 
-        /// Programs that know BEP 5 only: they keep what we announce, we keep what they do, and
-        /// through all of them each finds each.
-        @Test(arguments: [0, 20]) func transmissionAndAria2TakePart(_ lossPercent: Int) async throws
-        {
+        /// These clients implement only BEP 5. They store our announcements, we store theirs, and
+        /// they find each other.
+        @Test("The DHT interoperates with Transmission and aria2", arguments: [0, 20])
+        func transmissionAndAria2TakePart(_ lossPercent: Int) async throws {
             try Lab.requireTool("aria2c", package: "aria2")
             try Lab.requireTool("transmission-daemon", package: "transmission-daemon")
             try Lab.requireTool("curl", package: "curl")
@@ -127,7 +132,7 @@ extension MeshTests {
                 let hidden = ["--no-mdns", "--dht", "private", "--dht-plain", "--dht-announce"]
                 let anna = try await nat.site(1, .open, name: "anna").machine
                 try await nat.lose(percent: lossPercent)
-                // Their own first words may get lost, and they say them once.
+                // They send their first query only once, and it may be lost.
                 let contacts = ["45.18.2.2:6881", "45.18.3.2:6881"]
                 _ = try await anna.up(
                     hidden + ["--listen", "6881"] + contacts.flatMap { ["--dht-bootstrap", $0] })
@@ -146,7 +151,7 @@ extension MeshTests {
                         try await probe.peers(of: mesh.announcedName()) == ["45.18.1.2:6881"]
                     }
                 }
-                // Enough nodes for transmission to think that the DHT works.
+                // Add enough nodes for Transmission to consider the DHT healthy.
                 let crowd = try await LibtorrentCrowd(nat, count: 9)
                 let nodes = try crowd.start(
                     1...8, knowing: ["45.18.1.2:6881", "45.18.2.2:6881", "45.18.3.2:6881"],
@@ -156,8 +161,8 @@ extension MeshTests {
                 try await eventually("transmission finds aria2", within: .seconds(600)) {
                     try await transmission.transmissionSays().contains("45.18.2.2")
                 }
-                // Among nodes that answer this fast aria2's lookups may go in circles, and it announces
-                // nothing; with another id it looks elsewhere.
+                // With such fast responses, aria2's lookups can loop and never announce. A restart
+                // gives it a new ID and a different search path.
                 try await eventually("libtorrent finds aria2", within: .seconds(600)) {
                     let reader = try crowd.start(
                         9...9, knowing: ["45.18.1.2:6881"],
@@ -201,7 +206,7 @@ extension LabHost {
         return try start(["transmission-daemon", "-f", "-g", directory])
     }
 
-    /// One request to transmission's own interface; the first answer names a session.
+    /// Sends one Transmission RPC request, after fetching a session ID.
     private func transmission(_ request: String) async throws -> String {
         try await run([
             "sh", "-ec",

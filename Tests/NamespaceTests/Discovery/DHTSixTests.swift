@@ -1,8 +1,8 @@
-// The DHT where there is no IPv4 at all:
+// The DHT on an IPv6-only network:
 //
 //     anna 2001:db8:1::2 --- west --- 2001:db8:1::1 guide 2001:db8:2::1 --- east --- bert 2001:db8:2::2
 //
-// The guide forwards packets and is the DHT; it does not have the token. Multicast is off.
+// `guide` is the router and the only DHT node. It does not have the token. mDNS is off.
 
 import Kademlia
 import MeshBase
@@ -10,8 +10,10 @@ import NetAddress
 import Testing
 
 extension MeshTests {
-    @Suite struct DHTSixTests {
-        @Test func membersMeetWithoutIPv4() async throws {
+    @Suite("DHT over IPv6")
+    struct DHTSixTests {
+        @Test("Members discover each other through the DHT without IPv4")
+        func membersMeetWithoutIPv4() async throws {
             try await withMesh { mesh in
                 let foreign = try await MeshLab.newToken(mesh.lab)
                 let guide = try await mesh.machine("guide", token: foreign)
@@ -35,7 +37,8 @@ extension MeshTests {
                 #expect(dht.nodesIPv6 >= 1 && dht.nodesIPv4 == 0)
                 #expect(dht.observedIPv6?.hasPrefix("[2001:db8:1::2]:") == true)
 
-                // BEP 32: the family of the transport, or what is wanted; peers have 18 bytes.
+                // BEP 32: responses use the transport's family unless `want` is set. IPv6 peers are
+                // 18 bytes.
                 var probe = try KRPCProbe(anna.host, "[2001:db8:1::1]:6881")
                 let target = KademliaID(hashing: Array("somewhere".utf8))
                 let answer = try #require(try await probe.ask(.findNode(target: target))?["r"])

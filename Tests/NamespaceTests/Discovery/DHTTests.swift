@@ -1,20 +1,21 @@
-// Members on two networks that meet through a DHT of strangers:
+// Members on two networks that discover each other through a DHT of non-members:
 //
 //     anna 10.91.0.2 --- west --- 10.91.0.1 guide 10.92.0.1 --- east --- bert 10.92.0.2
 //
-// The guide forwards packets and is the DHT; it does not have the token. Multicast is off.
+// `guide` is the router and the only DHT node. It does not have the token. mDNS is off.
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct DHTTests {
+    @Suite("DHT discovery")
+    struct DHTTests {
         private struct World {
             var anna, bert: MeshMachine
             var guide: MeshMachine
         }
 
-        /// The guide gets a token of its own: it is a stranger.
+        /// Gives `guide` a different token, so that it is not a member.
         private func world(_ mesh: MeshLab) async throws -> World {
             let foreign = try await MeshLab.newToken(mesh.lab)
             let guide = try await mesh.machine("guide", token: foreign)
@@ -32,7 +33,8 @@ extension MeshTests {
 
         private let plain = ["--no-mdns", "--dht", "private", "--dht-plain"]
 
-        @Test func twoThatShareOnlyTheTokenMeetThroughOneStranger() async throws {
+        @Test("Two nodes with only the token discover each other through a non-member DHT node")
+        func twoThatShareOnlyTheTokenMeetThroughOneStranger() async throws {
             try await withMesh { mesh in
                 let world = try await world(mesh)
                 _ = try await world.guide.up(plain + ["--listen", "6881", "--interface", "none"])
@@ -56,8 +58,8 @@ extension MeshTests {
             }
         }
 
-        /// Inside the envelope nothing on the wire looks like KRPC, and strangers get no answer.
-        @Test func privateMeansUnseen() async throws {
+        @Test("A private DHT sends no plaintext KRPC and ignores non-members")
+        func privateMeansUnseen() async throws {
             try await withMesh { mesh in
                 let world = try await world(mesh)
                 let capture = try world.guide.host.start([

@@ -1,4 +1,4 @@
-// Ways to a member other than multicast DNS, on one switch; and what others see of ours:
+// Discovery methods other than mDNS, and our mDNS service as other software sees it:
 //
 //     anna 192.168.60.1 ---+
 //     bert 192.168.60.2 ---+--- switch
@@ -8,8 +8,10 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct FindingTests {
-        @Test func onePeerTellsOfTheOthers() async throws {
+    @Suite("Peer discovery")
+    struct FindingTests {
+        @Test("A node discovers all members through one configured peer")
+        func onePeerTellsOfTheOthers() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "carl"])
                 let (anna, bert, carl) = (machines[0], machines[1], machines[2])
@@ -25,17 +27,19 @@ extension MeshTests {
             }
         }
 
-        @Test func nobodyIsFoundWithoutAnyHint() async throws {
+        @Test("A node discovers no peers without mDNS or a configured peer")
+        func nobodyIsFoundWithoutAnyHint() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 for machine in machines { _ = try await machine.up(["--no-mdns"]) }
-                // Longer than any of the other tests needs to find a peer that it has a hint of.
+                // Longer than discovery takes in any of the other tests.
                 try await Task.sleep(for: .seconds(3))
                 for machine in machines { #expect(try await machine.status().peers.isEmpty) }
             }
         }
 
-        @Test func whoWasFoundOnceIsFoundAgainWithoutHelp() async throws {
+        @Test("A restarted node reconnects to known peers without mDNS")
+        func whoWasFoundOnceIsFoundAgainWithoutHelp() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 var processes: [LabProcess] = []
@@ -51,11 +55,13 @@ extension MeshTests {
             }
         }
 
-        @Test(arguments: [SIGKILL, SIGTERM])
+        @Test(
+            "The peer cache alone is enough to reconnect after a restart",
+            arguments: [SIGKILL, SIGTERM])
         func theCacheOfPeersAloneIsEnough(_ signal: Int32) async throws {
             try await withMesh { mesh in
                 let (anna, bert) = (try await mesh.machine("anna"), try await mesh.machine("bert"))
-                // Two links: a link-local address alone does not say which one it is on.
+                // With two links, a link-local address alone is ambiguous.
                 try await anna.host.ip("link add other0 type veth peer name other1")
                 for link in ["other0", "other1"] { try await anna.host.ip("link set \(link) up") }
                 let machines = [anna, bert]
@@ -63,14 +69,14 @@ extension MeshTests {
                 var processes: [LabProcess] = []
                 for machine in machines { processes.append(try await machine.up()) }
                 try await anna.reaches(bert)
-                // The link-local address proves itself last, and would be worthless in a cache.
+                // The link-local address is validated last and would be useless in the cache.
                 try? await eventually("a path over IPv6", within: .seconds(4)) {
                     try await anna.status().peers.first?.endpoint?.contains("fe80:") == true
                 }
                 for process in processes { process.send(signal) }
                 for process in processes { try await process.end(within: waitLimit) }
-                // The ledgers know each other's addresses too; without them only the cache does,
-                // and bert, a machine that starts anew, knows nobody.
+                // The ledger also has peer addresses. Delete anna's ledger and all of bert's state,
+                // so that only anna's cache is left.
                 try FileManager.default.removeItem(atPath: "\(anna.state)/ledger")
                 let port = FileManager.default.contents(atPath: "\(bert.state)/port")
                 try FileManager.default.removeItem(atPath: bert.state)
@@ -81,8 +87,9 @@ extension MeshTests {
             }
         }
 
-        /// A machine in two LANs is found in both; one of them has no IPv4 at all.
-        @Test func multicastSpeaksOnEveryLinkInBothFamilies() async throws {
+        /// A machine on two LANs is discovered on both, although one has no IPv4.
+        @Test("mDNS discovery works on every link, over IPv4 and IPv6")
+        func multicastSpeaksOnEveryLinkInBothFamilies() async throws {
             try await withMesh { mesh in
                 let (anna, bert) = (try await mesh.machine("anna"), try await mesh.machine("bert"))
                 let carl = try await mesh.machine("carl")
@@ -99,7 +106,8 @@ extension MeshTests {
             }
         }
 
-        @Test func avahiSeesAWellFormedServiceAndItsGoodbye() async throws {
+        @Test("Avahi sees a well-formed mDNS service and its goodbye")
+        func avahiSeesAWellFormedServiceAndItsGoodbye() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 let (anna, bert) = (machines[0], machines[1])
@@ -122,13 +130,14 @@ extension MeshTests {
                 // interface, protocol, instance, type, domain, host, address, port, texts
                 let fields = try #require(lines.first { $0.count >= 10 }, "\(browser.output)")
                 #expect(fields[1] == "lan0")
-                // Field 2 is how avahi heard of it; both families carry both addresses.
+                // Field 2 is the family that Avahi received it on. Both families carry both
+                // addresses.
                 #expect(fields[4] == "_edgevpn._udp")
                 #expect(fields[5] == "local")
                 #expect(fields[6].hasSuffix(".local"))
                 #expect(fields[8] == "7001")
                 for text in ["\"v=1\"", "\"n=", "\"h="] { #expect(fields[9].contains(text)) }
-                // What everybody on the link can read says nothing about the machine or the mesh.
+                // The announcement must not reveal anything about the machine or the mesh.
                 let node = try await anna.status().node
                 for name in ["anna", "lab", String(node.id.prefix(8)), node.ipv4 ?? "-"] {
                     #expect(!fields[3].contains(name) && !fields[6].contains(name))
@@ -160,8 +169,8 @@ extension MeshMachine {
     }
 }
 
-/// A private bus and avahi in the machine's network. Browses until a service is there, waits for
-/// the file `$1`, and browses again; everything goes with the namespaces.
+/// Runs a private D-Bus and Avahi. Browses until a service appears, waits for the file `$1`, and
+/// browses again. Everything is destroyed with the namespaces.
 private let avahiBrowseScript = """
     set -u
     mount --make-rprivate /

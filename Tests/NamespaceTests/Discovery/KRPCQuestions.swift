@@ -3,13 +3,12 @@ import Kademlia
 import MeshBase
 import NetAddress
 
-/// One question of KRPC, and what kind of answer it gets: the keys of an answer, the code of a
-/// refusal, or silence.
+/// A KRPC query and its expected outcome: the response's keys, an error code, or no response.
 struct KRPCQuestion {
     var name: String
-    /// What libtorrent says.
+    /// libtorrent's outcome.
     var expectedOfOthers: String
-    /// Where we differ on purpose.
+    /// Our outcome, where it differs on purpose.
     var expected: String?
     var ask: (inout KRPCProbe) async throws -> Bencode?
 
@@ -29,7 +28,7 @@ struct KRPCQuestion {
             return "error \(failure.first?.integerValue ?? 0)"
         }
         guard case .dictionary(let entries)? = answer["r"] else { return "neither" }
-        // `p` is libtorrent's own; `ip` stands outside of the answer.
+        // `p` is specific to libtorrent. `ip` is outside the response dictionary.
         let keys = entries.map { String(decoding: $0.key, as: UTF8.self) }
         let seen = answer["ip"]?.bytesValue.map { $0.count == 6 } == true ? ["ip"] : []
         return (keys.filter { $0 != "p" && $0 != "nodes" && $0 != "nodes6" } + seen)
@@ -122,7 +121,7 @@ enum KRPCQuestions {
         ]
     }
 
-    /// Gets a token, and puts.
+    /// Returns a query that fetches a write token and then puts `value`.
     private static func put(
         _ name: String, _ outcome: String, _ value: StoredValue, comparing: Int64? = nil
     ) -> KRPCQuestion {

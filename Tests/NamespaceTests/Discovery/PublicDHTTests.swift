@@ -1,9 +1,9 @@
-// The DHT in the open among our own nodes alone, on the small Internet of NATLab.swift:
+// The public DHT with only our own nodes, on the simulated Internet of NATLab.swift:
 //
-//     core --- 45.18.N.2: public machines, strangers to each other
+//     core --- 45.18.N.2: public machines, each in its own mesh
 //      |------ members behind routers, with one token
 //
-// The measured meetings, ten of each:
+// To measure ten rendezvous:
 //
 //     MEETINGS=10 swift test -c release --filter RendezvousTimeTests
 
@@ -14,12 +14,16 @@ import NetAddress
 import Testing
 
 extension MeshTests {
-    @Suite struct PublicDHTTests {
+    @Suite("Public DHT")
+    struct PublicDHTTests {
         private let quiet = ["--no-mdns", "--interface", "none", "--dns", "off", "--dht", "public"]
 
-        /// Everybody knows machine 1 only, all have just started, and each looks for a mesh of its own. A
-        /// mesh of two, behind routers, has to meet in that storm.
-        @Test(arguments: [0, 20]) func ourNodesAloneAreADHT(lossPercent: Int) async throws {
+        /// All nodes have just started, know only machine 1, and search for their own meshes. Two
+        /// members behind NATs must find each other under that load.
+        @Test(
+            "Our nodes alone form a DHT through which members discover each other",
+            arguments: [0, 20]) func ourNodesAloneAreADHT(lossPercent: Int) async throws
+        {
             try await withMesh(.busy) { mesh in
                 let nat = try await NATLab(mesh)
                 try await nat.lose(percent: lossPercent)
@@ -48,7 +52,7 @@ extension MeshTests {
                 print(
                     "measured: \(count) nodes with the public DHT hold "
                         + "\(resident.reduce(0, +) / count) KiB each")
-                // Whoever has a public address serves, and nobody behind a router.
+                // Only nodes with a public address serve queries.
                 #expect(try await machines[1].machine.status().dht?.reachable == true)
                 let dht = try #require(try await anna.machine.status().dht)
                 #expect(!dht.reachable && dht.storedItems == 0)
@@ -59,7 +63,7 @@ extension MeshTests {
                 }
                 #expect(kept > 0)
 
-                // The disk remembers nodes: the next start needs nobody to be named.
+                // Contacts are persisted, so a restart needs no bootstrap node.
                 let last = machines[count - 1]
                 last.process.send(SIGTERM)
                 try await last.process.end(within: waitLimit)
@@ -70,8 +74,9 @@ extension MeshTests {
             }
         }
 
-        /// A flood of questions and of rubbish at a machine that serves the world.
-        @Test func aFloodOfKRPCCostsNoMemoryAndFewAnswers() async throws {
+        /// Floods a public DHT node with queries and garbage.
+        @Test("A KRPC flood is rate limited and leaks no memory")
+        func aFloodOfKRPCCostsNoMemoryAndFewAnswers() async throws {
             try await withMesh(.busy) { mesh in
                 let nat = try await NATLab(mesh)
                 let machines = try await nat.worldOfOurs(2, quiet)
@@ -94,7 +99,8 @@ extension MeshTests {
                     "measured: \(count) datagrams of KRPC and rubbish in \(seconds) s: \(sent) bytes "
                         + "in, \(answered) bytes of answers; memory \(memory) KiB, then "
                         + "\(growth) KiB more")
-                // One network: 50 answers at once and 5 a second; and what it asks to know them.
+                // One network gets a burst of 50 responses, then 5 per second, plus the node's own
+                // queries.
                 #expect(answered < (50 + 6 * seconds) * 1_024 + 10_000)
                 #expect(growth < max(8_192, count / 32))
                 let status = try await machines[0].machine.status().dht
@@ -107,9 +113,11 @@ extension MeshTests {
         }
     }
 
-    /// Two that share the token and one address of the DHT, behind routers of different sites.
-    @Suite struct RendezvousTimeTests {
-        @Test func twoBehindRoutersMeetByOneAddress() async throws {
+    /// Two members behind different NATs that share only the token and one DHT address.
+    @Suite("Rendezvous time")
+    struct RendezvousTimeTests {
+        @Test("Members behind NATs get a direct path from one DHT bootstrap address")
+        func twoBehindRoutersMeetByOneAddress() async throws {
             var traffic: [Duration] = []
             var direct: [Duration] = []
             for _ in 0..<setting("MEETINGS", default: 1) {
@@ -152,15 +160,15 @@ extension MeshTests {
     }
 }
 
-/// A machine on the small Internet and its node.
+/// A machine on the simulated Internet and its node.
 struct RunningMachine: Sendable {
     let machine: MeshMachine
     let process: LabProcess
 }
 
 extension NATLab {
-    /// Public machines in sites 1 to `count`, each with a token of its own, all on port 6881. They
-    /// know the first one.
+    /// Starts public nodes on port 6881 in sites 1 to `count`, each with its own token. All
+    /// bootstrap from the first.
     func worldOfOurs(_ count: Int, _ options: [String]) async throws -> [RunningMachine] {
         var machines: [RunningMachine] = []
         for index in 1...count {
@@ -178,8 +186,8 @@ extension NATLab {
     }
 }
 
-/// Sends questions of every kind, some broken, from 198 addresses of one network, and counts the
-/// bytes that come back. Prints seconds, bytes sent, bytes answered.
+/// Sends queries of every kind, some malformed, from 198 addresses in one network. Prints the
+/// seconds elapsed, the bytes sent and the bytes received.
 private let krpcFlood = """
     import os, random, socket, sys, time
 

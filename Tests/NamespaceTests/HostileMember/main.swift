@@ -8,24 +8,24 @@ import NetAddress
 import Sabotage
 import WireGuard
 
-// A member that lies. Its node is the real one, so it is met, certified and tunnelled with like any
-// other; through its tunnels it says whatever a ``Saboteur`` makes up, twenty rounds a second to every
-// member, and keeps nothing on a disk. It tells on standard output how much it has said.
+// A malicious member. It runs a real node, so peers discover, certify and connect to it normally.
+// It sends every member the frames that a ``Saboteur`` generates, in 20 rounds per second, and
+// persists nothing. It prints its frame counts to standard output.
 //
 //     HostileMember TOKEN-FILE HOSTNAME OWN-ADDRESS:PORT PEER:PORT ...
 //
-// With PRETENDERS=COUNT in its environment it makes up so many machines (``Pretenders``) instead; with
-// PUBLISHING=1 these publish records.
+// With PRETENDERS=COUNT in its environment, it creates that many fake nodes (``Pretenders``)
+// instead. With PUBLISHING=1, these also publish records.
 
-/// The process, since a test kills it with its namespace.
+/// The process's main loop, which runs until the test removes its namespace.
 struct Impostor {
     private let socket: DatagramSocket
     private var node: Node
-    /// One of the two.
+    /// Exactly one of these two is set.
     private var saboteur: Saboteur?
     private var pretenders: Pretenders?
     private var first: [NodeAction] = []
-    /// To whom it lies; another liar is spared.
+    /// The peers to attack, which exclude other attackers.
     private let victims: [SocketAddress]
     private var routes: [ForwardingPeer] = []
     private var sessions: [UInt32: (key: StaticPublicKey, session: TransportSession)] = [:]
@@ -87,7 +87,7 @@ struct Impostor {
             index: 1, name: "eth0", addresses: [ip], prefixes: [network], isMulticast: false)
     }
 
-    /// Says a round of lies to every member with a session.
+    /// Sends one round of malicious frames to every member with a session.
     private mutating func attack() {
         let entries = node.ledgerEntries(bucket: nil)
         let made = (try? pretenders?.round(entries: entries, at: SystemClock.boot())) ?? []
@@ -111,7 +111,7 @@ struct Impostor {
         }
     }
 
-    /// In a mesh of more than nine a node keeps sessions with some only.
+    /// In a mesh of more than nine, a node otherwise keeps sessions with only some peers.
     private mutating func connectToAll() {
         for member in node.members.values where member.state == .alive && !member.isConnected {
             step(.sessionWanted(member.certificate.staticKey))
@@ -146,7 +146,7 @@ struct Impostor {
         }
     }
 
-    /// What the packet threads do with a datagram.
+    /// Handles a datagram as the packet threads would.
     private mutating func take(_ bytes: [UInt8], from source: SocketAddress) {
         guard bytes.first == 4 else { return step(.datagram(bytes, from: source)) }
         guard bytes.count >= 32,

@@ -1,13 +1,15 @@
-// Three machines on a switch, which found one etcd cluster.
+// Three machines on a switch that bootstrap one etcd cluster.
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct ControlPlaneNameTests {
-        /// `api` is not there before there is a cluster, then has every ready server's address on
-        /// every machine, and loses that of a machine that dies. No machine can be called so.
-        @Test func theNameOfTheControlPlaneFollowsItsServers() async throws {
+    @Suite("Control plane DNS name")
+    struct ControlPlaneNameTests {
+        /// `api` does not exist before the bootstrap. It then resolves to every ready server on
+        /// every node, and drops a server that dies. The name is reserved.
+        @Test("The api DNS name tracks the cluster's live servers")
+        func theNameOfTheControlPlaneFollowsItsServers() async throws {
             try await withClusterLab(count: 3, policy: ["--nodes", "3", "--servers", "3"]) {
                 cluster in
                 let first = cluster.nodes[0]
@@ -43,7 +45,8 @@ extension MeshTests {
 }
 
 extension ClusterNode {
-    /// Asks the node's own name server for IPv4 addresses below the zone; `nil` while it is silent.
+    /// Queries the node's DNS server for A records in the zone. Returns `nil` if it does not
+    /// respond.
     fileprivate func resolve(_ name: String) async throws -> (code: String, data: [String])? {
         guard let server = try await status()?.node.ipv6 else { return nil }
         let answer = try await host.attempt([

@@ -1,16 +1,17 @@
 import Foundation
 import Testing
 
-/// The settings that all servers share are the founder's, which were certified with READY: neither
-/// a server that grants nor a file that somebody edits can change them.
+/// The shared server settings are the founder's, certified with READY. Neither a server that issues
+/// a join grant nor an edited file can change them.
 ///
 ///     n1    n2    n3      172.31.78.1 ... .3 on eth0
-///      \\    |     /
+///      \     |     /
 ///       +-switch-+
-@Suite(.serialized) struct K3sGenesisTests {
+@Suite("Certified K3s settings", .serialized) struct K3sGenesisTests {
     private static let founders = "cluster-cidr: 10.77.0.0/16\ndisable: [servicelb, traefik]\n"
 
-    @Test func serversHaveTheSettingsOfTheGenesisRecord() async throws {
+    @Test("Servers run only with the settings certified at bootstrap")
+    func serversHaveTheSettingsOfTheGenesisRecord() async throws {
         try await withClusterLab(
             count: 3, policy: ["--nodes", "3", "--disk-losses", "0"], kind: .k3s
         ) { cluster in
@@ -24,28 +25,28 @@ import Testing
             let joiner = cluster.nodes[2]
             #expect(Set(settled.map(\.cluster.founder)).count == 1)
 
-            // Nobody writes its record any more by itself.
+            // Wait until the nodes have stopped updating their records.
             for node in pair {
                 try await eventually("\(node.name) wrote down both servers", within: .seconds(60)) {
                     node.knownServers == 2
                 }
             }
-            // Whoever may grant was tampered with, and its record says nothing of settings, as an
-            // older release's: what it grants is not what was certified.
+            // Tamper with both servers and drop the settings from their records, as in an older
+            // release. Their grants then differ from the certified settings.
             for node in pair { try node.tamper() }
-            // The joiner's own main file says a third thing, which the drop-in overrules.
+            // The joiner's main config file has a third value, which the drop-in overrides.
             try joiner.configure("config.yaml", "cluster-cidr: 10.99.0.0/16\n")
             try joiner.start()
             try await joiner.explains(
                 "the settings in the join grant differ from the cluster's certified settings")
             #expect(joiner.datastore() == nil)
 
-            // One that knows what was certified grants nothing else.
+            // A server that knows the certified settings grants no others.
             for node in pair { try node.rememberGenesis(settings: "cluster-cidr: 10.88.0.0/16\n") }
             try await joiner.explains("not a ready server")
             #expect(joiner.datastore() == nil)
 
-            // A file behind the drop-in changes what the joiner would read: it says which key.
+            // A file that sorts after the drop-in overrides it, and the joiner reports the key.
             for node in pair { try node.rememberGenesis(settings: nil) }
             try joiner.configure("config.yaml.d/95-late.yaml", "cluster-cidr: 10.99.0.0/16\n")
             try await joiner.explains("`cluster-cidr`")
@@ -61,7 +62,7 @@ import Testing
                 }
             }
 
-            // Years later somebody edits the founder's file: it starts no more until that is undone.
+            // After an edit to the founder's file, K3s does not start until the edit is undone.
             founder.killEverything()
             try await founder.daemon?.end(within: .seconds(5))
             try founder.configure("config.yaml", Self.founders + "cluster-domain: other.local\n")
@@ -104,7 +105,7 @@ extension ClusterNode {
         return line?.split(separator: ",").count ?? 0
     }
 
-    /// Keeps record and settings aside and makes others.
+    /// Backs up the record and the settings, then replaces them.
     fileprivate func tamper() throws {
         for file in [record, settings] {
             try FileManager.default.copyItem(atPath: file, toPath: "\(file).kept")
@@ -117,7 +118,7 @@ extension ClusterNode {
             toFile: settings, atomically: true, encoding: .utf8)
     }
 
-    /// Puts the record back, and the settings unless there are others.
+    /// Restores the record, and the settings unless `others` replaces them.
     fileprivate func rememberGenesis(settings others: String?) throws {
         try text(of: "\(record).kept").write(toFile: record, atomically: true, encoding: .utf8)
         try (others ?? text(of: "\(settings).kept"))

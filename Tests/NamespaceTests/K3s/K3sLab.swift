@@ -1,13 +1,12 @@
 import Foundation
 import Testing
 
-/// The stand-in for K3s beside the tests; EDGEVPN_TEST_K3S names a real one in its place.
+/// The path of the fake K3s. Set EDGEVPN_TEST_K3S to use a real one instead.
 let standInK3s =
     ProcessInfo.processInfo.environment["EDGEVPN_TEST_K3S"]
     ?? checkout.appending(path: "Tests/K3sStandIn/k3s").path
 
-/// Whether these words of a command line are K3s as a server or an agent, with or without an
-/// interpreter before it.
+/// Returns whether the command line is a K3s server or agent, optionally run by an interpreter.
 func isK3s(_ words: [Substring]) -> Bool {
     guard let place = words.prefix(2).firstIndex(where: { $0 == "k3s" || $0.hasSuffix("/k3s") })
     else { return false }
@@ -20,7 +19,7 @@ extension ClusterNode {
     var dropIn: String { "\(k3sConfiguration)/config.yaml.d/90-edgevpn.yaml" }
     var kubeconfig: String { "\(k3sConfiguration)/k3s.yaml" }
 
-    /// Where K3s is on a machine without mounts of its own; none for other datastores.
+    /// The options that locate K3s on a machine without private mounts. Empty for other datastores.
     var k3sOptions: [String] {
         guard kind == .k3s else { return [] }
         return [
@@ -36,20 +35,20 @@ extension ClusterNode {
         }
     }
 
-    /// Waits until this machine's own server answers out of the datastore. What others say of it may
-    /// be older than its last start, and before it serves it ends when its addresses go.
+    /// Waits until this machine's own server responds from the datastore. Other nodes' view may
+    /// predate its last start, and until it serves, K3s exits if its addresses disappear.
     func k3sServes() async throws {
         try await eventually("K3s serves on \(name)", within: .seconds(60)) {
             try await !self.kubernetesNodes().isEmpty
         }
     }
 
-    /// What the daemon and K3s said last, for a failing test.
+    /// The last log lines of the daemon and K3s, for failure messages.
     var lastWords: String {
         log.split(separator: "\n").suffix(12).joined(separator: "\n    ") + "\n    " + k3sLog
     }
 
-    /// Runs the stand-in's kubectl with this server's administrator's configuration.
+    /// Runs the fake's kubectl with this server's admin kubeconfig.
     func kubectl(_ words: [String]) async throws -> (status: Int32, output: String) {
         try await host.attempt([standInK3s, "kubectl", "--kubeconfig", kubeconfig] + words)
     }
@@ -63,7 +62,7 @@ extension ClusterNode {
         return Dictionary(uniqueKeysWithValues: rows.map { (String($0[0]), $0[1] == "Ready") })
     }
 
-    /// What a unit asks before it starts.
+    /// Runs the check that a service unit runs before it starts.
     func mayStart(_ options: [String] = []) async throws -> (status: Int32, output: String) {
         try await host.attempt(
             [
@@ -79,7 +78,7 @@ extension ClusterNode {
         ])
     }
 
-    /// A server answers at `address`, and its certificate is for it.
+    /// Expects an API server with a valid certificate at `address`.
     func expectAPI(at address: String, authority: String) async throws {
         try await eventually("\(name) reaches the API at \(address)", within: .seconds(60)) {
             let answer = try await host.attempt([
@@ -94,12 +93,12 @@ extension ClusterNode {
         (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
     }
 
-    /// The last words of K3s, for a failing test.
+    /// The last log lines of K3s, for failure messages.
     var k3sLog: String {
         text(of: "\(files)/k3s.log").split(separator: "\n").suffix(8).joined(separator: "\n    ")
     }
 
-    /// Loses everything that `k3s` and the daemon keep on this machine.
+    /// Deletes all state of K3s and the daemon on this machine.
     func wipe() throws {
         for path in [state, k3sData, "\(directory)/etc"]
         where FileManager.default.fileExists(atPath: path) {

@@ -1,16 +1,15 @@
 import Foundation
 
-/// A machine as K3s' installer leaves it: `k3s` is in /usr/local/bin and has its usual directories, which
-/// are this machine's own. All in a mount namespace; its files are below the node's directory:
+/// Emulates a machine after K3s' installer has run, in a mount namespace: `k3s` is in
+/// /usr/local/bin and uses its default directories, which are backed by the node's directory:
 ///
 ///     etc     /etc/rancher
 ///     k3s     /var/lib/rancher/k3s
 ///     flannel /run/flannel
 ///
-/// A real K3s (EDGEVPN_TEST_K3S) gets directories for the kubelet, a /run and control groups of its own
-/// besides.
+/// A real K3s (EDGEVPN_TEST_K3S) also gets its own kubelet directories, /run and cgroups.
 extension ClusterNode {
-    /// What becomes the daemon on such a machine.
+    /// Returns the wrapper command that sets up the machine and execs the daemon.
     func installedK3s() throws -> [String] {
         let script = "\(directory)/boot"
         let isReal = ProcessInfo.processInfo.environment["EDGEVPN_TEST_K3S"] != nil
@@ -38,7 +37,7 @@ extension ClusterNode {
         return ["unshare", "-m", "sh", script]
     }
 
-    /// `ip netns exec` has mounted a /sys without control groups.
+    /// `ip netns exec` has mounted a /sys without cgroups.
     private var realK3s: String {
         """
         umount -l -R /sys

@@ -1,12 +1,13 @@
 import Foundation
 import Testing
 
-/// K3s that was founded with flannel's VXLAN, and that its operator moves to `host-gw`.
+/// A K3s cluster that is bootstrapped with flannel's VXLAN backend and then switched to `host-gw`.
 ///
 ///     n1    n2      172.31.78.1 and .2 on eth0
 ///      +-switch-+
-@Suite(.serialized) struct K3sPodRouteTests {
-    @Test func podNetworksAreRoutesOfTheMesh() async throws {
+@Suite("K3s pod routes", .serialized) struct K3sPodRouteTests {
+    @Test("Pod networks are routed over the mesh after a switch from VXLAN to host-gw")
+    func podNetworksAreRoutesOfTheMesh() async throws {
         try await withClusterLab(
             count: 2, policy: ["--nodes", "2", "--servers", "1"], kind: .k3s
         ) { cluster in
@@ -22,7 +23,7 @@ import Testing
             }
             for node in cluster.nodes {
                 try node.configure("config.yaml.d/95-pods.yaml", "flannel-backend: host-gw\n")
-                // What a reboot does.
+                // Simulate a reboot.
                 node.killEverything()
                 try await node.daemon?.end(within: .seconds(5))
                 try await node.host.ip("link delete flannel.1")
@@ -31,7 +32,7 @@ import Testing
             try await cluster.settle(cluster.nodes, servers: 1, agents: 1, within: .seconds(240))
             for (node, other) in zip(cluster.nodes, cluster.nodes.reversed()) {
                 let route = try await podRoute(from: node, to: other)
-                // The daemon dies alone and finds K3s' route again.
+                // A restarted daemon adopts K3s' route.
                 node.daemon?.send(SIGKILL)
                 try await node.daemon?.end(within: .seconds(5))
                 try node.start()
@@ -41,7 +42,7 @@ import Testing
         }
     }
 
-    /// The line of the kernel's table, once `status` says that packets take it.
+    /// Returns the kernel's route once `status` reports it as active.
     private func podRoute(from node: ClusterNode, to other: ClusterNode) async throws -> Substring?
     {
         var status = ""

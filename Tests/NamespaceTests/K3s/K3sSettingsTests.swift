@@ -6,8 +6,9 @@ import Testing
 ///
 ///     n1    n2    n3      172.31.78.1 to .3 on eth0
 ///      +--switch--+
-@Suite(.serialized) struct K3sSettingsTests {
-    @Test func aServerAndAnAgentFollowTheFoundersSettings() async throws {
+@Suite("K3s settings", .serialized) struct K3sSettingsTests {
+    @Test("A joining server and agent adopt the founder's settings")
+    func aServerAndAnAgentFollowTheFoundersSettings() async throws {
         try await withClusterLab(
             count: 3, policy: ["--nodes", "3", "--disk-losses", "0"], kind: .k3s
         ) { cluster in

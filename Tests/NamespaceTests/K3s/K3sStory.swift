@@ -1,14 +1,14 @@
 import Foundation
 import Testing
 
-/// The life of one K3s cluster of three servers and two agents, chapter by chapter.
+/// The lifecycle of a K3s cluster with three servers and two agents, one step per method.
 struct K3sStory {
     let cluster: ClusterLab
     private var nodes: [ClusterNode] { cluster.nodes }
-    /// By node, as of the founding.
+    /// Each node's status right after the bootstrap.
     private var statuses: [ClusterStatus]
 
-    /// Chapter one: started in any order, they found one cluster.
+    /// Starts the nodes in random order and expects them to bootstrap one cluster.
     init(founding cluster: ClusterLab) async throws {
         self.cluster = cluster
         let begin = ContinuousClock.now
@@ -70,7 +70,7 @@ struct K3sStory {
     }
 
     func secretsStayWhereTheyBelong() async throws {
-        // The root key signs where it is, also what the node then refuses.
+        // The CLI signs with the admin key even if the node then rejects the request.
         let reset = try await nodes[0].ask(["cluster", "reset", "--admin-key", cluster.adminKey])
         #expect(reset.status == 3, "\(reset.output)")
         let tokens = agents.map { $0.text(of: "\($0.files)/agent-token") }
@@ -103,11 +103,11 @@ struct K3sStory {
         #expect(refused.status == 1 && refused.output.contains("not a server"), "\(refused.output)")
     }
 
-    /// Of the token's plan 10.1.0.0/16.
+    /// In the token's address range, 10.1.0.0/16.
     private static let serviceAddress = "10.1.255.254"
 
-    /// `api.<zone>` names the healthy servers, and one address leads to one of them, from every
-    /// machine, with a certificate for it; also after that one died.
+    /// `api.<zone>` resolves to the healthy servers. From every machine, the service address
+    /// reaches a server with a valid certificate, even after one dies.
     func theAPIIsReachedThroughTheMesh() async throws {
         for node in nodes {
             try await node.expectAPI(at: K3sStory.serviceAddress, authority: authorityFile)
@@ -132,7 +132,7 @@ struct K3sStory {
 
     private var authorityFile: String { "\(servers[0].k3sData)/server/tls/server-ca.crt" }
 
-    /// Killed alone after READY, the daemon leaves K3s running and finds it again.
+    /// After READY, K3s survives a killed daemon, which adopts it on restart.
     func k3sOutlivesTheDaemon() async throws {
         for node in [servers[0], agents[0]] {
             try await eventually("K3s runs on \(node.name)") { node.k3s() != nil }
@@ -140,7 +140,7 @@ struct K3sStory {
             let process = try #require(node.k3s())
             node.daemon?.send(SIGKILL)
             try await node.daemon?.end(within: .seconds(5))
-            // The gate answers from the disk.
+            // `may-start` reads the disk, so it works without the daemon.
             let unit = role(node) == "server" ? [] : ["--agent"]
             #expect(try await node.mayStart(unit).status == 0)
             try node.start()
@@ -158,8 +158,8 @@ struct K3sStory {
         measured("five machines with K3s back after all were killed", since: begin)
     }
 
-    /// The server that an agent's configuration names dies for good: an agent that was off meanwhile
-    /// and one that runs are both served by another.
+    /// An agent fails over when its configured server dies, whether it was running or stopped at
+    /// the time.
     func anAgentFollowsLivingServers() async throws {
         let agent = try #require(agents.first)
         var dead = try #require(target(of: agent))
@@ -168,7 +168,7 @@ struct K3sStory {
             try await node.daemon?.end(within: .seconds(5))
         }
         try await others(than: dead, see: [(agent, false), (dead, false)])
-        // All that the agent has is a configuration that names a server which is gone.
+        // The agent's configuration lists only the dead server.
         #expect(target(of: agent) === dead)
         try agent.start()
         try await others(than: dead, see: [(agent, true), (dead, false)])
@@ -179,7 +179,7 @@ struct K3sStory {
         dead = try #require(target(of: agent))
         dead.killEverything()
         try await dead.daemon?.end(within: .seconds(5))
-        // Once the silence of the dead one is noticed, what is ready has spoken since it died.
+        // By the time the dead server is NotReady, any Ready Node has reported since the failure.
         try await others(than: dead, see: [(agent, true), (dead, false)])
         try await eventually("its configuration names a living server", within: .seconds(60)) {
             target(of: agent).map { $0 !== dead } ?? false
@@ -188,7 +188,7 @@ struct K3sStory {
         try await nothingChanged(within: .seconds(120))
     }
 
-    /// Waits until a living server's Kubernetes finds these Nodes ready or not.
+    /// Waits until a live server reports the wanted readiness for these Nodes.
     private func others(than dead: ClusterNode, see wanted: [(ClusterNode, Bool)]) async throws {
         let witness = try #require(servers.first { $0 !== dead })
         let named = wanted.map { node, isReady in
@@ -201,7 +201,8 @@ struct K3sStory {
         }
     }
 
-    /// K3s' directory is lost, the node's is not: a start by hand would found a second cluster.
+    /// The founder loses K3s' directory but keeps the node's. Starting K3s manually would bootstrap
+    /// a second cluster.
     func theFounderLosesItsClusterData() async throws {
         let founder = try #require(self.founder)
         founder.killEverything()
@@ -211,7 +212,7 @@ struct K3sStory {
         #expect(gate.status == 3 && gate.output.contains("data is missing"), "\(gate.output)")
         let begin = ContinuousClock.now
         try founder.start()
-        // It learns that its member is lost, asks again under the same name, and joins.
+        // The node detects that its member is lost and rejoins under the same name.
         try await eventually("it holds data again", within: .seconds(200)) {
             let wal = "\(founder.k3sData)/server/db/etcd/member/wal"
             return FileManager.default.fileExists(atPath: wal)
@@ -224,7 +225,7 @@ struct K3sStory {
                 .count { $0.contains("this node is bootstrapping the cluster") } == 1)
     }
 
-    /// Same nodes, addresses, founder, roles, and one authority.
+    /// Expects the same nodes, addresses, founder and roles, and a single CA.
     private func nothingChanged(within limit: Duration) async throws {
         let now = try await cluster.settle(nodes, servers: 3, agents: 2, within: limit)
         #expect(now.map(\.node.id) == statuses.map(\.node.id))
@@ -237,7 +238,7 @@ struct K3sStory {
 }
 
 extension ClusterLab {
-    /// The machine loses everything and starts with a new installation and its old host name.
+    /// Wipes the machine and restarts it with its old hostname.
     func reimage(_ node: ClusterNode) async throws {
         node.killEverything()
         try await node.daemon?.end(within: .seconds(5))
@@ -245,7 +246,7 @@ extension ClusterLab {
         try node.start()
     }
 
-    /// A server goes for good; the others have one member less, and it stays away.
+    /// Makes a server leave, and expects it to stay out of the cluster after a restart.
     func leave(_ node: ClusterNode) async throws {
         let answer = try await node.host.attempt(
             [try Lab.binary(), "cluster", "leave", "--api", "unix:\(node.directory)/api"],
@@ -263,7 +264,7 @@ extension ClusterLab {
         try await settle(others, servers: 2, agents: 0, within: .seconds(30))
     }
 
-    /// Somebody founds another cluster by hand on a machine of the mesh.
+    /// Manually bootstraps a second cluster on a mesh machine and expects an alarm.
     func aForeignClusterAlarms(on node: ClusterNode) async throws {
         node.killEverything()
         try await node.daemon?.end(within: .seconds(5))
@@ -285,7 +286,7 @@ extension ClusterLab {
         try await eventually("the rogue has data\n\(rogue.output)", within: .seconds(60)) {
             FileManager.default.fileExists(atPath: wal)
         }
-        // Its third identity; the policy allows for one lost disk among voters.
+        // This is its third identity, and the policy allows only one lost voter disk.
         try node.start(["--role", "agent"])
         for other in nodes {
             try await eventually("\(other.name) tells", within: .seconds(60)) {

@@ -1,13 +1,14 @@
 import Foundation
 import Testing
 
-/// Three servers and two agents of K3s, by the stand-in over real etcd.
+/// Three servers and two agents of the fake K3s, on real etcd.
 ///
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///      \     \    |    /     /
 ///       +-----+-switch-+----+
-@Suite(.serialized) struct K3sTests {
-    @Test func fiveMachinesFoundOneK3sClusterAndKeepIt() async throws {
+@Suite("K3s cluster lifecycle", .serialized) struct K3sTests {
+    @Test("Five nodes bootstrap one K3s cluster that survives crashes and data loss")
+    func fiveMachinesFoundOneK3sClusterAndKeepIt() async throws {
         try await withClusterLab(
             count: 5, policy: ["--nodes", "5", "--servers", "3"], kind: .k3s
         ) { cluster in
@@ -25,15 +26,15 @@ import Testing
         }
     }
 
-    /// One server first; two machines come later and become servers, too.
-    @Test func oneServerGrowsToThree() async throws {
+    @Test("A single K3s server grows to three as machines join")
+    func oneServerGrowsToThree() async throws {
         try await withClusterLab(
             count: 4, policy: ["--nodes", "3", "--disk-losses", "0"], kind: .k3s
         ) { cluster in
             let pair = Array(cluster.nodes[..<2])
             try await cluster.start(pair)
             let founder = try await cluster.firstFounder()
-            // Two of three voters decide; then the founder is left alone with its cluster.
+            // Two of three voters decide. Then only the founder remains.
             try await eventually("READY", within: .seconds(120), every: .milliseconds(20)) {
                 try await founder.status()?.cluster.phase == "ready"
             }
@@ -44,7 +45,8 @@ import Testing
             }
             try await cluster.settle([founder], servers: 1, agents: 0, within: .seconds(60))
             #expect(try await founder.mayStart().status == 0)
-            // Without its data not even K3s by hand would found another: it is to join itself.
+            // The drop-in points K3s at itself, so even a manual start without data cannot
+            // bootstrap again.
             let alone = founder.text(of: founder.dropIn)
             #expect(!alone.contains("cluster-init") && alone.contains("server: 'https://"))
             let begin = ContinuousClock.now
@@ -58,7 +60,8 @@ import Testing
         }
     }
 
-    @Test func aReimagedMachineComesBackUnderItsOldName() async throws {
+    @Test("A reimaged server rejoins under its old hostname with a new identity")
+    func aReimagedMachineComesBackUnderItsOldName() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             try await cluster.start(cluster.nodes.shuffled())
             let before = try await cluster.settle(
@@ -79,8 +82,9 @@ import Testing
         }
     }
 
-    /// Two of three disks are lost, and an operator goes back to a snapshot on the third.
-    @Test func anOperatorRestoresASnapshot() async throws {
+    /// Two of three disks are lost, and an operator restores a snapshot on the third.
+    @Test("The cluster recovers after a manual K3s snapshot restore")
+    func anOperatorRestoresASnapshot() async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: .k3s) { cluster in
             let nodes = cluster.nodes
             try await cluster.start(nodes.shuffled())
@@ -122,8 +126,8 @@ import Testing
 }
 
 extension ClusterNode {
-    /// By hand, and what K3s asks for: the address that etcd had, and no server to join. The node writes
-    /// the latter again when it starts.
+    /// Resets the cluster manually. K3s requires etcd's previous address and no `server` setting,
+    /// which the node restores when it starts.
     fileprivate func resetCluster(to snapshot: String, address: String) async throws -> (
         status: Int32, output: String
     ) {

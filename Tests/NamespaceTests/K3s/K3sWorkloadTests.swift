@@ -1,9 +1,12 @@
 import Foundation
 import Testing
 
-/// Removing pods from a machine that has its own network, mounts and processes. Shells play the shims.
-@Suite struct K3sWorkloadTests {
-    @Test func thePodsOfK3sAreRemovedAndEverythingElseStays() async throws {
+/// Removes pods from a machine with its own network, mount and PID namespaces. Shells act as the
+/// shims.
+@Suite("K3s workload cleanup")
+struct K3sWorkloadTests {
+    @Test("Cleanup removes K3s pods and leaves everything else intact")
+    func thePodsOfK3sAreRemovedAndEverythingElseStays() async throws {
         try Lab.requireTool("iptables", package: "iptables")
         try await withLab { lab in
             let host = try await lab.host("a")

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 /// A K3s server, and an operator's laptop that is in the mesh without `--cluster`.
-@Suite(.serialized) struct KubeconfigTests {
+@Suite("Kubeconfig", .serialized) struct KubeconfigTests {
     @Test("The kubeconfig uses the shared API address and works on a machine outside the cluster")
     func sharedAddress() async throws {
         try await withClusterLab(count: 2, policy: ["--nodes", "1"], kind: .k3s) { cluster in

@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// K3s as a service of a real OpenRC, which runs without being the first process in a mount namespace
-/// of its own:
+/// K3s as a service of a real OpenRC, which runs in its own mount namespace and is not PID 1:
 ///
-///     n1   172.31.78.1 on eth0, OpenRC laid over /usr/lib and /usr/sbin, /etc and /run of its own
-@Suite(.serialized) struct OpenRCTests {
-    @Test func aServerFoundsAsAServiceAndStartsOnlyWhenItMay() async throws {
+///     n1   172.31.78.1 on eth0, OpenRC overlaid on /usr/lib and /usr/sbin, private /etc and /run
+@Suite("OpenRC", .serialized) struct OpenRCTests {
+    @Test("K3s bootstraps as an OpenRC service and starts only when the gate allows it")
+    func aServerFoundsAsAServiceAndStartsOnlyWhenItMay() async throws {
         try await withClusterLab(
             count: 1, policy: ["--nodes", "1", "--genesis", "single"], kind: .k3s
         ) { cluster in
@@ -16,7 +16,7 @@ import Testing
             try await eventually("it knows that the founding waits", within: .seconds(60)) {
                 try await node.status() != nil
             }
-            // Somebody enabled the service: it waits at the gate, and no K3s runs.
+            // Starting the service early blocks at the gate, so K3s does not run.
             try await machine.rc("rc-service k3s start || true")
             #expect(node.k3s() == nil)
 
@@ -37,7 +37,7 @@ import Testing
             try await cluster.settle([node], servers: 1, agents: 0, within: .seconds(60))
             try await node.k3sServes()
 
-            // Without its data it is not let through, however often OpenRC tries.
+            // Without its data, the gate rejects every restart.
             node.daemon?.send(SIGTERM)
             try await node.daemon?.end(within: waitLimit)
             #expect(node.k3s() != nil, "a member outlives the node\n\(node.lastWords)")
@@ -51,7 +51,7 @@ import Testing
         }
     }
 
-    @Test("The gate survives the loss of /etc/conf.d, as at a reboot of Kairos, until uninstall")
+    @Test("The gate survives losing /etc/conf.d, as on a Kairos reboot, until uninstall")
     func gateWithoutConfD() async throws {
         try await withClusterLab(
             count: 1, policy: ["--nodes", "1", "--genesis", "single"], kind: .k3s
@@ -111,7 +111,7 @@ import Testing
     }
 }
 
-/// A machine that OpenRC runs, as far as its services see.
+/// A machine that looks to its services as if OpenRC had booted it.
 private struct OpenRCMachine {
     let node: ClusterNode
     private let directory: String
@@ -178,7 +178,7 @@ private struct OpenRCMachine {
             ["--init", initSystem], wrapper: ["unshare", "-m", "sh", "\(directory)/boot"])
     }
 
-    /// Runs what the removal of the package runs, with the directories that it touches hidden.
+    /// Runs the package's uninstall step, with the host directories that it touches hidden.
     func uninstall() async throws {
         try await rc(
             "mount -t tmpfs tmpfs /var/lib; [ ! -d /system ] || mount -t tmpfs tmpfs /system; "
@@ -187,7 +187,7 @@ private struct OpenRCMachine {
 
     func log() async throws -> String { Lab.contents(of: "\(directory)/k3s.log") ?? "" }
 
-    /// Runs a command where the daemon runs.
+    /// Runs a command in the daemon's mount namespace.
     @discardableResult
     func rc(_ command: String) async throws -> String {
         let process = try #require(node.daemon).identifier

@@ -1,5 +1,5 @@
-// A cluster's pod network on the mesh, as flannel makes it: a VXLAN device on the mesh's own, or routes
-// alone, to the pods of each machine.
+// A pod network over the mesh, set up as flannel does: either a VXLAN interface on top of the mesh
+// interface, or plain routes to each machine's pods.
 //
 //     anna --- switch --- bert          pods 10.42.1.0/24, 10.42.2.0/24, 10.42.3.0/24
 //                |                      over flannel.1 over edgevpn0 over the switch
@@ -9,9 +9,10 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("A pod network lies on the mesh") struct PodNetworkTests {
-        /// The pod network leads to every member, too, and must never be taken for a path.
-        @Test func membersThatLoseEachOtherUseTheThirdAndNotThePods() async throws {
+    @Suite("Pod networks over the mesh") struct PodNetworkTests {
+        /// The pod network also reaches every member, but must never be used as a path.
+        @Test("Partitioned nodes use a relay and never the pod network")
+        func membersThatLoseEachOtherUseTheThirdAndNotThePods() async throws {
             try await withMesh { mesh in
                 var machines: [MeshMachine] = []
                 for name in ["anna", "bert", "rosa"] {
@@ -34,8 +35,8 @@ extension MeshTests {
                 for index in machines.indices {
                     try await addPods(to: machines[index].host, index, addresses)
                 }
-                // From here on the switch lets anna and bert reach rosa only; by the pods they still
-                // reach each other.
+                // Isolate anna from bert on the switch. They can still reach each other over the
+                // pod network.
                 for port in ["port0", "port1"] {
                     try await hub.run(["bridge", "link", "set", "dev", port, "isolated", "on"])
                 }
@@ -52,7 +53,8 @@ extension MeshTests {
             }
         }
 
-        @Test func thePodNetworkSurvivesTheNode() async throws {
+        @Test("The pod network's interfaces and routes survive node restarts")
+        func thePodNetworkSurvivesTheNode() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 let host = machine.host
@@ -71,7 +73,8 @@ extension MeshTests {
                 #expect(try await host.ip("route").contains("172.31.0.0/16"))
                 #expect(!(try await host.ip("route").contains("10.1.0.0/16")))
 
-                // Killed, and started with more packet threads than the device can have.
+                // Kill the node, then restart it with more packet threads than the interface
+                // supports.
                 let second = try await machine.up(["--shards", "1"])
                 #expect(try await links(of: host) == before)
                 #expect(try await host.ip("address show edgevpn0").contains("\(address)/16"))
@@ -83,7 +86,7 @@ extension MeshTests {
                 #expect(try await host.ip("route").contains("172.31.0.0/16"))
                 #expect(third.output.contains("one packet thread instead of 2"))
 
-                // Nothing rests on it any more.
+                // Remove everything that depends on the interface.
                 try await host.ip("link delete flannel.1")
                 try await host.ip("route delete 172.31.0.0/16")
                 third.send(SIGTERM)
@@ -92,10 +95,11 @@ extension MeshTests {
             }
         }
 
-        /// As flannel's backend `host-gw` and its plugin set it up, with a pod on each machine:
+        /// Set up as flannel's `host-gw` backend and its CNI plugin do, with a pod on each machine:
         ///
         ///     pod 10.42.1.2 --- cni0 anna edgevpn0 === edgevpn0 bert cni0 --- pod 10.42.2.2
-        @Test func podsReachEachOtherWithoutVXLANAlsoAfterTheNodeRestarts() async throws {
+        @Test("Pods reach each other over host-gw routes, including after node restarts")
+        func podsReachEachOtherWithoutVXLANAlsoAfterTheNodeRestarts() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 var nodes: [LabProcess] = []
@@ -115,14 +119,14 @@ extension MeshTests {
                 }
                 try await reach(pods, machines, nodes)
 
-                // However it ends, the routes stay, and nobody writes them again.
+                // The routes survive any kind of exit without being added again.
                 for signal in [SIGTERM, SIGKILL] {
                     nodes[0].send(signal)
                     _ = try await nodes[0].end(within: .seconds(10))
                     nodes[0] = try await startWithPods(machines[0], 1)
                     try await reach(pods, machines, nodes)
                 }
-                // What Kubernetes takes back is taken back.
+                // A route that Kubernetes deletes stays deleted.
                 try await machines[0].host.ip("route delete 10.42.2.0/24")
                 try await eventually("anna says what is missing") {
                     let output = try await machines[0].ask(["status"]).output
@@ -136,7 +140,7 @@ extension MeshTests {
             }
         }
 
-        @Test("A node takes its pod network from its Node's podCIDR, and keeps mDNS off the bridge")
+        @Test("A node reads its pod network from podCIDR and keeps mDNS off the bridge")
         func podCIDRWithoutFlannel() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.lan(["anna"])[0]
@@ -170,7 +174,7 @@ extension MeshTests {
             return addresses
         }
 
-        /// The largest packet that a pod may send arrives, and with the pod's own address.
+        /// Expects a full-size packet from each pod to arrive with the pod's own address.
         private func reach(
             _ pods: [LabHost], _ machines: [MeshMachine], _ nodes: [LabProcess]
         ) async throws {
@@ -188,7 +192,7 @@ extension MeshTests {
             }
         }
 
-        /// A bridge, a namespace on it, and what flannel writes down.
+        /// Creates a bridge with a pod namespace attached.
         private func addPod(to machine: MeshMachine, _ number: Int) async throws -> LabHost {
             let host = machine.host
             let pod = try await host.lab.host("pod\(number)")
@@ -204,7 +208,7 @@ extension MeshTests {
             return pod
         }
 
-        /// A node that finds its own machine's file below /run.
+        /// Starts a node with its own flannel subnet file in /run.
         private func startWithPods(_ machine: MeshMachine, _ number: Int) async throws -> LabProcess
         {
             let script = """
@@ -221,7 +225,7 @@ extension MeshTests {
             return process
         }
 
-        /// The numbers of all devices by their names.
+        /// Returns the index of each interface by name.
         private func links(of host: LabHost) async throws -> [String: Int] {
             let lines = try await host.ip("-o link").split(separator: "\n")
             return Dictionary(

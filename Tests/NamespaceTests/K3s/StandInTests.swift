@@ -1,18 +1,19 @@
 import Foundation
 import Testing
 
-/// The stand-in for K3s keeps what was seen of a real one, so that what is tested against it means
-/// something. With EDGEVPN_TEST_K3S the same is asked of a real `k3s`.
+/// Checks that the fake K3s matches the observed behavior of the real one, so that tests against it
+/// are meaningful. Set EDGEVPN_TEST_K3S to run the same tests against a real `k3s`.
 ///
 ///     a ---- b      172.31.79.1 and .2 on eth0, switched
-@Suite(.serialized) struct StandInTests {
-    @Test func twoServersAndAnAgentByHand() async throws {
+@Suite("Fake K3s fidelity", .serialized) struct StandInTests {
+    @Test("A second server joins as a learner, is promoted and reports its health")
+    func twoServersAndAnAgentByHand() async throws {
         try await withStandIn { first, second in
             let server = try first.start(["server", "--cluster-init", "--token", "mine"])
             try await first.answersPing(server)
             try await first.isReady(server)
 
-            // The token carries the hash of the authority that /cacerts shows.
+            // The token contains the hash of the CA that /cacerts serves.
             let authority = try await first.curl("/cacerts")
             let token = first.read("server/token")
             #expect(token.hasPrefix("K10\(try await first.sha256(authority))::server:mine"))
@@ -44,15 +45,16 @@ import Testing
         }
     }
 
-    /// A second cluster is one wrong start away, and nothing warns of it.
-    @Test func theDirectoryOfTheLogDecidesHowAServerStarts() async throws {
+    /// One wrong start silently creates a second cluster.
+    @Test("The presence of the etcd WAL determines how a server starts")
+    func theDirectoryOfTheLogDecidesHowAServerStarts() async throws {
         try await withStandIn { first, second in
             let founding = ["server", "--cluster-init", "--token", "mine"]
             try await first.isReady(try first.start(founding))
             let authority = first.read("server/tls/server-ca.crt")
             try await first.stop()
 
-            // With the directory: the member that it was, whatever it is told.
+            // With the WAL, it restarts as the same member regardless of its flags.
             try await first.isReady(
                 try first.start([
                     "server", "--server", "https://172.31.79.2:6443", "--token", "mine",
@@ -60,7 +62,7 @@ import Testing
             #expect(first.read("server/tls/server-ca.crt") == authority)
             try await first.stop()
 
-            // Without, told to join itself: nothing.
+            // Without the WAL, joining itself fails.
             try FileManager.default.removeItem(atPath: first.data)
             let lost = try first.start([
                 "server", "--server", "https://172.31.79.1:6443", "--token", "mine",
@@ -68,19 +70,20 @@ import Testing
             #expect(try await lost.end(within: .seconds(60)) != 0)
             #expect(!FileManager.default.fileExists(atPath: first.wal))
 
-            // Without: a new cluster under a new authority, in silence.
+            // Without the WAL, --cluster-init silently creates a new cluster and CA.
             try await first.isReady(try first.start(founding))
             #expect(first.read("server/tls/server-ca.crt") != authority)
             try await first.stop()
 
-            // A bare server founds, too; with SQLite.
+            // A server without flags also creates a cluster, on SQLite.
             try await second.isReady(try second.start(["server"]))
             #expect(FileManager.default.fileExists(atPath: "\(second.data)/server/db/state.db"))
             #expect(!FileManager.default.fileExists(atPath: second.wal))
         }
     }
 
-    @Test func aDatabaseOfOneServerMovesToEtcd() async throws {
+    @Test("A single server migrates from SQLite to etcd with --cluster-init")
+    func aDatabaseOfOneServerMovesToEtcd() async throws {
         try await withStandIn { first, _ in
             let single = try first.start(["server", "--token", "mine"])
             try await first.isReady(single)
@@ -104,7 +107,8 @@ import Testing
         }
     }
 
-    @Test func serversThatDisagreeAboutCriticalSettingsAreRefused() async throws {
+    @Test("A server with different critical settings cannot join")
+    func serversThatDisagreeAboutCriticalSettingsAreRefused() async throws {
         try await withStandIn { first, second in
             try await first.isReady(
                 try first.start([
@@ -121,7 +125,8 @@ import Testing
         }
     }
 
-    @Test func tokensOfAnotherClusterAreRefused() async throws {
+    @Test("A token from another cluster is rejected")
+    func tokensOfAnotherClusterAreRefused() async throws {
         try await withStandIn { first, second in
             try await first.isReady(
                 try first.start(["server", "--cluster-init", "--token", "mine"]))
@@ -131,15 +136,15 @@ import Testing
             ])
             #expect(try await refused.end(within: .seconds(60)) != 0)
             #expect(refused.output.contains("token CA hash does not match"), "\(refused.output)")
-            // The full form founds nothing without an authority that it could belong to.
+            // A full-format token cannot bootstrap a cluster without its CA.
             let founder = try second.start(["server", "--cluster-init", "--token", wrong])
             #expect(try await founder.end(within: .seconds(60)) != 0)
             #expect(!FileManager.default.fileExists(atPath: second.wal))
         }
     }
 
-    /// A bootstrap token lets an agent in until it is deleted.
-    @Test func aBootstrapTokenIsGoodUntilItIsDeleted() async throws {
+    @Test("A bootstrap token admits an agent until it is deleted")
+    func aBootstrapTokenIsGoodUntilItIsDeleted() async throws {
         try await withStandIn { first, second in
             try await first.isReady(
                 try first.start(["server", "--cluster-init", "--token", "mine"]))
@@ -162,8 +167,10 @@ import Testing
         }
     }
 
-    /// K3s runs on behind its tombstone, and where CoreDNS is disabled the Node stays.
-    @Test func aRemovedServerRunsOnAndItsNodeWaitsForAFinalizer() async throws {
+    /// K3s keeps running after it writes its tombstone. With CoreDNS disabled, the Node is not
+    /// deleted.
+    @Test("A removed server keeps running and its Node waits for a finalizer")
+    func aRemovedServerRunsOnAndItsNodeWaitsForAFinalizer() async throws {
         try await withStandIn { first, second in
             let options = ["--token", "mine", "--disable", "coredns"]
             try await first.isReady(try first.start(["server", "--cluster-init"] + options))
@@ -188,8 +195,8 @@ import Testing
         }
     }
 
-    /// Until the Node is deleted, its name belongs to whoever has the password.
-    @Test func aNodeNameBelongsToItsPassword() async throws {
+    @Test("A node name is bound to its password until the Node is deleted")
+    func aNodeNameBelongsToItsPassword() async throws {
         try await withStandIn { first, second in
             try await first.isReady(
                 try first.start([
@@ -212,7 +219,7 @@ import Testing
     }
 }
 
-/// One machine with `k3s` and nothing of ours.
+/// A machine with `k3s` and no edgevpn-swift.
 private final class StandInMachine {
     let host: LabHost
     let address: String
@@ -248,7 +255,7 @@ private final class StandInMachine {
         return try #require(runs.last)
     }
 
-    /// Ends what was started last, and its etcd with it.
+    /// Stops the most recently started process and its etcd.
     func stop() async throws {
         runs.last?.send(SIGTERM)
         _ = try await runs.last?.end(within: .seconds(30))

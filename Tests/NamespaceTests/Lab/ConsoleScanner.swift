@@ -1,11 +1,11 @@
 import Foundation
 
 extension LabHost {
-    /// The text of the QR code that a program drew on a console.
+    /// Decodes the QR code that a process printed to a console.
     ///
     /// - Parameters:
-    ///   - console: a file with everything that the program wrote.
-    ///   - lines: how many the code may take.
+    ///   - console: a file with the process's output.
+    ///   - lines: the maximum height of the code.
     func scan(_ console: String, lines: Int) async throws -> String {
         let program = try lab.file("scan-\(UUID().uuidString.prefix(8)).py", scanner)
         return try await run(["/usr/bin/python3", program, console, "\(lines)"])
@@ -13,7 +13,7 @@ extension LabHost {
     }
 }
 
-/// Draws what a terminal shows and reads it as a phone does.
+/// Renders the terminal output as an image and scans it.
 private let scanner = """
     import re, sys
     from pyzbar.pyzbar import decode

@@ -2,17 +2,17 @@ import Foundation
 import Glibc
 import Testing
 
-/// Ways to harm a mesh from its own LAN.
+/// Attacks on a mesh from its own LAN.
 enum Harm: String, CaseIterable, Sendable {
-    /// A member that lies in every message (``HostileMember``).
+    /// A member that sends false data in every message (``HostileMember``).
     case lies
-    /// A member that makes up others, under the names and addresses of honest ones.
+    /// A member that creates fake identities with the hostnames and addresses of honest nodes.
     case identities
-    /// The same, and these fill the ledger with records and keep changing them.
+    /// Fake identities that also fill the ledger with records and keep changing them.
     case records
-    /// A stranger that repeats what it has recorded, some of it damaged.
+    /// A non-member that replays captured datagrams, some of them corrupted.
     case repetitions
-    /// A name server whose answers are damaged.
+    /// An upstream DNS server that sends corrupted responses.
     case answers
 
     static var wanted: [Harm] {
@@ -20,7 +20,7 @@ enum Harm: String, CaseIterable, Sendable {
             return allCases
         }
         return names.split(separator: ",").map { name in
-            // Without this a misspelled campaign would try nothing and succeed.
+            // Otherwise a misspelled name would run nothing and pass.
             guard let harm = Harm(rawValue: String(name)) else {
                 fatalError("HOSTILE_HARMS: there is no \(name)")
             }
@@ -28,7 +28,7 @@ enum Harm: String, CaseIterable, Sendable {
         }
     }
 
-    /// What runs until the lab ends.
+    /// Starts the attack and returns its processes, which run until the lab is removed.
     func begin(
         by harmful: MeshMachine, against machines: [MeshMachine], on hub: LabHost
     ) async throws -> [LabProcess] {
@@ -55,7 +55,8 @@ enum Harm: String, CaseIterable, Sendable {
         return process
     }
 
-    /// Records for five seconds what the switch sends to the machines, and says it again and again.
+    /// Captures the switch's traffic to the machines for five seconds, then replays it
+    /// continuously.
     private func repeatDatagrams(
         to machines: [MeshMachine], on hub: LabHost
     ) async throws -> [LabProcess] {
@@ -66,8 +67,8 @@ enum Harm: String, CaseIterable, Sendable {
         return [process]
     }
 
-    /// A third of the datagrams has another byte or no end. Paths may be of either family. Lengths and
-    /// checksums are made anew: one that was still to be computed when it was recorded is wrong.
+    /// Corrupts or truncates a third of the datagrams, over IPv4 or IPv6. Lengths and checksums are
+    /// recomputed, since checksum offload leaves the captured ones incomplete.
     private static let repeatingProgram = """
         import random, socket, struct, sys, time
         def checksum(data):
@@ -117,7 +118,7 @@ enum Harm: String, CaseIterable, Sendable {
             time.sleep(0.001)
         """
 
-    /// Each node is asked 20 names a second that only the harmful machine can answer.
+    /// Sends each node 20 queries per second that it must forward to the attacker.
     private func answer(
         for harmful: MeshMachine, questionsOf machines: [MeshMachine]
     ) async throws -> [LabProcess] {
@@ -137,8 +138,8 @@ enum Harm: String, CaseIterable, Sendable {
         return processes
     }
 
-    /// One address for every name, and then up to three bytes behind the id are others, or the end is
-    /// missing.
+    /// Resolves every name to one address, then corrupts up to three bytes after the ID or
+    /// truncates the response.
     private static let answeringProgram = """
         import random, socket
         random.seed(7)

@@ -1,4 +1,4 @@
-// A router that stands for the Internet. Each machine has cables of its own to it:
+// A router that represents the Internet. Each machine has its own links to it:
 //
 //     machine 198.51.100.(4n+2) --- world --- server 203.0.113.9, 2001:db8:9::9
 

@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// Numbers the labs of this process, and clears away those of dead ones before the first.
+/// Numbers this process's labs, and removes those of dead processes before the first.
 enum LabNumbers {
     private static let counter = Atomic<Int>(0)
     private static let sweep: Void = Lab.removeStale()
@@ -13,7 +13,7 @@ enum LabNumbers {
 }
 
 extension Lab {
-    /// Ends what runs in the lab's namespaces and removes them.
+    /// Kills the processes in the lab's namespaces and removes the namespaces.
     func remove() async {
         Lab.removeNamespaces { Lab.owner(of: $0)?.lab == Lab.owner(of: path)?.lab }
         Lab.removeDirectory(directory)
@@ -34,7 +34,7 @@ extension Lab {
         }
     }
 
-    /// Where wireguard-go puts its control sockets; no namespace holds them.
+    /// The directory of wireguard-go's control sockets, which is shared by all namespaces.
     static let wireguardDirectory = "/var/run/wireguard"
 
     /// Reads the interface name that ``unique(_:)`` made: `evlPIDxNUMBER.sock`.
@@ -50,7 +50,7 @@ extension Lab {
     private struct Owner {
         var process: Int32
         var start: UInt64
-        /// Everything up to and with the lab's number.
+        /// The name up to and including the lab's number.
         var lab: String
     }
 
@@ -64,11 +64,11 @@ extension Lab {
             process: process, start: start, lab: parts[..<4].joined(separator: "-"))
     }
 
-    /// When the process started, in clock ticks since boot; `nil` if there is none. With the
-    /// process id it names a process for good.
+    /// Returns the process's start time in clock ticks since boot, or `nil` if it does not exist.
+    /// Together with the PID, it identifies a process uniquely.
     static func startTime(of process: Int32) -> UInt64? {
         guard let stat = contents(of: "/proc/\(process)/stat") else { return nil }
-        // The name in parentheses may hold anything; the start is the 20th field behind it.
+        // The name in parentheses can contain anything. The start time is the 20th field after it.
         let fields = stat.split(separator: ")").last?.split(separator: " ") ?? []
         return fields.count > 19 ? UInt64(fields[19]) : nil
     }
@@ -77,7 +77,8 @@ extension Lab {
         for name in names(in: namespaceDirectory) where isOurs(name) {
             let path = "\(namespaceDirectory)/\(name)"
             for process in processes(in: path) { kill(process, SIGKILL) }
-            // The name goes now; the namespace and its interfaces when the last process is gone.
+            // This removes the name. The namespace and its interfaces last until its last process
+            // exits.
             umount2(path, 2)
             unlink(path)
         }
@@ -94,7 +95,7 @@ extension Lab {
         }
     }
 
-    /// With everything in it; a symbolic link goes, not what it points at.
+    /// Removes a directory recursively, without following symbolic links.
     private static func removeDirectory(_ path: String) {
         for name in names(in: path) where unlink("\(path)/\(name)") != 0 {
             removeDirectory("\(path)/\(name)")

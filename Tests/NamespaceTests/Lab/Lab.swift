@@ -1,14 +1,14 @@
-// A lab is a handful of network namespaces on this machine, wired together, with real programs in
-// them. A test file that uses one opens with a drawing of its topology.
+// A lab is a set of connected network namespaces that run real processes. Each test file that uses
+// one starts with a diagram of its topology.
 //
-// Names carry the process id and its start time. A lab of a process that is gone, killed half-way
-// for example, is removed when the next lab is made. Everything in a namespace of ours is ours.
+// Lab names include the owner's PID and start time, so a lab left by a dead process is removed when
+// the next one is created. A lab owns every process in its namespaces.
 
 import Foundation
 import Glibc
 import Testing
 
-/// What stands in the way of a test, or what did not happen; the whole story for the reader.
+/// A missing prerequisite or an unmet condition, with full diagnostics.
 struct LabFailure: Error, CustomStringConvertible {
     let description: String
 
@@ -19,7 +19,7 @@ struct LabFailure: Error, CustomStringConvertible {
 
 /// Namespaces and processes of one test; ``withLab(_:_:)`` makes and removes it.
 final class Lab: Sendable {
-    /// Files of the test, removed with the lab.
+    /// The directory for the test's files, which is removed with the lab.
     let directory: String
     private let prefix: String
     private let serial: Int
@@ -38,7 +38,7 @@ final class Lab: Sendable {
         }
     }
 
-    /// A machine of its own: a namespace with loopback up.
+    /// Creates a machine: a namespace with loopback up.
     func host(_ name: String) async throws -> LabHost {
         let host = LabHost(lab: self, name: name, namespace: "\(prefix)-\(name)")
         try await command(["ip", "netns", "add", host.namespace])
@@ -46,7 +46,7 @@ final class Lab: Sendable {
         return host
     }
 
-    /// A cable between two machines. Its ends have the same name on both.
+    /// Connects two machines with a veth pair. Both ends have the same name.
     func cable(_ name: String, _ first: LabHost, _ second: LabHost) async throws {
         try await command([
             "ip", "-n", first.namespace, "link", "add", name, "type", "veth", "peer", "name", name,
@@ -55,7 +55,7 @@ final class Lab: Sendable {
         for host in [first, second] { try await host.ip("link set \(name) up") }
     }
 
-    /// A switch that joins machines into one LAN: each gets a port called `name`.
+    /// Connects machines to a new switch, each through an interface called `name`.
     func lan(_ name: String, _ hosts: [LabHost]) async throws -> LabHost {
         let hub = try await host("switch-\(name)")
         try await hub.ip("link add hub type bridge")
@@ -71,11 +71,11 @@ final class Lab: Sendable {
         return hub
     }
 
-    /// An interface name that no other lab uses, for programs that put it where no namespace
-    /// reaches: at most 15 bytes.
+    /// Returns an interface name of at most 15 bytes that is unique across labs, for programs that
+    /// use it outside the namespace.
     func unique(_ letter: Character) -> String { "ev\(letter)\(getpid())x\(serial)" }
 
-    /// Writes a file that only root reads, and gives its path.
+    /// Writes a file that only root can read, and returns its path.
     func file(_ name: String, _ text: String) throws -> String {
         let path = "\(directory)/\(name)"
         let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
@@ -93,7 +93,7 @@ final class Lab: Sendable {
         try await LabProcess.start(arguments, in: directory).succeed(within: waitLimit)
     }
 
-    /// The program under test: EDGEVPN_BINARY, else the release build of this package.
+    /// Returns the binary under test: EDGEVPN_BINARY, or else this package's release build.
     static func binary() throws -> String {
         let chosen = getenv("EDGEVPN_BINARY").map { String(cString: $0) }
         let path = chosen ?? ".build/release/edgevpn-swift"
@@ -106,7 +106,7 @@ final class Lab: Sendable {
         return String(cString: real)
     }
 
-    /// The path of a program that is built beside the executable of these tests.
+    /// Returns the path of a helper that is built next to the test executable.
     static func helper(_ name: String) throws -> String {
         let tests = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         let path = URL(filePath: tests).deletingLastPathComponent().appending(path: name).path
@@ -130,13 +130,13 @@ struct LabHost: Sendable {
     let name: String
     let namespace: String
 
-    /// Runs a command to its end and gives what it printed; fails the test if it fails.
+    /// Runs a command and returns its output. Fails the test if the command fails.
     @discardableResult
     func run(_ arguments: [String], within limit: Duration = .seconds(30)) async throws -> String {
         try await start(arguments).succeed(within: limit)
     }
 
-    /// Runs a command to its end; its exit code and what it printed.
+    /// Runs a command and returns its exit code and output.
     func attempt(_ arguments: [String], within limit: Duration = .seconds(30)) async throws
         -> (status: Int32, output: String)
     {
@@ -145,13 +145,13 @@ struct LabHost: Sendable {
         return (status, process.output)
     }
 
-    /// Starts a command and leaves it running until it ends or the lab does.
+    /// Starts a command in the background. It is killed when the lab is removed.
     func start(_ arguments: [String]) throws -> LabProcess {
         try LabProcess.start(
             ["ip", "netns", "exec", namespace] + arguments, in: lab.directory)
     }
 
-    /// `ip` in this namespace, words separated by spaces.
+    /// Runs `ip` in this namespace with space-separated arguments.
     @discardableResult
     func ip(_ words: String) async throws -> String {
         let words = words.split(separator: " ").map(String.init)
@@ -164,8 +164,7 @@ struct LabHost: Sendable {
     }
 }
 
-/// Runs `body` with a lab as soon as it is its turn, and removes everything afterwards, whatever
-/// happened.
+/// Waits for capacity, runs `body` with a new lab, and always cleans up afterward.
 func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async throws {
     await LabTurns.shared.begin(load)
     do {
@@ -184,11 +183,11 @@ func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async
     await LabTurns.shared.end(load)
 }
 
-/// How long tests wait for what comes up by itself: far longer than it takes on a machine where many
-/// labs run at the same time, since these tests are about what happens, not about when.
+/// The default timeout. It is generous even for a machine running many labs, because these tests
+/// check behavior rather than timing.
 let waitLimit: Duration = .seconds(60)
 
-/// Asks again and again until `condition` holds; fails the test with `what` after `limit`.
+/// Polls until `condition` holds. Fails the test with `what` after `limit`.
 func eventually(
     _ what: String, within limit: Duration = waitLimit,
     every pause: Duration = .milliseconds(100),

@@ -1,8 +1,8 @@
 import Glibc
 import Synchronization
 
-/// A program that a lab runs. Its output goes to a file, so it can be read at any time and never
-/// blocks the program.
+/// A process in a lab. Its output goes to a file, so it can be read at any time and never blocks
+/// the process.
 final class LabProcess: Sendable {
     let identifier: Int32
     private let command: String
@@ -10,7 +10,7 @@ final class LabProcess: Sendable {
     private let status = Mutex<Int32?>(nil)
     private let core = Atomic<Bool>(false)
 
-    /// For programs that are looked up.
+    /// The PATH of lab processes.
     static let path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
     private static let counter = Atomic<Int>(0)
 
@@ -20,7 +20,7 @@ final class LabProcess: Sendable {
         self.outputPath = outputPath
     }
 
-    /// Starts a program with a small fixed environment and nothing to read.
+    /// Starts a process with a minimal environment and no standard input.
     static func start(_ arguments: [String], in directory: String) throws -> LabProcess {
         let command = arguments.joined(separator: " ")
         let number = counter.add(1, ordering: .relaxed).newValue
@@ -37,7 +37,7 @@ final class LabProcess: Sendable {
         posix_spawn_file_actions_addopen(
             &actions, 1, outputPath, O_WRONLY | O_CREAT | O_APPEND, 0o600)
         posix_spawn_file_actions_adddup2(&actions, 1, 2)
-        // What this thread blocks or ignores must not reach the program.
+        // The child must not inherit blocked or ignored signals.
         var signals = sigset_t()
         sigemptyset(&signals)
         posix_spawnattr_setsigmask(&attributes, &signals)
@@ -66,7 +66,7 @@ final class LabProcess: Sendable {
     /// Everything printed so far, to either stream.
     var output: String { Lab.contents(of: outputPath) ?? "" }
 
-    /// The exit code once the program has ended, 128 plus the number of the signal that ended it.
+    /// The exit code, or 128 plus the signal that killed the process. `nil` while it runs.
     var exitCode: Int32? {
         status.withLock { known in
             if known == nil {
@@ -81,15 +81,15 @@ final class LabProcess: Sendable {
         }
     }
 
-    /// Whether the kernel wrote the memory of the program, which has ended, to a file (wait(2)).
+    /// Whether the process dumped core (wait(2)).
     var leftCore: Bool { core.load(ordering: .relaxed) }
 
     func send(_ signal: Int32) {
-        // A child that was waited for may have passed its number on.
+        // The PID of a reaped child may have been reused.
         if exitCode == nil { kill(identifier, signal) }
     }
 
-    /// Waits for the end; kills the program and fails the test when it takes longer.
+    /// Waits for the process to exit. On timeout, kills it and fails the test.
     @discardableResult
     func end(within limit: Duration) async throws -> Int32 {
         let end = ContinuousClock.now + limit
@@ -103,14 +103,14 @@ final class LabProcess: Sendable {
         }
     }
 
-    /// Waits for a successful end; the output.
+    /// Waits for a successful exit and returns the output.
     func succeed(within limit: Duration) async throws -> String {
         let code = try await end(within: limit)
         guard code == 0 else { throw LabFailure("exit code \(code): \(command)\n\(output)") }
         return output
     }
 
-    /// Waits until the program has printed `text`; fails at once when it ends before.
+    /// Waits until the process prints `text`. Fails immediately if it exits first.
     func prints(_ text: String, within limit: Duration = waitLimit) async throws {
         try await eventually("\(command) prints \"\(text)\", not only:\n\(output)", within: limit) {
             if output.contains(text) { return true }
@@ -122,7 +122,7 @@ final class LabProcess: Sendable {
     }
 }
 
-/// Lends the strings as an array of C strings that ends with a null pointer.
+/// Calls `body` with the strings as a null-terminated array of C strings.
 private func withCStrings<Result>(
     _ strings: [String], _ body: ([UnsafeMutablePointer<CChar>?]) -> Result
 ) -> Result {

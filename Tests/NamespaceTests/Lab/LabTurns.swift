@@ -1,9 +1,9 @@
 import Foundation
 
-/// What a lab costs while it runs. All tests begin at once; without turns a machine with two cores
-/// carries dozens of clusters at a time, and none of them comes up in time.
+/// The load of a running lab. All tests start at once, so without scheduling a two-core machine
+/// would run dozens of clusters and all would time out.
 struct LabLoad: Sendable {
-    /// Clusters wait for clusters only, so that small labs run beside them.
+    /// Clusters have their own budget, so that small labs can run alongside them.
     enum Kind: Hashable, CaseIterable, Sendable {
         case mesh, cluster
     }
@@ -11,15 +11,15 @@ struct LabLoad: Sendable {
     let kind: Kind
     let weight: Int
 
-    /// A few nodes that mostly wait.
+    /// A few mostly idle nodes.
     static let usual = LabLoad(kind: .mesh, weight: 1)
 
-    /// Many nodes at once: ten weigh as much as a usual lab more.
+    /// Many nodes. Every ten add the weight of one usual lab.
     static func nodes(_ count: Int) -> LabLoad {
         LabLoad(kind: .mesh, weight: 1 + count / 10)
     }
 
-    /// Keeps the processors busy, or measures what others would disturb.
+    /// Saturates the CPUs, or takes measurements that other labs would disturb.
     static let busy = LabLoad(kind: .mesh, weight: .max)
 
     /// Machines with a datastore each.
@@ -28,7 +28,7 @@ struct LabLoad: Sendable {
     }
 }
 
-/// Lets labs begin in the order in which they asked, as soon as those that run leave room.
+/// Admits labs in FIFO order as capacity becomes available.
 actor LabTurns {
     static let shared = LabTurns(cores: ProcessInfo.processInfo.activeProcessorCount)
 
@@ -36,15 +36,15 @@ actor LabTurns {
     private let budget: [LabLoad.Kind: Int]
     private var waiting: [LabLoad.Kind: [(weight: Int, begin: CheckedContinuation<Void, Never>)]]
 
-    /// Two cores carry three machines of one cluster beside three of another, or five of one; and
-    /// three usual labs, which wait for timers most of the time.
+    /// Two cores can run two clusters of three machines or one of five, plus three usual labs,
+    /// which mostly wait on timers.
     init(cores: Int) {
         budget = [.mesh: cores + 1, .cluster: 3 * cores]
         free = budget
         waiting = [:]
     }
 
-    /// Waits for room and takes it; ``end(_:)`` gives it back. What is larger than the budget runs
+    /// Waits for capacity and reserves it until ``end(_:)``. A load larger than the budget runs
     /// alone.
     func begin(_ load: LabLoad) async {
         let weight = weight(of: load)
@@ -68,7 +68,7 @@ actor LabTurns {
         }
     }
 
-    /// Clusters take longest, and get twice the room once the small labs are done.
+    /// Clusters take longest, so their budget doubles once the small labs are done.
     private func room(for kind: LabLoad.Kind) -> Int {
         free[kind, default: 0] + (kind == .cluster && isFree(.mesh) ? budget[kind, default: 0] : 0)
     }

@@ -1,8 +1,8 @@
 import Testing
 
-@Suite("Turns of labs")
+@Suite("Lab scheduler")
 struct LabTurnsTests {
-    @Test("Two large clusters take turns while a small lab runs beside them")
+    @Test("Two large clusters run in sequence while a small lab runs alongside")
     func turns() async {
         let turns = LabTurns(cores: 2)
         await turns.begin(.cluster(machines: 5))
@@ -21,7 +21,7 @@ struct LabTurnsTests {
         #expect(await turns.isFree(.mesh))
     }
 
-    @Test("A second large cluster begins when the small labs are done")
+    @Test("A second large cluster starts once the small labs are done")
     func roomOfSmallLabs() async {
         let turns = LabTurns(cores: 2)
         await turns.begin(.usual)

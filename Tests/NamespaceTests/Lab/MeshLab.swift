@@ -1,8 +1,9 @@
 import Foundation
 import Testing
 
-/// Every test with whole nodes; ``LabTurns`` says how many run at a time.
-@Suite enum MeshTests {}
+/// All tests with full nodes. ``LabTurns`` limits how many run at a time.
+@Suite("Mesh")
+enum MeshTests {}
 
 /// A mesh under test: one token, and machines with a node each.
 final class MeshLab: Sendable {
@@ -27,14 +28,14 @@ final class MeshLab: Sendable {
         return String(try #require(lines.first { $0.hasPrefix("evpn1") }))
     }
 
-    /// A machine without any network.
+    /// Creates a machine without a network connection.
     func machine(_ name: String, token other: String? = nil) async throws -> MeshMachine {
         MeshMachine(
             host: try await lab.host(name),
             tokenPath: try lab.file("token-\(name)", "\(other ?? token)\n"))
     }
 
-    /// Machines on one switch, with the addresses 192.168.60.1 and so on on `lan0`.
+    /// Creates machines on one switch, with addresses from 192.168.60.1 on `lan0`.
     func lan(_ names: [String]) async throws -> [MeshMachine] {
         var machines: [MeshMachine] = []
         for name in names { machines.append(try await machine(name)) }
@@ -52,7 +53,7 @@ final class MeshLab: Sendable {
         return hub
     }
 
-    /// State directories are not flat, so they go before the lab removes its own files.
+    /// Removes the nested state directories before the lab removes its own files.
     fileprivate func removeStates() {
         let files = FileManager.default
         let names = (try? files.contentsOfDirectory(atPath: lab.directory)) ?? []
@@ -84,13 +85,13 @@ struct MeshMachine: Sendable {
     var state: String { "\(directory)/state-\(name)" }
     var api: String { "unix:\(directory)/\(name).sock" }
 
-    /// What `up` is told, unless a test says otherwise behind it.
+    /// The default `up` command. Options that a test appends override it.
     var upCommand: [String] {
         get throws { try plainCommand + ["--dns-integration", "off"] }
     }
 
-    /// Leaves it to the node whether it joins the machine's resolver: for machines with an /etc and a
-    /// /run of their own.
+    /// The `up` command with the default DNS integration, for machines with a private /etc and
+    /// /run.
     var plainCommand: [String] {
         get throws {
             [
@@ -105,14 +106,14 @@ struct MeshMachine: Sendable {
         try host.start(try upCommand + options)
     }
 
-    /// Starts the node and waits until it answers.
+    /// Starts the node and waits until its API responds.
     func up(_ options: [String] = []) async throws -> LabProcess {
         let process = try start(options)
         try await answers(process)
         return process
     }
 
-    /// Waits until the node's API answers; fails at once when the node ends before.
+    /// Waits until the node's API responds. Fails immediately if the node exits first.
     func answers(_ process: LabProcess) async throws {
         try await eventually("\(name) answers\n\(process.output)") {
             if let code = process.exitCode {
@@ -149,7 +150,8 @@ struct MeshMachine: Sendable {
         }
     }
 
-    /// Asks the name server at `server`, an own overlay address; the response code and the data.
+    /// Queries the DNS server at the mesh address `server`. Returns the response code and the
+    /// record data.
     func resolve(_ name: String, _ type: String, at server: String) async throws
         -> (code: String, data: [String])
     {
@@ -164,7 +166,7 @@ struct MeshMachine: Sendable {
         return (code, data)
     }
 
-    /// Waits until each overlay address of `peer` answers an echo request through the interface.
+    /// Waits until each mesh address of `peer` responds to ping through the interface.
     func reaches(_ peer: MeshMachine, within limit: Duration = waitLimit) async throws {
         let node = try await peer.status().node
         for address in [node.ipv4, node.ipv6].compactMap({ $0 }) {
@@ -174,9 +176,10 @@ struct MeshMachine: Sendable {
         }
     }
 
-    /// Every file below the state directory with its content and mode; `nil` when there is none.
+    /// Returns the content and mode of every file in the state directory, or `nil` if it does not
+    /// exist.
     ///
-    /// The lock file is left out: whoever holds or tried the lock writes its process id there.
+    /// The lock file is excluded, since any process that tries the lock writes its PID there.
     func snapshot() throws -> [String: StateFile]? {
         let files = FileManager.default
         guard files.fileExists(atPath: state) else { return nil }
@@ -210,7 +213,7 @@ struct MeshStatus: Decodable, Sendable {
         var nat: String?
         var observed: [String]?
 
-        /// Without what others have to say first.
+        /// A copy without the fields that depend on peers' observations.
         var own: Node {
             var own = self
             own.nat = nil
@@ -255,12 +258,12 @@ struct MeshStatus: Decodable, Sendable {
 
 // MARK: - Measuring
 
-/// A whole number from the environment, for runs that are longer than those of every day.
+/// Reads an integer from the environment, to scale a test up.
 func setting(_ name: String, default usual: Int) -> Int {
     ProcessInfo.processInfo.environment[name].flatMap(Int.init) ?? usual
 }
 
-/// Prints the median of `durations` with the extremes; figures are for people, not for asserting.
+/// Prints the median and range of `durations`. The figures are informational and never asserted.
 func report(_ what: String, _ durations: [Duration]) {
     let sorted = durations.sorted()
     guard let least = sorted.first, let most = sorted.last else { return }

@@ -31,17 +31,17 @@ enum SiteKind: String, CaseIterable, Sendable {
     case noNetwork = "no-network"
 }
 
-/// One site of a ``NATLab``: a machine and what stands between it and the world.
+/// One site of a ``NATLab``: a machine and the routers between it and the Internet.
 struct NATSite: Sendable {
     let index: Int
     let kind: SiteKind
     let machine: MeshMachine
     /// The router next to the machine; `nil` for a public site.
     let router: LabHost?
-    /// The router of the carrier in front of that one.
+    /// The carrier's router, in a double NAT.
     let carrier: LabHost?
 
-    /// Where the machine is seen from outside, before a port is mapped.
+    /// The machine's external address.
     var publicAddress: String {
         switch kind {
         case .open: "45.18.\(index).2"
@@ -54,12 +54,12 @@ struct NATSite: Sendable {
         [router, carrier].compactMap { $0 }
     }
 
-    /// Every router forgets its flows, as after a power cut.
+    /// Flushes every router's connection tracking, as a reboot would.
     func reboot() async throws {
         for gateway in gateways { try await gateway.run(["conntrack", "-F"]) }
     }
 
-    /// The provider gives the outermost router another address: 45.18.N.`last`.
+    /// Changes the outermost router's address to 45.18.N.`last`.
     func renumber(last: Int) async throws {
         guard let outermost = carrier ?? router else {
             throw LabFailure("a public site has no router")
@@ -76,7 +76,7 @@ struct NATSite: Sendable {
     }
 }
 
-/// The core router and the sites around it; part of a ``Lab``, and gone with it.
+/// The core router and its sites. They are removed with their ``Lab``.
 final class NATLab: Sendable {
     let mesh: MeshLab
     let core: LabHost
@@ -88,7 +88,7 @@ final class NATLab: Sendable {
         self.mesh = mesh
         core = try await mesh.lab.host("core")
         try await core.run(["sysctl", "-qw", "net.ipv4.ip_forward=1"])
-        // Stands for the many hops of a real core: what was given few never crosses it.
+        // Emulate the many hops of a real core: packets with a low TTL never cross it.
         let depth = try mesh.lab.file(
             "nft-core",
             """
@@ -101,10 +101,11 @@ final class NATLab: Sendable {
         try await core.run(["nft", "-f", depth])
     }
 
-    /// Makes site number `index` (1...200) with a machine called `name`.
+    /// Creates site number `index` (1...200) with a machine called `name`.
     ///
-    /// - Parameter refusesInput: whether the router drops what comes to itself from outside. Where
-    ///   it accepts, an early punch leaves an entry that spoils the answer's (the conntrack race).
+    /// - Parameter refusesInput: whether the router drops inbound packets addressed to itself. If
+    ///   it accepts them, an early punch leaves an entry that breaks the reply's mapping (the
+    ///   conntrack race).
     func site(
         _ index: Int, _ kind: SiteKind, name: String, refusesInput: Bool = false,
         line: SiteLine = SiteLine()
@@ -160,19 +161,19 @@ final class NATLab: Sendable {
         return site
     }
 
-    /// The core loses so many of a thousand packets, at random.
+    /// Makes the core randomly drop `permille` of every 1,000 packets.
     func lose(permille: Int) async throws {
         try await weather("numgen random mod 1000 < \(permille) drop")
     }
 
-    /// The core carries nothing between two sites; both still reach all others.
+    /// Blocks traffic between two sites. Both still reach all others.
     func separate(_ first: NATSite, _ second: NATSite) async throws {
         let (one, other) = ("45.18.\(first.index).0/24", "45.18.\(second.index).0/24")
         try await weather(
             "ip saddr \(one) ip daddr \(other) drop\nip saddr \(other) ip daddr \(one) drop")
     }
 
-    /// The core works again.
+    /// Removes the core's packet loss and partitions.
     func clearUp() async throws {
         try await weather("")
     }
@@ -192,7 +193,7 @@ final class NATLab: Sendable {
         try await core.run(["nft", "-f", rules])
     }
 
-    /// Several sites, each made while the others are.
+    /// Creates several sites concurrently.
     func sites(_ kinds: [SiteKind], names: [String]) async throws -> [NATSite] {
         try await withThrowingTaskGroup(of: NATSite.self) { group in
             for (offset, kind) in kinds.enumerated() {
@@ -277,14 +278,13 @@ private struct NATRules {
         """
     }
 
-    /// Ports counted up: written out, since a number that nft generates comes in the wrong byte
-    /// order.
+    /// Sequential ports, listed explicitly because nft generates numbers in the wrong byte order.
     private var counted: String {
         let ports = (0..<256).map { "\($0) : \(40_000 + $0)" }.joined(separator: ", ")
         return "45.18.\(index).2 : numgen inc mod 256 map { \(ports) }"
     }
 
-    /// An inner socket keeps its port outside, and whoever may answer is let in to it.
+    /// A cone NAT: preserves the source port and forwards inbound packets that match `condition`.
     private func cone(condition: String) -> String {
         """
         table ip site {

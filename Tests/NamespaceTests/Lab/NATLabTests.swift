@@ -1,4 +1,4 @@
-// Does the laboratory behave as it says? One site, two places outside, bare sockets:
+// Verifies the lab's own NATs with raw sockets, one site and two public hosts:
 //
 //     host --- router of some kind --- core --- 45.18.201.2 near
 //                                        \----- 45.18.202.2 far
@@ -10,13 +10,14 @@ import Synchronization
 import Testing
 
 extension MeshTests {
-    @Suite struct NATLabTests {
-        /// What a kind of site shall look like from outside.
+    @Suite("NAT lab")
+    struct NATLabTests {
+        /// The expected external behavior of a kind of site.
         struct Expected: Sendable, CustomTestStringConvertible {
             var kind: SiteKind
-            /// Both outside places see the same port; `nil`: nothing arrives.
+            /// Whether both public hosts see the same port, or `nil` if nothing arrives.
             var isEndpointIndependent: Bool?
-            /// Who gets through to the mapping that a datagram to `near` made.
+            /// Which sources can use the mapping that a datagram to `near` created.
             var admitsOtherPort: Bool
             var admitsOtherAddress: Bool
             var testDescription: String { kind.rawValue }
@@ -33,7 +34,8 @@ extension MeshTests {
             Expected(.noNetwork, nil, false, false),
         ]
 
-        @Test(arguments: all) func aSiteMapsAndFiltersAsItsKindSays(_ expected: Expected)
+        @Test("Each NAT type has the specified mapping and filtering behavior", arguments: all)
+        func aSiteMapsAndFiltersAsItsKindSays(_ expected: Expected)
             async throws
         {
             try await withMesh { mesh in
@@ -56,7 +58,7 @@ extension MeshTests {
                     return
                 }
                 let seen = try #require(try await outside[0].next(within: .seconds(5)))
-                // Strangers knock at the mapping before anything was sent to them.
+                // Send unsolicited datagrams to the mapping.
                 outside[1].send([2], to: seen.source)
                 outside[2].send([3], to: seen.source)
                 outside[0].send([4], to: seen.source)
@@ -67,7 +69,7 @@ extension MeshTests {
                 #expect(heard.contains(4), "the one that was spoken to gets through")
                 #expect(heard.contains(2) == expected.admitsOtherPort)
                 #expect(heard.contains(3) == expected.admitsOtherAddress)
-                // A socket that nobody knocked at: the knock itself would move the mapping.
+                // Use a new socket, since the unsolicited datagrams would change the mapping.
                 let fresh = try site.machine.host.datagrams()
                 fresh.send([5], to: targets[0])
                 fresh.send([6], to: targets[1])

@@ -2,27 +2,27 @@ import Foundation
 import Glibc
 import Testing
 
-/// Somebody who has only what the program says. It is read on a terminal of 80 columns, and the commands
-/// that stand in it between backticks are typed as they are.
+/// A simulated user who only follows the printed advice. It reads output on an 80-column terminal
+/// and runs backticked commands verbatim.
 struct Operator {
     let host: LabHost
-    /// The machine's own settings, as variables.
+    /// The machine's settings, as environment variables.
     var settings: [String: String]
-    /// What a command is started behind, such as the way into the machine's mounts.
+    /// A prefix for every command, for example to enter the machine's mount namespace.
     var entrance: [String] = []
 
-    /// Once what the program says is known, the words that it leaves open, such as FILE or ADDRESS.
+    /// Values for the placeholders in a suggested command, such as FILE or ADDRESS.
     typealias Knowledge = [String: String]
 
-    /// Runs a command on a terminal to its end.
+    /// Runs a command on a terminal.
     ///
-    /// - Returns: what it says, without the breaks of lines.
+    /// - Returns: its status and its output, with the lines joined.
     func reads(_ command: String) async throws -> (status: Int32, words: String) {
         let answer = try await host.attempt(
             shell(["script", "-qec", command, "/dev/null"]), within: .seconds(120))
         let lines = answer.output.replacing("\r\n", with: "\n").split(separator: "\n")
         for line in lines where line.count > 80 {
-            // What is longer is a single command, or one word.
+            // Only a single command or word may exceed the width.
             let text = line.drop { $0 == " " }
             let isCommand = text.first == "`" && text.dropFirst().firstIndex(of: "`") != nil
             #expect(isCommand || !text.contains(" "), "\(line.count) columns: \(line)")
@@ -31,7 +31,7 @@ struct Operator {
         return (answer.status, words)
     }
 
-    /// The first command in `words` that begins so.
+    /// Returns the first backticked command in `words` that starts with `beginning`.
     func command(_ beginning: String, in words: String, _ knowledge: Knowledge = [:]) throws
         -> String
     {
@@ -43,13 +43,13 @@ struct Operator {
         return knowledge.reduce(found) { $0.replacing($1.key, with: $1.value) }
     }
 
-    /// Types a command that ends.
+    /// Runs a shell command, which must succeed.
     @discardableResult
     func types(_ command: String, within limit: Duration = .seconds(120)) async throws -> String {
         try await host.run(shell(["sh", "-c", command]), within: limit)
     }
 
-    /// Types a command that starts a node, and waits until it answers.
+    /// Runs a command that starts a node, and waits until the node responds.
     @discardableResult
     func starts(_ command: String = "edgevpn-swift up") async throws -> LabProcess {
         let process = try host.start(shell(["sh", "-c", "exec \(command)"]))
@@ -62,7 +62,7 @@ struct Operator {
         return process
     }
 
-    /// Asks the doctor until it says one of these words, and then for all that it says.
+    /// Runs doctor until it fails with `words` in its output, and returns the full output.
     func diagnosis(_ words: String) async throws -> String {
         var said = ""
         do {
@@ -77,7 +77,7 @@ struct Operator {
         return said
     }
 
-    /// Waits until the doctor finds nothing wrong, and the other machine answers.
+    /// Waits until doctor finds no problems and `other` responds to ping.
     func isWell(beside other: String? = nil) async throws {
         var said = ""
         do {
@@ -105,7 +105,7 @@ struct Operator {
 }
 
 extension Operator {
-    /// The one of a machine whose node takes everything from the machine's settings.
+    /// Creates the operator of a machine whose node is configured through the environment.
     init(_ machine: MeshMachine, _ settings: [String: String] = [:]) {
         let usual = [
             "TOKEN_FILE": machine.tokenPath, "STATE_DIR": machine.state, "API": machine.api,
@@ -119,12 +119,12 @@ extension Operator {
                 }))
     }
 
-    /// The one of a machine whose node the lab starts.
+    /// Creates the operator of a machine whose node the lab starts.
     init(_ node: ClusterNode) {
         self.init(host: node.host, settings: ["EDGEVPN_API": "unix:\(node.directory)/api"])
     }
 
-    /// The same machine with mounts of its own, which `script` makes.
+    /// Returns a copy that runs in a private mount namespace, which `script` sets up.
     func withMounts(_ script: String) async throws -> Operator {
         let keeper = try host.start(["unshare", "-m", "sh", "-c", "\(script) && exec sleep 600"])
         try await eventually("the mounts of \(host.name) are there: \(keeper.output)") {
@@ -137,7 +137,7 @@ extension Operator {
 }
 
 extension Lab {
-    /// A program that this lab's operators find before all others.
+    /// Installs a script at the front of the operators' PATH.
     func program(_ name: String, _ script: String) throws {
         let place = "\(directory)/bin"
         if access(place, F_OK) != 0, mkdir(place, 0o755) != 0 {

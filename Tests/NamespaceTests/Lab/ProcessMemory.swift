@@ -1,16 +1,16 @@
 import Foundation
 import Testing
 
-/// Everything that a core file of a process would hold.
+/// The memory that a core dump of a process would contain.
 struct ProcessMemory {
     private var regions: [Data] = []
 
-    /// The file that the process runs.
+    /// Returns the path of the process's executable.
     static func program(of process: Int32) -> String? {
         try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\(process)/exe")
     }
 
-    /// Reads all memory that the process can write or that is of no file.
+    /// Reads all writable or anonymous mappings.
     init(of process: Int32) throws {
         guard let maps = Lab.contents(of: "/proc/\(process)/maps") else {
             throw LabFailure("process \(process) is gone")
@@ -20,7 +20,7 @@ struct ProcessMemory {
         defer { close(descriptor) }
         for line in maps.split(separator: "\n") {
             let words = line.split(separator: " ", omittingEmptySubsequences: true)
-            // Addresses, rights, offset, device and inode, and mostly a name.
+            // Address range, permissions, offset, device, inode and usually a name.
             guard words.count >= 5, words[1].hasPrefix("rw") || words[4] == "0",
                 words[1].hasPrefix("r"), words.count < 6 || !words[5].hasPrefix("[v")
             else { continue }
@@ -52,8 +52,7 @@ struct ProcessMemory {
         }.map(\.name)
     }
 
-    /// Jumps from one occurrence of a byte of the needle to the next; memory is full of zeros, so
-    /// that byte is none.
+    /// Scans for one byte of the needle, choosing a nonzero one because memory is full of zeros.
     private static func find(_ needle: Data, in region: Data) -> Bool {
         let bytes = Array(needle)
         guard let place = bytes.firstIndex(where: { $0 != 0 }) else { return false }

@@ -2,13 +2,13 @@ import Foundation
 import Glibc
 import Testing
 
-/// A limit for the memory of processes, each of which has a control group of its own (cgroups(7)).
+/// Limits the memory of processes, each in its own cgroup (cgroups(7)).
 struct MemoryGroup {
     private let parent: String
     private let file: String
     private let limit: Int
 
-    /// - Throws: ``LabFailure`` where the kernel has no memory controller for us.
+    /// - Throws: ``LabFailure`` if the memory controller is unavailable.
     init(name: String, bytes: Int) throws {
         let hasOwnTree = access("/sys/fs/cgroup/memory/memory.limit_in_bytes", W_OK) == 0
         parent = "/sys/fs/cgroup/\(hasOwnTree ? "memory/" : "")\(name)"
@@ -30,7 +30,7 @@ struct MemoryGroup {
         }
     }
 
-    /// Works once the processes have ended; what is left is empty.
+    /// Removes the cgroups. This succeeds only once their processes have exited.
     func remove() {
         for name in (try? FileManager.default.contentsOfDirectory(atPath: parent)) ?? [] {
             rmdir("\(parent)/\(name)")
@@ -40,7 +40,7 @@ struct MemoryGroup {
 }
 
 extension MeshMachine {
-    /// Starts the node with 256 descriptors, memory as `group` says, and 8 MB of disk for its state.
+    /// Starts the node with 256 descriptors, the memory limit of `group`, and an 8 MB state disk.
     func startWithLittle(_ options: [String], _ group: MemoryGroup) throws -> LabProcess {
         let begin = "\(directory)/begin-\(name)"
         let script = """
@@ -55,7 +55,7 @@ extension MeshMachine {
         return process
     }
 
-    /// Leaves the disk that ``startWithLittle(_:_:)`` gave the node no byte.
+    /// Fills the disk that ``startWithLittle(_:_:)`` created.
     func fillStateDisk(of process: LabProcess) throws {
         let path = "/proc/\(process.identifier)/root\(state)/filler"
         let descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)

@@ -1,4 +1,4 @@
-/// A seeded generator (SplitMix64), so that the mishaps of a campaign can be repeated.
+/// A seeded generator (SplitMix64) that makes injected faults reproducible.
 struct SeededDice: RandomNumberGenerator {
     var state: UInt64
 

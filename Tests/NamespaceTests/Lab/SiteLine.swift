@@ -1,14 +1,14 @@
-// The line between the core and a site that is no perfect cable:
+// An impaired link between the core and a site:
 //
-//     core wanN ==== two TUN devices and a program that holds packets back ==== wanN site
+//     core wanN ==== two TUN interfaces and a process that delays packets ==== wanN site
 //
-// The kernels that tests run on may lack netem, so a program delays.
+// The delay is added in user space, because the test kernel may lack netem.
 
-/// What is wrong with the line to a site.
+/// The impairments of a site's uplink.
 struct SiteLine: Sendable {
-    /// How long each packet takes, each way.
+    /// The one-way delay.
     var delay: Duration?
-    /// What is longer is lost without a word, and so are pieces of what IP would cut.
+    /// Larger packets and IP fragments are silently dropped.
     var mtu: Int?
 }
 
@@ -48,7 +48,7 @@ extension NATLab {
     }
 }
 
-/// Makes a TUN device here and one in the other namespace, and hands packets over when it is time.
+/// Creates a TUN interface in each namespace and forwards packets between them after a delay.
 private let delayingProgram = """
     import ctypes, fcntl, heapq, os, select, struct, sys, time
 

@@ -1,11 +1,12 @@
-// Machines that have other networks where the mesh has its IPv4 addresses (10.1.0.0/16 in these labs).
+// Machines with other routes that overlap the mesh's address range (10.1.0.0/16 here).
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct AddressPlanTests {
-        @Test("Beside a company's route of 10.0.0.0/8 machines reach each other by IPv4")
+    @Suite("Address range conflicts")
+    struct AddressPlanTests {
+        @Test("Nodes reach each other over IPv4 despite an existing 10.0.0.0/8 route")
         func wideRoute() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
@@ -21,7 +22,7 @@ extension MeshTests {
             }
         }
 
-        @Test("A machine says which route is in the way, and has its address once that is gone")
+        @Test("A node reports a conflicting route and gets its address once the route is removed")
         func narrowRoute() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
@@ -45,7 +46,7 @@ extension MeshTests {
             }
         }
 
-        @Test("Three machines found their cluster in another plan than one of them has on its LAN")
+        @Test("The cluster bootstraps in another address range if the default overlaps a LAN")
         func aClusterAvoidsAMachinesNetwork() async throws {
             try await withClusterLab(count: 3, policy: ["--nodes", "3", "--servers", "3"]) {
                 cluster in
@@ -61,7 +62,7 @@ extension MeshTests {
                     })
                 #expect(plans.count == 1)
                 #expect(!plans.contains("10.1") && !plans.contains(nil), "\(plans)")
-                // Its look at the firewall sends from an address of the new plan, too.
+                // Doctor's firewall probe must also use an address in the new range.
                 let said = try await other.ask(["doctor"]).output
                 #expect(!said.contains("the firewall of"), "\(said)")
             }

@@ -1,15 +1,14 @@
 import Foundation
 import Testing
 
-/// What other programs read: the API's answers and what commands print with `--json`. The fields stand
-/// here as they were released, so that none is lost.
+/// Pins the released fields of API responses and `--json` output, so that none is removed.
 ///
 ///     n1    n2      172.31.78.1 and .2 on eth0; one is the server of an etcd cluster, one an agent
 ///       \  /
 ///      switch
-@Suite(.serialized) struct AnswerTests {
-    /// A request, the status of its answer, and the fields that the answer has at least: `peers.id` is
-    /// the field `id` of the object or of the first object in the list `peers`.
+@Suite("API and JSON output compatibility", .serialized) struct AnswerTests {
+    /// A request, its expected status and its required response fields. `peers.id` means the field
+    /// `id` of the object `peers`, or of its first element if it is a list.
     private struct Route {
         let request: String
         var body = ""
@@ -46,7 +45,7 @@ import Testing
         names.split(separator: " ").map { "\(object).\($0)" }.joined(separator: " ")
     }
 
-    /// In this order; `OTHER` is the other machine's name.
+    /// Requested in this order. `OTHER` is the other node's hostname.
     private static let routes = [
         Route(request: "GET /v1/status", fields: status),
         Route(request: "GET /v1/peers", fields: peer),
@@ -106,7 +105,7 @@ import Testing
             fields: failure),
     ]
 
-    /// A command that is told `--json`, and the fields of what it prints.
+    /// Each command and the fields that it prints with `--json`.
     private static let commands = [
         ("status", status), ("peers", peer), ("ping OTHER --count 1", "id hostname rttMs path"),
         ("id", "id"), ("doctor", "section level text"),
@@ -123,7 +122,7 @@ import Testing
         ("ledger delete notes door", "bucket key"),
     ]
 
-    @Test("No answer and no command has lost a field")
+    @Test("API responses and --json output keep all released fields")
     func fields() async throws {
         try await withClusterLab(count: 2, policy: ["--nodes", "2", "--servers", "1"]) { cluster in
             try await cluster.start(cluster.nodes)
@@ -133,7 +132,7 @@ import Testing
             let (asked, other) = (cluster.nodes[server], cluster.nodes[1 - server])
             for route in Self.routes {
                 let request = route.request.replacing("OTHER", with: other.name)
-                // Some things are known a while after the start.
+                // Some fields appear only a while after startup.
                 try await expectFields(route.fields, of: request) {
                     let answer = try await asked.curl(
                         request, body: route.body.replacing("OTHER", with: other.name))
@@ -152,7 +151,7 @@ import Testing
         }
     }
 
-    /// Asks until everything is known.
+    /// Repeats the request until all fields are present.
     private func expectFields(
         _ fields: String, of request: String, _ ask: () async throws -> String
     ) async throws {
@@ -179,7 +178,7 @@ import Testing
 }
 
 extension ClusterNode {
-    /// Asks this node's API as other people's programs do.
+    /// Calls this node's API with curl, as a third-party client would.
     fileprivate func curl(_ request: String, body: String) async throws
         -> (status: Int, text: String)
     {

@@ -1,16 +1,18 @@
 import Foundation
 import Testing
 
-/// One machine, and a daemon of a user without rights: whether the kernel lets that user look into the
-/// process tells whether it would write its memory to a file.
-@Suite struct CoreFileTests {
-    @Test func noProgramLeavesItsMemoryBehind() async throws {
+/// Runs a daemon as an unprivileged user. If that user cannot inspect the process, the kernel will
+/// not dump its core either.
+@Suite("Core dumps")
+struct CoreFileTests {
+    @Test("An unprivileged daemon is not dumpable")
+    func noProgramLeavesItsMemoryBehind() async throws {
         try await withLab { lab in
             let host = try await lab.host("a")
-            // The user gets to the program and to its files, and to nothing else here.
+            // The user can access only the binary and its own files.
             #expect(chmod(lab.directory, 0o711) == 0)
             let program = "\(lab.directory)/program"
-            // Written by this process, it would be busy in whatever another test starts meanwhile.
+            // Copy in a child process. Other tests' children could inherit our open file (ETXTBSY).
             try await host.run(["install", "-m", "755", try Lab.binary(), program])
             let own = "\(lab.directory)/own"
             try FileManager.default.createDirectory(
@@ -28,8 +30,7 @@ import Testing
             try await eventually("the node answers\n\(daemon.output)") {
                 FileManager.default.fileExists(atPath: "\(own)/api")
             }
-            // proc_pid_coredump_filter and the rest of proc(5): root owns the files of a process
-            // that may not be dumped.
+            // proc(5): root owns the /proc files of a process that is not dumpable.
             for file in ["maps", "environ"] {
                 let attributes = try FileManager.default.attributesOfItem(
                     atPath: "/proc/\(daemon.identifier)/\(file)")
@@ -43,8 +44,9 @@ import Testing
         }
     }
 
-    /// A daemon that is allowed cores of any size dies by a signal that leaves one.
-    @Test func aDyingDaemonLeavesNone() async throws {
+    /// Kills a daemon with SIGABRT while its core size is unlimited.
+    @Test("A crashing daemon leaves no core dump")
+    func aDyingDaemonLeavesNone() async throws {
         try await withLab { lab in
             let host = try await lab.host("a")
             let program = try Lab.binary()
@@ -66,7 +68,7 @@ import Testing
             try await eventually("the node answers\n\(daemon.output)") {
                 FileManager.default.fileExists(atPath: "\(lab.directory)/api")
             }
-            // Guards the guard: another program leaves one.
+            // Positive control: another process does dump core.
             let other = try host.start(allowed + ["sleep", "60"])
             try await eventually("it sleeps") {
                 ProcessMemory.program(of: other.identifier)?.hasSuffix("/sleep") ?? false

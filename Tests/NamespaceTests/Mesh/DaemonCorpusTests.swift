@@ -1,9 +1,10 @@
 import Foundation
 import Testing
 
-@Suite struct DaemonCorpusTests {
+@Suite("Daemon fuzz corpus")
+struct DaemonCorpusTests {
     @Test(
-        "No kept input of the fuzzer ends a running node, locks its operator out or makes it spin")
+        "No saved fuzzer input crashes a node, blocks its API or makes it spin")
     func corpus() async throws {
         let isolated = checkout.appending(path: "Tests/FuzzTests/isolated").path
         try await withLab { lab in

@@ -1,15 +1,16 @@
 import Foundation
 import Testing
 
-/// Four machines found in mode `voters`; the fifth holds the token and lies to all of them from its
-/// first second on (``HostileMember``). HOSTILE_MACHINES and HOSTILE_SECONDS make a campaign of it, in
-/// which the further machines are agents.
+/// Four nodes bootstrap in `voters` mode while a fifth token holder attacks them from the start
+/// (``HostileMember``). HOSTILE_MACHINES and HOSTILE_SECONDS scale the test up; additional machines
+/// are agents.
 ///
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
-///      \     \    |    /     / lies
+///      \     \    |    /     / attacker
 ///       +-----+-switch-+----+
-@Suite(.serialized) struct HostileMemberTests {
-    @Test func aMemberThatLiesStopsNothing() async throws {
+@Suite("Malicious member", .serialized) struct HostileMemberTests {
+    @Test("A malicious member cannot block the bootstrap, the ledger, leases or a restart")
+    func aMemberThatLiesStopsNothing() async throws {
         let count = HostileMember.victims
         try await withClusterLab(
             count: count + 1,
@@ -30,7 +31,7 @@ import Testing
             #expect(honest.count { $0.log.contains("this node is bootstrapping the cluster") } == 1)
             try await HostileMember.goesOn(liar, by: 2_000)
 
-            // What others wrote stays theirs.
+            // The attacker cannot overwrite other members' entries.
             #expect(try await honest[0].ask(["ledger", "put", "notes", "key", "mine"]).status == 0)
             for node in honest {
                 try await eventually("\(node.name) reads the note") {
@@ -49,12 +50,12 @@ import Testing
             for (node, memory) in zip(honest, memory) {
                 let growth = try residentKiB(#require(node.daemon)) - memory
                 print("measured: \(node.name) grew from \(memory) KiB by \(growth) under lies")
-                // Each of these frames has some 200 bytes, so 2 MB came to every machine.
+                // Each frame is about 200 bytes, so every machine received 2 MB.
                 #expect(growth < 8_192, "\(node.name) grew from \(memory) KiB by \(growth)")
             }
             let owners = before.map(\.node.id)
             for node in honest {
-                // Its lies came through the tunnels, and each was one.
+                // The attacker's frames arrived and were rejected.
                 let refused = try await node.drops()
                 for reason in ["founding_notAVoter", "ledger_signature"] {
                     #expect(refused[reason, default: 0] > 100, "\(node.name): \(refused)")
@@ -62,7 +63,7 @@ import Testing
             }
             for node in honest { try await node.expectNothingForged(owners: owners) }
 
-            // Leases are to be had by servers and agents.
+            // Servers and agents can still acquire leases.
             for node in honest {
                 try await node.host.run(
                     [
@@ -72,7 +73,7 @@ import Testing
                     within: .seconds(120))
             }
 
-            // Nor does it keep a site from coming back.
+            // The site still recovers from a power cut.
             for node in honest { node.killEverything() }
             for node in honest { try await node.daemon?.end(within: .seconds(5)) }
             for node in honest.shuffled() { try node.start(["--listen", "41641"]) }
@@ -91,12 +92,13 @@ import Testing
     }
 }
 
-/// The program beside this file.
+/// Controls the HostileMember helper process.
 enum HostileMember {
-    /// The honest machines.
+    /// The number of honest machines.
     static let victims = setting("HOSTILE_MACHINES", default: 4)
 
-    /// Waits until it has said so many frames more, some of them forged and some replayed, to all.
+    /// Waits until the attacker has sent `count` more frames to all victims, including forged and
+    /// replayed ones.
     static func goesOn(_ liar: LabProcess, by count: Int) async throws {
         let start = said(liar)
         try await eventually("it says \(count) more\n\(liar.output)", within: .seconds(120)) {
@@ -113,7 +115,7 @@ enum HostileMember {
 }
 
 extension ClusterLab {
-    /// Writes the token with the admin key's word for each of them where the nodes read it.
+    /// Designates the nodes as voters and writes the new token to their token file.
     fileprivate func nameVoters(_ voters: [ClusterNode]) async throws {
         var token = self.token
         for node in voters {
@@ -136,13 +138,14 @@ extension ClusterNode {
         var value: String?
     }
 
-    /// Bytes written beside the founding log, which only the lab asks for and which has every frame.
+    /// Returns the bytes written to disk, excluding the bootstrap log, which only the lab enables
+    /// and which records every frame.
     fileprivate func writtenState() throws -> Int {
         let size = try FileManager.default.attributesOfItem(atPath: foundingLog)[.size] as? Int
         return try bytesWritten(#require(daemon)) - #require(size)
     }
 
-    /// How much went no further on this machine, by reason.
+    /// Returns this node's drop counters by reason.
     fileprivate func drops() async throws -> [String: Int] {
         let answer = try await host.attempt([
             "curl", "--silent", "--unix-socket", "\(directory)/api", "http://node/metrics",
@@ -157,7 +160,7 @@ extension ClusterNode {
         return drops
     }
 
-    /// Everybody's entries are there and their own, and the liar's fill no more than one owner's.
+    /// Expects the honest entries to be intact and the attacker's to stay within one owner's quota.
     fileprivate func expectNothingForged(owners: [String]) async throws {
         let answer = try await ask(["ledger", "get", "--json"])
         #expect(answer.status == 0, "\(answer.output)")

@@ -2,21 +2,27 @@ import Foundation
 import Glibc
 import Testing
 
-/// Honest machines on one LAN with somebody who means harm. HOSTILE_MACHINES, HOSTILE_SECONDS and
-/// HOSTILE_IDENTITIES make a campaign of it (docs/development/campaigns.md), and HOSTILE_HARMS=lies,answers part of one.
+/// Honest machines on one LAN with an attacker. HOSTILE_MACHINES, HOSTILE_SECONDS and
+/// HOSTILE_IDENTITIES scale the test up (docs/development/campaigns.md). HOSTILE_HARMS=lies,answers
+/// selects attacks.
 ///
 ///     n1    n2    ...    nN     harm      192.168.60.1 ... .N, .N+1
 ///      \     \     |     /      /
 ///       +-----+--switch-+------+
-@Suite struct HostileMeshTests {
-    @Test(arguments: Harm.wanted) func nobodyLosesAnythingTo(_ harm: Harm) async throws {
+@Suite("Mesh under attack")
+struct HostileMeshTests {
+    @Test(
+        "Nodes keep their addresses, names and connectivity under each attack",
+        arguments: Harm.wanted) func nobodyLosesAnythingTo(_ harm: Harm) async throws
+    {
         try await withHonestMesh { mesh in
             try await mesh.expectNothingLost(to: [harm])
         }
     }
 
     /// 256 descriptors, 64 MB of memory, and a disk that is full.
-    @Test func machinesWithLittleStayInTheMesh() async throws {
+    @Test("Nodes with few descriptors, little memory and a full disk withstand attacks")
+    func machinesWithLittleStayInTheMesh() async throws {
         try await withHonestMesh(isScarce: true) { mesh in
             for (machine, process) in zip(mesh.machines, mesh.processes) {
                 try machine.fillStateDisk(of: process)
@@ -26,7 +32,7 @@ import Testing
     }
 }
 
-/// What an honest machine has, and must keep.
+/// The state that an honest node must keep.
 private struct Standing: Equatable {
     var own: MeshStatus.Node
     var addresses: [String: String?]
@@ -89,7 +95,7 @@ private struct HonestMesh {
     }
 }
 
-/// What the process had written to disks (proc_pid_io(5)).
+/// Returns the bytes that the process has written to disk (proc_pid_io(5)).
 func bytesWritten(_ process: LabProcess) -> Int {
     let text = Lab.contents(of: "/proc/\(process.identifier)/io") ?? ""
     let line = text.split(separator: "\n").first { $0.hasPrefix("write_bytes:") }

@@ -1,10 +1,10 @@
-// One LAN with a gateway to a world in which nobody answers:
+// One LAN with a gateway to an Internet that never responds:
 //
 //     switch-lan0 --- 192.168.60.1 node0, 192.168.60.2 node1 ...
 //              |----- 192.168.60.254 gateway
 //
-// A mesh of fifty, which takes about five minutes. All namespaces share the kernel's bound of
-// neighbours, which must be raised for it:
+// A run with 50 nodes takes about five minutes. All namespaces share the kernel's neighbor table
+// limit, so raise it first:
 //
 //     sysctl -w net.ipv4.neigh.default.gc_thresh3=16384 net.ipv6.neigh.default.gc_thresh3=16384
 //     IDLE_NODES=50 IDLE_SECONDS=60 IDLE_BYTES=1000 .scripts/test --filter IdleCostTests
@@ -13,10 +13,13 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct IdleCostTests {
-        /// All that a machine sends counts: tunnels, probes, mDNS, and the kernel's ARP and
-        /// neighbour discovery, each with its Ethernet header.
-        @Test(arguments: ["off", "private"])
+    @Suite("Idle traffic")
+    struct IdleCostTests {
+        /// Counts everything a machine sends, with Ethernet headers: tunnels, probes, mDNS, ARP and
+        /// neighbor discovery.
+        @Test(
+            "An idle mesh stays within its traffic budget and sends nothing to the Internet",
+            arguments: ["off", "private"])
         func anIdleMeshIsQuiet(dht: String) async throws {
             try await withMesh(.nodes(12)) { mesh in
                 let count = setting("IDLE_NODES", default: 12)
@@ -41,14 +44,15 @@ extension MeshTests {
                         return peers.count == count - 1 && peers.allSatisfy { $0.hostname != nil }
                     }
                 }
-                // Searches and probes of the first contact end; on a busy machine they take longer.
+                // Wait for the initial discovery and probing to finish, which takes longer on a
+                // busy machine.
                 try await eventually("the mesh is quiet", within: .seconds(10 * seconds)) {
                     let rates = try await rates(hub, count, over: .seconds(seconds))
                     let mean = rates.reduce(0, +) / Double(count)
                     print(
                         "measured: \(count) idle nodes, DHT \(dht), each send \(Int(mean)) bytes a "
                             + "second on the wire (\(Int(rates[0])) to \(Int(rates[count - 1])))")
-                    // Twice the aim: where a processor is busy, answers come late and are asked again.
+                    // Allow twice the target: a busy CPU delays responses and causes retries.
                     return mean <= Double(setting("IDLE_BYTES", default: 2_000))
                 }
                 let world = try await gateway.run(["nft", "list", "table", "ip", "world"])
@@ -56,8 +60,8 @@ extension MeshTests {
             }
         }
 
-        /// Beyond the bound the kernel sends nothing to those whom it has to forget, which is not what
-        /// machines of their own would see.
+        /// Above the limit, the kernel drops packets to evicted neighbors, which would not happen
+        /// on separate machines.
         private func checkNeighbourBound(_ count: Int) throws {
             for family in ["ipv4", "ipv6"] {
                 let path = "/proc/sys/net/\(family)/neigh/default/gc_thresh3"
@@ -69,7 +73,7 @@ extension MeshTests {
             }
         }
 
-        /// Bytes a second that each machine sends, ascending.
+        /// Returns each machine's send rate in bytes per second, in ascending order.
         private func rates(_ hub: LabHost, _ count: Int, over span: Duration) async throws
             -> [Double]
         {
@@ -81,7 +85,7 @@ extension MeshTests {
             return zip(before, after).map { Double($1 - $0) / elapsed }.sorted()
         }
 
-        /// What came in at the ports of the switch, by machine.
+        /// Returns the bytes that the switch received from each machine.
         private func sentBytes(_ hub: LabHost, _ count: Int) async throws -> [Int] {
             struct Link: Decodable {
                 struct Statistics: Decodable {
@@ -100,7 +104,7 @@ extension MeshTests {
     }
 }
 
-/// Counts what is for somebody beyond the LAN.
+/// Counts packets addressed outside the LAN.
 private let worldCounter = """
     table ip world { chain in {
         type filter hook prerouting priority -300

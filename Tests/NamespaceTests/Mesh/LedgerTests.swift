@@ -4,8 +4,10 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct LedgerTests {
-        @Test func peopleWriteReadWatchAndWithdraw() async throws {
+    @Suite("Ledger commands")
+    struct LedgerTests {
+        @Test("Ledger entries can be written, read, watched and deleted across nodes")
+        func peopleWriteReadWatchAndWithdraw() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 let (anna, bert) = (machines[0], machines[1])
@@ -28,7 +30,7 @@ extension MeshTests {
                 let events = watch.output.split(separator: "\n")
                 #expect(events.count == 3 && events.last?.contains(#""event":"delete""#) == true)
 
-                // What a member writes commands nobody's terminal, and makes no line of its own.
+                // A member's value cannot inject terminal escapes or forge output lines.
                 let nasty = "\u{1B}[2Jblank\nput notes/forged 0 1 x"
                 #expect(try await anna.ask(["ledger", "put", "nasty", "text", nasty]).status == 0)
                 try await eventually("bert reads the nasty value") {
@@ -42,7 +44,8 @@ extension MeshTests {
                     #expect(shown.contains(#"\u{1B}[2Jblank\nput notes/forged 0 1 x"#))
                 }
 
-                // Nobody writes for another one, nor what is the node's or the root's.
+                // A user cannot modify another member's entries, or the node's and the admin key's
+                // buckets.
                 #expect(try await anna.ask(["ledger", "put", "notes", "door", "4713"]).status == 0)
                 try await eventually("bert reads it again") {
                     try await bert.ask(["ledger", "get", "notes", "door"]).output.contains("4713")
@@ -57,7 +60,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aWithdrawnMachineIsAStranger() async throws {
+        @Test("A revoked node is forgotten and cannot reconnect")
+        func aWithdrawnMachineIsAStranger() async throws {
             try await withLab { lab in
                 let key = "\(lab.directory)/mesh.admin"
                 let made = try await LabProcess.start(
@@ -111,7 +115,7 @@ extension MeshTests {
                         return !known.contains("carl") && !notes.contains("here")
                     }
                 }
-                // Also after a restart, and although carl knocks.
+                // The revocation survives a restart, although carl keeps trying to connect.
                 bertsNode.send(SIGKILL)
                 try await bertsNode.end(within: waitLimit)
                 bertsNode = try await bert.up(["--interface", "none"])

@@ -1,12 +1,14 @@
-// Four machines on one switch, each given the token in another way and the last one with its API on a
-// TCP port, and everything that anybody could read of them.
+// Four machines on one switch. Each gets the token in a different way, and the last serves its API
+// over TCP.
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct SecretTests {
-        @Test func noSecretIsInLogsProcessesOrAnswers() async throws {
+    @Suite("Secret leaks")
+    struct SecretTests {
+        @Test("No secret appears in logs, process arguments, peers' memory or command output")
+        func noSecretIsInLogsProcessesOrAnswers() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "carl", "dora"])
                 let dora = TCPMachine(machine: machines[3])
@@ -70,7 +72,7 @@ extension MeshTests {
                         }
                     }
                 }
-                // What core files would hold of the others.
+                // A core dump must not contain another node's secrets.
                 for (machine, process) in zip(machines, processes) {
                     let memory = try ProcessMemory(of: process.identifier)
                     let found = memory.names(of: secrets.map { ($0.key, $0.value) })
@@ -93,7 +95,7 @@ extension MeshTests {
                     }
                 }
 
-                // The search does find what is there.
+                // Positive control: the search finds secrets that are present.
                 let file = try Data(contentsOf: URL(fileURLWithPath: machines[0].tokenPath))
                 #expect(secretNames(in: file, secrets, mesh.token).contains("the token"))
                 for (name, secret) in secrets {
@@ -174,7 +176,7 @@ private func secretNames(in text: Data, _ secrets: [String: Data], _ token: Stri
     var found = secrets.keys.sorted().filter { name in
         spellings(of: secrets[name] ?? Data()).contains { text.range(of: $0) != nil }
     }
-    // A piece from its middle, where it says more than which mesh it is.
+    // Use a substring from the middle, since the start only identifies the mesh.
     let piece = token.dropFirst(80).prefix(40)
     if text.range(of: Data(piece.utf8)) != nil { found.append("the token") }
     return found

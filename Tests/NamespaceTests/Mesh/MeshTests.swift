@@ -1,4 +1,4 @@
-// Whole nodes on one LAN, found by multicast DNS:
+// Full nodes on one LAN that discover each other by mDNS:
 //
 //     anna 192.168.60.1 ---+
 //     bert 192.168.60.2 ---+--- switch
@@ -8,10 +8,12 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct LifeTests {
-        /// On the LAN of one machine an answer takes microseconds: who sends before its packet
-        /// threads know the session drops it, and whatever was said is repeated a second later.
-        @Test func nothingSaidOnANewSessionIsLost() async throws {
+    @Suite("Node lifecycle")
+    struct LifeTests {
+        /// Responses arrive within microseconds here. A node that sends before its packet threads
+        /// know the session drops the response, and the retry takes a second.
+        @Test("No packet is dropped on a newly established session")
+        func nothingSaidOnANewSessionIsLost() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "carl"])
                 for machine in machines { _ = try await machine.up() }
@@ -26,7 +28,8 @@ extension MeshTests {
             }
         }
 
-        @Test func threeMachinesWithATokenResolveAndReachEachOther() async throws {
+        @Test("Three nodes with one token resolve and reach each other")
+        func threeMachinesWithATokenResolveAndReachEachOther() async throws {
             var durations: [Duration] = []
             for _ in 0..<setting("MESH_RUNS", default: 1) {
                 try await withMesh { mesh in
@@ -44,7 +47,7 @@ extension MeshTests {
                         for try await (name, addresses) in group { found[name] = addresses }
                     }
                     durations.append(ContinuousClock.now - begin)
-                    // What the name servers said is what the machines say of themselves.
+                    // The DNS responses must match each node's own status.
                     var own: [String: [String]] = [:]
                     for machine in machines {
                         let node = try await machine.status().node
@@ -60,7 +63,8 @@ extension MeshTests {
             report("from the last start until three machines resolve and ping", durations)
         }
 
-        @Test func aSingleNodeHasAddressNameAndStatus() async throws {
+        @Test("A single node has addresses, a DNS name and a status")
+        func aSingleNodeHasAddressNameAndStatus() async throws {
             var durations: [Duration] = []
             for _ in 0..<setting("MESH_RUNS", default: 1) {
                 try await withMesh { mesh in
@@ -86,7 +90,8 @@ extension MeshTests {
             report("from the start until a single node has address, name and status", durations)
         }
 
-        @Test func restartsKeepIdentityAddressesAndPort() async throws {
+        @Test("A node keeps its identity, addresses and port across restarts")
+        func restartsKeepIdentityAddressesAndPort() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 let (anna, bert) = (machines[0], machines[1])
@@ -108,7 +113,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aNodeThatSaysGoodbyeIsGoneAtOnceAndComesBack() async throws {
+        @Test("A node that shuts down is marked as left immediately and can rejoin")
+        func aNodeThatSaysGoodbyeIsGoneAtOnceAndComesBack() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "carl"])
                 var processes: [LabProcess] = []
@@ -118,7 +124,8 @@ extension MeshTests {
                 processes[2].send(SIGTERM)
                 #expect(try await processes[2].end(within: waitLimit) == 0)
                 for machine in machines.dropLast() {
-                    // No suspicion has to ripen: the goodbye was sent before the end.
+                    // No failure detection is needed: the node announced its departure before
+                    // exiting.
                     try await machine.sees(carl, "left", within: .seconds(3))
                     let server = try #require(try await machine.status().node.ipv4)
                     let answer = try await machine.resolve("carl.lab.internal", "A", at: server)
@@ -137,7 +144,8 @@ extension MeshTests {
             }
         }
 
-        @Test func theNameOfADeadMachineDisappears() async throws {
+        @Test("A dead node's DNS name is removed")
+        func theNameOfADeadMachineDisappears() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "carl"])
                 var processes: [LabProcess] = []
@@ -154,7 +162,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aMachineOfAnotherMeshIsNotAnswered() async throws {
+        @Test("A node from another mesh gets no response")
+        func aMachineOfAnotherMeshIsNotAnswered() async throws {
             try await withMesh { mesh in
                 let anna = try await mesh.machine("anna")
                 let bert = try await mesh.machine("bert")
@@ -168,29 +177,30 @@ extension MeshTests {
                 ])
                 try await capture.prints("listening on")
                 _ = try await stranger.up(["--peer", "192.168.60.1:7001"])
-                // The knocks arrive, ...
+                // The non-member's datagrams arrive, ...
                 try await capture.prints("> 192.168.60.1.7001")
                 _ = try await bert.up(["--peer", "192.168.60.1:7001"])
                 try await anna.sees(bert, "alive")
                 try await bert.reaches(anna)
-                // ... and nothing goes back.
+                // ... and get no response.
                 #expect(!capture.output.contains("192.168.60.1.7001 >"), "\(capture.output)")
                 #expect(try await stranger.status().peers.isEmpty)
                 #expect(try await anna.status().peers.map(\.hostname) == ["bert"])
             }
         }
 
-        @Test func aNodeWithoutAnInterfaceNeedsNoRoot() async throws {
+        @Test("A node without an interface runs without root")
+        func aNodeWithoutAnInterfaceNeedsNoRoot() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 let (anna, bert) = (machines[0], machines[1])
                 _ = try await anna.up()
-                // A home that the user nobody owns, with a copy of what it must be able to read.
+                // Create a home for the user nobody, with copies of the files it needs.
                 let files = FileManager.default
                 let home = bert.state
                 try files.createDirectory(atPath: home, withIntermediateDirectories: false)
-                // Not by this process: children that other tests start meanwhile would inherit the open
-                // file, and a program that is open for writing does not start (ETXTBSY).
+                // Copy in a child process. Other tests' children could inherit our open file, and a
+                // binary that is open for writing cannot be executed (ETXTBSY).
                 try await bert.host.run(["cp", try Lab.binary(), "\(home)/program"])
                 try files.copyItem(atPath: bert.tokenPath, toPath: "\(home)/token")
                 try await bert.host.run(["chown", "-R", "nobody", home])
@@ -225,8 +235,8 @@ extension MeshTests {
 }
 
 extension MeshMachine {
-    /// Waits until the name server on the own overlay addresses knows every machine in `names`, and
-    /// until each answers an echo request at both addresses and by name.
+    /// Waits until the node's DNS server resolves every hostname in `names`, and each responds to
+    /// ping at both addresses and by name.
     ///
     /// - Returns: the IPv4 and IPv6 address of each.
     fileprivate func meets(_ names: [String]) async throws -> [String] {

@@ -1,4 +1,4 @@
-// What people see of the ways between two that stay relayed:
+// Path diagnostics for two members that stay relayed:
 //
 //     anna --- symmetric router, random ---+        +--- rosa, public
 //                                          +- core -+
@@ -8,8 +8,10 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct SightTests {
-        @Test func theUserSeesWhichWayAndWhy() async throws {
+    @Suite("Path diagnostics")
+    struct SightTests {
+        @Test("status, peers and doctor show the path to a peer and the reason for it")
+        func theUserSeesWhichWayAndWhy() async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 let sven = try await nat.site(7, .open, name: "sven")
@@ -18,7 +20,7 @@ extension MeshTests {
                     .symmetricRandom, .portRestricted, in: nat,
                     publicly: ["--peer", "45.18.7.2:7001"])
                 try await trio.anna.reaches(trio.bert)
-                // Two who see it tell the kinds of NAT apart.
+                // Classifying a NAT takes two observers.
                 try await eventually("both know their NATs", within: .seconds(60)) {
                     let anna = try await trio.anna.status().node.nat
                     let bert = try await trio.bert.status().node.nat
@@ -51,9 +53,8 @@ extension MeshTests {
             }
         }
 
-        /// On a screen the list stays in its place and follows what happens; into a pipe it goes as
-        /// one JSON list after another.
-        @Test func peersLiveOnTheScreen() async throws {
+        @Test("peers --watch redraws in place on a terminal and streams JSON to a pipe")
+        func peersLiveOnTheScreen() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 let (anna, bert) = (machines[0], machines[1])

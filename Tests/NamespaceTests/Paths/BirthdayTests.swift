@@ -1,11 +1,11 @@
-// One site whose NAT gives every flow another port, and one whose NAT lets in only who was spoken
-// to. Two public members tell both how they are seen:
+// One site behind a symmetric NAT and one behind a port-restricted NAT. Two public members report
+// their observed addresses to both:
 //
 //     anna --- port-restricted ----+          +--- rosa, public
 //                                  +--- core --+
 //     bert --- symmetric, random --+          +--- sven, public
 //
-// How often many ports help, in a few minutes:
+// To measure the success rate, which takes a few minutes:
 //
 //     HARD_TRIES=20 .scripts/test --filter BirthdayTests
 
@@ -13,10 +13,12 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct BirthdayTests {
-        /// A single try may miss by rights. What must hold each time: it is tried, packets flow
-        /// through the relay meanwhile, and a way that is found carries them.
-        @Test func manyPortsAreTriedWhereBothWantIt() async throws {
+    @Suite("Birthday punching")
+    struct BirthdayTests {
+        /// A single attempt may fail by chance. Each time, punching must be attempted, the relay
+        /// must carry traffic meanwhile, and any direct path found must work.
+        @Test("Birthday punching is attempted when both nodes enable it")
+        func manyPortsAreTriedWhereBothWantIt() async throws {
             let tries = setting("HARD_TRIES", default: 1)
             var times: [Duration] = []
             for _ in 0..<tries {
@@ -50,7 +52,7 @@ extension MeshTests {
                     try await trio.bert.becomesDirect(to: "anna")
                     found = ContinuousClock.now - begin
                 } catch is LabFailure {
-                    // Counted, and judged with the others.
+                    // A miss only counts toward the success rate.
                 }
                 try await trio.anna.reaches(trio.bert)
                 try await trio.bert.reaches(trio.anna)

@@ -1,10 +1,10 @@
-// Every pair of sites, each with a public member as their only acquaintance:
+// Every pair of NAT types. Each node initially knows only a public member:
 //
 //     anna --- site of some kind ---+
 //                                   +--- core --- rosa, public
 //     bert --- site of some kind ---+
 //
-// One try of each pair is part of the tests. Twenty of all:
+// The test suite tries each pair once. To try all pairs 20 times:
 //
 //     .scripts/matrix all 20
 
@@ -12,7 +12,8 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct MatrixTests {
+    @Suite("NAT traversal matrix")
+    struct MatrixTests {
         static let kinds: [SiteKind] = [
             .open, .firewall, .fullCone, .addressRestricted, .portRestricted, .symmetricRandom,
             .symmetricSequential, .doubleNAT, .noUDP,
@@ -26,8 +27,8 @@ extension MeshTests {
             private static let filters: Set<SiteKind> = [.firewall, .portRestricted, .doubleNAT]
             private static let moves: Set<SiteKind> = [.symmetricRandom, .symmetricSequential]
 
-            /// Whether packets can go directly: a symmetric NAT gives another port to each
-            /// stranger, which the other end must not need to know.
+            /// Whether hole punching can work. A symmetric NAT uses a new port per destination, so
+            /// the other side must not need to know that port.
             var isDirectInTheory: Bool {
                 guard first != .noUDP, second != .noUDP else { return false }
                 if Pair.moves.contains(first) {
@@ -36,7 +37,7 @@ extension MeshTests {
                 return !(Pair.moves.contains(second) && Pair.filters.contains(first))
             }
 
-            /// Whether the port can be guessed, since it is counted up.
+            /// Whether the port is predictable because the NAT allocates sequentially.
             var isDirectByGuessing: Bool {
                 let both = [first, second]
                 return both.contains(.symmetricSequential)
@@ -44,7 +45,7 @@ extension MeshTests {
             }
         }
 
-        /// Those that people have most, and those that are hardest of what is possible.
+        /// The most common pairs, and the hardest ones that can still be direct.
         static let named = [
             Pair(first: .portRestricted, second: .portRestricted),
             Pair(first: .open, second: .symmetricRandom),
@@ -59,7 +60,7 @@ extension MeshTests {
             let all = kinds.enumerated().flatMap { index, first in
                 kinds[index...].map { Pair(first: first, second: $0) }
             }
-            // The half of two processes that share the work.
+            // Select this process's shard of the pairs.
             let (part, parts) = (
                 setting("MATRIX_PART", default: 0), setting("MATRIX_PARTS", default: 1)
             )
@@ -72,7 +73,8 @@ extension MeshTests {
             var direct: Duration?
         }
 
-        @Test(arguments: pairs) func everyPairTalks(_ pair: Pair) async throws {
+        @Test("Every pair of NAT types connects, directly where possible", arguments: pairs)
+        func everyPairTalks(_ pair: Pair) async throws {
             let tries = setting("MATRIX_TRIES", default: 1)
             var outcomes: [Outcome] = []
             for _ in 0..<tries { outcomes.append(try await meet(pair)) }
@@ -82,7 +84,7 @@ extension MeshTests {
                     + "\(outcomes.map(\.path).max() ?? "-") | \(directs.count)/\(tries) | "
                     + "\(typical(outcomes.map(\.talks))) | \(typical(directs))")
             if pair.isDirectInTheory { #expect(directs.count * 100 >= tries * 95) }
-            // Whoever cannot be direct says how packets go.
+            // A pair that cannot be direct must report its fallback path.
             if !pair.isDirectInTheory, !pair.isDirectByGuessing {
                 #expect(outcomes.allSatisfy { ["relay", "tcp", "tls"].contains($0.path) })
             }
@@ -102,7 +104,7 @@ extension MeshTests {
                         try await trio.bert.becomesDirect(to: "anna")
                         outcome.direct = ContinuousClock.now - begin
                     } catch is LabFailure {
-                        // Counted, and judged with the others.
+                        // A miss only counts toward the success rate.
                     }
                 }
                 let peer = try await trio.anna.peer("bert")
@@ -111,7 +113,7 @@ extension MeshTests {
             return outcome
         }
 
-        /// The median, and in brackets the longest.
+        /// Formats the median, with the maximum in parentheses.
         private func typical(_ durations: [Duration]) -> String {
             let ordered = durations.sorted()
             guard let longest = ordered.last else { return "-" }

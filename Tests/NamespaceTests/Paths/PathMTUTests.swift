@@ -1,11 +1,11 @@
-// Members whose path carries less than the device's MTU of 1,420 makes.
+// Members whose path MTU is too small for the interface's MTU of 1,420.
 //
 //     left  .1.1  e0 ==== near  router  far ==== e0  .2.1  right
 //                  1500                1280
 //     outside 10.201.x.1 or fd00:201:x::1; the mesh chooses the addresses inside
 //
-// The router drops fragments, and its far end drops what is too large without a word: only
-// datagrams of at most 1,280 bytes that were never cut get through.
+// The router drops fragments and silently drops oversized packets, so only unfragmented datagrams
+// of up to 1,280 bytes pass.
 
 import Glibc
 import Testing
@@ -50,7 +50,7 @@ struct NarrowPath {
         try await left.reaches(right)
     }
 
-    /// Echo requests of `size` bytes, headers included, that nobody may cut.
+    /// Pings with `size` bytes, including headers, and fragmentation prohibited.
     func pings(_ target: String, size: Int, from machine: MeshMachine) async throws -> Bool {
         let payload = size - (target.contains(":") ? 48 : 28)
         return try await machine.host.attempt([
@@ -58,7 +58,7 @@ struct NarrowPath {
         ]).status == 0
     }
 
-    /// A TCP connection carries a few megabytes within the minute.
+    /// Expects TCP to transfer a few megabytes within a minute.
     func carriesTCP(to target: String) async throws {
         let server = try right.host.start(["iperf3", "-s", "-1", "--forceflush"])
         try await server.prints("Server listening")
@@ -71,8 +71,10 @@ struct NarrowPath {
 }
 
 extension MeshTests {
-    @Suite(.serialized) struct PathMTUTests {
-        @Test(arguments: [false, true])
+    @Suite("Path MTU", .serialized) struct PathMTUTests {
+        @Test(
+            "Full-size packets cross a 1,280-byte path without configuration",
+            arguments: [false, true])
         func aPathOf1280BytesNeedsNoConfiguration(isIPv6: Bool) async throws {
             try Lab.requireTool("iperf3", package: "iperf3")
             try Lab.requireTool("nft", package: "nftables")
@@ -83,7 +85,7 @@ extension MeshTests {
                 let left = try await a.status().node
                 let right = try await b.status().node
                 let (left4, right4) = (try #require(left.ipv4), try #require(right.ipv4))
-                // The device's MTU stands: full packets pass, both ways and in both families.
+                // Full-size packets pass in both directions and both families.
                 for (machine, target) in [
                     (a, right4), (b, left4), (a, right.ipv6 ?? ""), (b, left.ipv6 ?? ""),
                 ] {
@@ -93,8 +95,8 @@ extension MeshTests {
                 }
                 try await path.carriesTCP(to: right4)
 
-                // A virtual Ethernet inside, as containers use it: 1,370 bytes of inner packets
-                // make 1,420 outside, in UDP that nobody tells anything.
+                // VXLAN inside the mesh, as containers use it: 1,370-byte packets become 1,420
+                // bytes of UDP, which ignores path MTU feedback.
                 for (machine, own, other, number) in [
                     (a, left4, right4, 1), (b, right4, left4, 2),
                 ] {
@@ -110,7 +112,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aBlackHoleIsNoticed() async throws {
+        @Test("Full-size packets recover after an MTU black hole appears")
+        func aBlackHoleIsNoticed() async throws {
             try Lab.requireTool("nft", package: "nftables")
             try await withMesh { mesh in
                 let path = try await NarrowPath(mesh, isIPv6: false, mtu: 1500)

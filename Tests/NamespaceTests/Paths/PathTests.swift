@@ -8,8 +8,10 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct PathTests {
-        @Test func twoSymmetricNATsTalkAtOnceThroughARelay() async throws {
+    @Suite("Path selection")
+    struct PathTests {
+        @Test("Nodes behind symmetric NATs connect immediately through a relay")
+        func twoSymmetricNATsTalkAtOnceThroughARelay() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(.symmetricRandom, .symmetricRandom)
                 try await trio.anna.reaches(trio.bert)
@@ -19,7 +21,7 @@ extension MeshTests {
             }
         }
 
-        @Test(arguments: [false, true])
+        @Test("Nodes behind port-restricted NATs get a direct path", arguments: [false, true])
         func portRestrictedNATsBecomeDirect(_ refusesInput: Bool) async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(
@@ -31,9 +33,10 @@ extension MeshTests {
             }
         }
 
-        /// Thirty milliseconds each way to both sites: time enough for a knock to reach a router that
-        /// accepts what comes to itself before its own end has sent.
-        @Test(arguments: [false, true])
+        /// With 30 ms of delay each way, a probe can reach a router that accepts inbound packets
+        /// before the node behind it has sent its own.
+        @Test(
+            "Distant nodes behind port-restricted NATs get a direct path", arguments: [false, true])
         func portRestrictedNATsFarAwayBecomeDirect(_ refusesInput: Bool) async throws {
             var times: [Duration] = []
             for _ in 0..<setting("FAR_TRIES", default: 1) {
@@ -52,9 +55,10 @@ extension MeshTests {
             report("60 ms apart from the core and back, until direct", times)
         }
 
-        /// Both lines carry 1,280 bytes and say nothing about what they lose. The device's full packets
-        /// pass all the same, directly and through a relay, whose header comes on top.
-        @Test(arguments: [SiteKind.portRestricted, .symmetricRandom])
+        /// Both uplinks silently drop packets over 1,280 bytes. A relay adds its own header.
+        @Test(
+            "Full-size packets cross low-MTU uplinks, directly and through a relay",
+            arguments: [SiteKind.portRestricted, .symmetricRandom])
         func narrowLinesCarryLargePackets(_ kind: SiteKind) async throws {
             try Lab.requireTool("iperf3", package: "iperf3")
             try await withMesh { mesh in
@@ -81,7 +85,7 @@ extension MeshTests {
                         ["iperf3", "-c", target, "-n", "2M", "--connect-timeout", "5000"] + way,
                         within: .seconds(90))
                     #expect(text.contains("receiver"), "\(text)")
-                    // Of datagrams iperf3 counts those that are lost: "12/1500 (0.8%)".
+                    // For UDP, iperf3 reports loss as "12/1500 (0.8%)".
                     if way.first == "-u" {
                         let line = text.split(separator: "\n").last { $0.contains("receiver") }
                         let percent = line?.split(separator: "(").last?.prefix { $0 != "%" }
@@ -94,7 +98,8 @@ extension MeshTests {
             }
         }
 
-        @Test func portsThatCountUpAreGuessed() async throws {
+        @Test("Port prediction gets a direct path through a sequential symmetric NAT")
+        func portsThatCountUpAreGuessed() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(.portRestricted, .symmetricSequential)
                 try await trio.anna.reaches(trio.bert)
@@ -103,12 +108,13 @@ extension MeshTests {
             }
         }
 
-        @Test func aMemberThatRelaysForNobodyIsNoRelay() async throws {
+        @Test("A node with --relay off is not used as a relay")
+        func aMemberThatRelaysForNobodyIsNoRelay() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(
                     .symmetricRandom, .symmetricRandom, relay: "off")
                 #expect(try await trio.anna.path(to: "rosa") == "direct")
-                // Longer than a relay that serves needs.
+                // Longer than setting up a relay takes.
                 try await Task.sleep(for: .seconds(5))
                 #expect(try await trio.anna.path(to: "bert") != "relay")
             }
@@ -116,7 +122,7 @@ extension MeshTests {
     }
 }
 
-/// Two machines that both know the third.
+/// Two machines behind NATs, and a public one that both know.
 struct Trio: Sendable {
     let nat: NATLab
     let rosa: MeshMachine
@@ -127,14 +133,14 @@ struct Trio: Sendable {
 }
 
 extension MeshLab {
-    /// Starts rosa in public, and anna and bert behind their routers with rosa's address.
+    /// Starts rosa on a public address, and anna and bert behind their routers with rosa as a peer.
     ///
     /// - Parameters:
-    ///   - given: a world that is there already.
-    ///   - line: what leads to the two sites.
-    ///   - publicly: what rosa is told besides.
-    ///   - told: what the other two are told besides.
-    ///   - prepare: changes anna's site before her node starts.
+    ///   - given: an existing lab to use.
+    ///   - line: the uplink of the two sites.
+    ///   - publicly: extra options for rosa.
+    ///   - told: extra options for the other two.
+    ///   - prepare: modifies anna's site before its node starts.
     func acquainted(
         _ first: SiteKind, _ second: SiteKind, in given: NATLab? = nil,
         refusesInput: Bool = false, line: SiteLine = SiteLine(), relay: String = "10M",
@@ -161,7 +167,7 @@ extension MeshLab {
             nat: nat, rosa: middle.machine, anna: left.machine, bert: right.machine,
             sites: [middle, left, right], annasNode: nodes[0])
         for machine in [trio.anna, trio.bert] {
-            // A lost handshake is repeated after five seconds, and several may be lost.
+            // A lost handshake is retried after five seconds, and several may be lost.
             try await eventually("\(machine.name) meets rosa", within: .seconds(60)) {
                 (try? await machine.state(of: "rosa")) == "alive"
             }
@@ -176,7 +182,7 @@ extension MeshLab {
 }
 
 extension MeshMachine {
-    /// `direct`, `relay`, or `nil` without any.
+    /// Returns `direct`, `relay`, or `nil` if there is no path.
     func path(to peer: String) async throws -> String? {
         try await status().peers.first { $0.hostname == peer }?.path
     }

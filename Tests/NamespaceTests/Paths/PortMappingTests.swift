@@ -1,5 +1,5 @@
-// A router that opens ports for who asks (miniupnpd, as home routers run it), and a member behind
-// it who could not be reached directly by the other without:
+// A router that runs miniupnpd, as home routers do. Without a mapping, the member behind it has no
+// direct path to its peer:
 //
 //     anna --- router with miniupnpd ------+
 //                                          +--- core --- rosa, public
@@ -9,15 +9,18 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct PortMappingTests {
-        /// How the router may be asked.
+    @Suite("Port mapping")
+    struct PortMappingTests {
+        /// The protocol that the router supports.
         enum Speech: String, CaseIterable, Sendable {
             case pcp = "PCP"
             case natPMP = "NAT-PMP"
             case upnp = "UPnP"
         }
 
-        @Test(arguments: Speech.allCases)
+        @Test(
+            "A mapped port gives a direct path where hole punching fails",
+            arguments: Speech.allCases)
         func aMappedPortMakesHardPairsDirect(_ speech: Speech) async throws {
             try await withMesh { mesh in
                 var gateway: Gateway?
@@ -44,8 +47,8 @@ extension MeshTests {
             }
         }
 
-        /// The router forgets its ports, and need not say so.
-        @Test(arguments: Speech.allCases)
+        /// The router loses its mappings and may not announce it.
+        @Test("The mapping is restored after the gateway restarts", arguments: Speech.allCases)
         func aGatewayThatStartsAnewIsAskedAnew(_ speech: Speech) async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
@@ -55,7 +58,7 @@ extension MeshTests {
                 try await eventually("a port is mapped") { try await gateway.mappings() == 1 }
                 try await gateway.stop()
                 gateway = try await Gateway(site, speech)
-                // A UPnP gateway is asked once a minute, and sought when it does not answer.
+                // A UPnP gateway is polled once a minute and rediscovered if it does not respond.
                 let limit = Duration.seconds(speech == .upnp ? 150 : 40)
                 try await eventually("it is mapped again", within: limit) {
                     try await gateway.mappings() == 1
@@ -65,13 +68,14 @@ extension MeshTests {
             }
         }
 
-        @Test func nobodyAsksWithoutLeave() async throws {
+        @Test("No port is mapped with --port-mapping off")
+        func nobodyAsksWithoutLeave() async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 let site = try await nat.site(2, .portRestricted, name: "anna")
                 let gateway = try await Gateway(site, .pcp)
                 _ = try await site.machine.up(["--no-mdns", "--port-mapping", "off"])
-                // Longer than asking takes.
+                // Longer than mapping a port takes.
                 try await Task.sleep(for: .seconds(5))
                 #expect(try await gateway.mappings() == 0)
             }
@@ -92,7 +96,7 @@ private struct Gateway {
         router = try #require(site.router)
         let index = site.index
         let lab = router.lab
-        // A gateway that does not know PCP answers nothing of version 2.
+        // Emulate a gateway without PCP by dropping version 2 requests.
         let deafness = speech == .natPMP ? "udp dport 5351 @th,64,8 2 drop" : ""
         let rules = try lab.file(
             "nft-upnp\(index)",
@@ -153,7 +157,7 @@ private struct Gateway {
         try await daemon.end(within: waitLimit)
     }
 
-    /// How many ports the router sends inside.
+    /// Returns the number of mapped ports.
     func mappings() async throws -> Int {
         let rules = try await router.run([
             "nft", "list", "chain", "inet", "filter", "prerouting_miniupnpd",

@@ -1,5 +1,5 @@
-// One machine takes each role in turn. It is the worst case for its neighbours: the kernel forwards,
-// and everything that leaves is masqueraded, as on a gateway that runs Docker.
+// One machine takes each role in turn. It is the worst case for its neighbors: the kernel forwards
+// and masquerades everything, as on a gateway that runs Docker.
 //
 //     anna (member) ---+                          +--- lan0 ------ stranger 192.0.2.9
 //     bert (the mesh) -+--- world --- rita -------+--- lan1 ------ its LAN 198.51.101.9
@@ -9,7 +9,7 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("The documented reachability is the observed one") struct ReachabilityTests {
+    @Suite("Documented reachability") struct ReachabilityTests {
         private static let lan: [String] = ["--route", "198.51.101.0/24"]
         private static let roles: [(name: String, options: [String])] = [
             ("no role", []), ("`--route`", lan),
@@ -20,7 +20,7 @@ extension MeshTests {
             ("`--offer-exit`", ["--offer-exit"]), ("`--exit-node`", ["--exit-node", "bert"]),
         ]
 
-        @Test("docs/reference/reachability.md has the table that the lab produces")
+        @Test("The table in docs/reference/reachability.md matches the observed reachability")
         func table() async throws {
             let path = checkout.appending(path: "docs/reference/reachability.md")
             let documented = try String(contentsOf: path, encoding: .utf8)

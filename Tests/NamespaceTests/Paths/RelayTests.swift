@@ -1,4 +1,4 @@
-// Members that carry for others:
+// Members that relay for others:
 //
 //     anna --- router of some kind ---+        +--- rosa, public
 //                                     +- core -+
@@ -10,8 +10,10 @@ import NetAddress
 import Testing
 
 extension MeshTests {
-    @Suite struct RelayTests {
-        @Test func packetsSurviveTheChangeFromRelayToDirect() async throws {
+    @Suite("Relays")
+    struct RelayTests {
+        @Test("No packet is lost when a path switches from relayed to direct")
+        func packetsSurviveTheChangeFromRelayToDirect() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(.portRestricted, .portRestricted)
                 let target = try #require(try await trio.bert.status().node.ipv4)
@@ -25,14 +27,15 @@ extension MeshTests {
                     line.split(separator: " ").first { $0.hasPrefix("icmp_seq=") }
                         .flatMap { Int($0.dropFirst(9)) }
                 }
-                // Those before the first answer waited for a session, and may have been too many.
+                // Earlier pings were queued for the session and may have overflowed the queue.
                 let first = try #require(numbers.first)
                 let lost = Set(first...200).subtracting(numbers)
                 #expect(lost.isEmpty, "lost: \(lost.sorted()) \(story.suffix(300))")
             }
         }
 
-        @Test func aRelayThatStopsAnsweringIsReplaced() async throws {
+        @Test("Traffic fails over when a relay stops responding")
+        func aRelayThatStopsAnsweringIsReplaced() async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 let sven = try await nat.site(7, .open, name: "sven")
@@ -48,7 +51,7 @@ extension MeshTests {
                 let target = try #require(try await trio.bert.status().node.ipv4)
                 let echoes = try trio.anna.host.start(["ping", "-n", "-i", "0.2", target])
                 try await echoes.prints("icmp_seq=5 ")
-                // Whichever carries, both ends' NATs let nothing else through.
+                // Disconnect the active relay. The NATs allow no direct path.
                 let relay = try await trio.anna.peer("bert").relay
                 let gone = relay == "sven" ? sven.machine : trio.rosa
                 #expect(relay == "sven" || relay == "rosa")
@@ -68,7 +71,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aRelayCarriesNoMoreThanItWasTold() async throws {
+        @Test("A relay enforces its bandwidth limit")
+        func aRelayCarriesNoMoreThanItWasTold() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(
                     .symmetricRandom, .symmetricRandom, relay: "1M")
@@ -76,11 +80,11 @@ extension MeshTests {
                 let target = try #require(try await trio.bert.status().node.ipv4)
                 let before = try await trio.bert.peer("anna").rxBytes ?? 0
                 let begin = ContinuousClock.now
-                // Ten times as much as may pass, in four seconds.
+                // Send ten times the limit for four seconds.
                 try await trio.anna.host.run(["python3", "-c", RelayTests.flood, target])
                 let passed = (try await trio.bert.peer("anna").rxBytes ?? 0) - before
                 let seconds = (ContinuousClock.now - begin) / .seconds(1)
-                // A burst of 64 KiB per packet thread comes on top.
+                // Allow a burst of 64 KiB per packet thread.
                 #expect(Double(passed) < 125_000 * seconds + 600_000, "\(seconds) s")
                 #expect(passed > 125_000)
                 #expect(try await trio.anna.peer("bert").path == "relay")
@@ -96,9 +100,10 @@ extension MeshTests {
                 time.sleep(0.01)
             """
 
-        /// A frame of a channel that does not exist, or from an address that is no end of it, goes
-        /// nowhere.
-        @Test func strangersCannotUseChannels() async throws {
+        /// A frame for an unknown channel, or from an address that is not one of its endpoints, is
+        /// dropped.
+        @Test("Non-members cannot use relay channels")
+        func strangersCannotUseChannels() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(.symmetricRandom, .symmetricRandom)
                 try await trio.anna.reaches(trio.bert)

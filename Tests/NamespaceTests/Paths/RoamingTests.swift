@@ -1,43 +1,47 @@
-// Machines that move while programs talk through the tunnel. Both know one public member:
+// Machines that change networks while traffic flows through the tunnel. Both know one public
+// member:
 //
 //     anna --- router ---+
 //                        +--- core --- rosa, public
 //     bert --- router ---+
 //
-// What must hold each time: packets flow again (through rosa, within seconds), the direct way comes
-// back, also where the routers accept what comes to themselves, and a TCP connection through the
-// tunnel goes on as if nothing had been.
+// Each time, traffic must resume through rosa within seconds, the direct path must return even if
+// the routers accept inbound packets, and a TCP connection through the tunnel must survive.
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct RoamingTests {
-        @Test(arguments: [false, true])
+    @Suite("Roaming")
+    struct RoamingTests {
+        @Test(
+            "Traffic resumes after the router's public address changes", arguments: [false, true])
         func anotherAddressFromTheProvider(_ refusesInput: Bool) async throws {
             try await moving(refusesInput) { try await $0.sites[1].renumber(last: 77) }
         }
 
-        @Test func anotherAddressForTheOtherEnd() async throws {
+        @Test("Traffic resumes after the peer's public address changes")
+        func anotherAddressForTheOtherEnd() async throws {
             try await moving(false) { try await $0.sites[2].renumber(last: 77) }
         }
 
-        /// Two such NATs stay relayed, before and after.
-        @Test func anotherAddressBehindASymmetricNAT() async throws {
+        /// Two symmetric NATs use a relay both before and after.
+        @Test("Relayed traffic resumes after a symmetric NAT's address changes")
+        func anotherAddressBehindASymmetricNAT() async throws {
             try await moving(false, .symmetricRandom, isDirect: false) {
                 try await $0.sites[1].renumber(last: 77)
             }
         }
 
-        @Test(arguments: [false, true])
+        @Test("Traffic resumes after the router loses its NAT state", arguments: [false, true])
         func aRouterThatForgetsItsFlows(_ refusesInput: Bool) async throws {
             try await moving(refusesInput) { try await $0.sites[1].reboot() }
         }
 
-        @Test(arguments: [false, true])
+        @Test("Traffic resumes after the machine moves to another link", arguments: [false, true])
         func anotherLink(_ refusesInput: Bool) async throws {
             try await moving(refusesInput) { trio in
-                // The cable goes out, and the machine joins another network.
+                // Unplug the machine and connect it to another network.
                 let host = trio.anna.host
                 try await host.ip("link del lan2")
                 try await trio.nat.mesh.lab.cable("other", trio.nat.core, host)
@@ -47,9 +51,8 @@ extension MeshTests {
             }
         }
 
-        /// Both links are there all the time, and keep their addresses: only the route changes, and the
-        /// old router goes dark.
-        @Test(arguments: [false, true])
+        /// Both links keep their addresses. Only the route changes, and the old router goes down.
+        @Test("Traffic resumes after the default route changes", arguments: [false, true])
         func anotherDefaultRoute(_ refusesInput: Bool) async throws {
             try await moving(
                 refusesInput,
@@ -63,12 +66,13 @@ extension MeshTests {
                 let host = trio.anna.host
                 try await trio.sites[1].router?.ip("link set wan2 down")
                 try await host.ip("route replace default via 45.18.9.1")
-                // No timer tells the node, the kernel does.
+                // The node must react to the kernel's event, not to a timer.
                 try await trio.annasNode.prints("outbound network path changed")
             }
         }
 
-        @Test func halfAMinuteOfSleep() async throws {
+        @Test("Traffic resumes after the node is suspended for 30 seconds")
+        func halfAMinuteOfSleep() async throws {
             try await moving(false) { trio in
                 trio.annasNode.send(SIGSTOP)
                 try await Task.sleep(for: .seconds(30))
@@ -76,7 +80,7 @@ extension MeshTests {
             }
         }
 
-        /// Both talk, something happens, both talk again and end up as they were.
+        /// Starts traffic, runs `event`, and expects the traffic and the path type to recover.
         private func moving(
             _ refusesInput: Bool, _ kind: SiteKind = .portRestricted, isDirect: Bool = true,
             prepare: (Trio) async throws -> Void = { _ in },
@@ -118,7 +122,7 @@ extension MeshTests {
     }
 }
 
-/// A TCP connection through the tunnel, on which a line goes there and back ten times a second.
+/// A TCP connection through the tunnel that echoes a line ten times per second.
 private struct Conversation {
     let server: LabProcess
     let client: LabProcess
@@ -156,7 +160,7 @@ private struct Conversation {
 
     private var count: Int { client.output.split(separator: "\n").count }
 
-    /// Waits until lines come back that were not under way before.
+    /// Waits for echoes of lines that were not already in flight.
     func goesOn() async throws {
         let before = count
         try await eventually(

@@ -7,15 +7,15 @@ import PathDiscovery
 import Runtime
 import Testing
 
-@Suite("Streams of members on networks without UDP")
+@Suite("Socket bridge")
 struct SocketBridgeTests {
-    /// What a new stream brought: whether it was closed, and the events of the bridge.
+    /// Whether a new connection was closed, and the bridge's events.
     private struct Answer {
         var isClosed = false
         var events: [SocketEvent] = []
     }
 
-    @Test("While a node does not keep up, connections are closed and make no events")
+    @Test("New connections are closed without events while the event queue is full")
     func eventsAreBounded() throws {
         let (busy, idle) = try inNewNamespace {
             let bridge = try SocketBridge()
@@ -35,7 +35,7 @@ struct SocketBridgeTests {
         #expect(!idle.isClosed && idle.events.count == 1)
     }
 
-    /// Connects, and waits at most 3 s for an end or, if they are taken, an event.
+    /// Connects and waits up to 3 s for a close or, if `takesEvents` is set, an event.
     private static func connect(
         to node: SocketAddress, _ bridge: SocketBridge, takesEvents: Bool
     ) throws -> Answer {

@@ -10,8 +10,11 @@ import NetAddress
 import Testing
 
 extension MeshTests {
-    @Suite struct StreamTests {
-        @Test(arguments: [SiteKind.noUDP, .portRestricted, .symmetricRandom])
+    @Suite("TCP fallback")
+    struct StreamTests {
+        @Test(
+            "A node on a network without UDP reaches its peers over TCP",
+            arguments: [SiteKind.noUDP, .portRestricted, .symmetricRandom])
         func aSiteWithoutUDPReachesTheOthersByTCP(_ other: SiteKind) async throws {
             try await withMesh { mesh in
                 let begin = ContinuousClock.now
@@ -34,7 +37,8 @@ extension MeshTests {
             }
         }
 
-        @Test func onlyPort443IsOpen() async throws {
+        @Test("A node falls back to TLS when only port 443 is open")
+        func onlyPort443IsOpen() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(
                     .noUDP, .open, publicly: ["--relay-tls", "on"]
@@ -56,8 +60,8 @@ extension MeshTests {
             }
         }
 
-        /// When the network lets UDP through again, packets take it.
-        @Test func theStreamIsLeftForUDP() async throws {
+        @Test("A node switches from TCP back to UDP once UDP is unblocked")
+        func theStreamIsLeftForUDP() async throws {
             try await withMesh { mesh in
                 let trio = try await mesh.acquainted(.noUDP, .open)
                 #expect(try await trio.anna.peer("rosa").via == "tcp")
@@ -70,14 +74,15 @@ extension MeshTests {
             }
         }
 
-        /// A stranger learns from the port that somebody listens, and nothing else.
-        @Test func strangersGetNoByte() async throws {
+        /// A non-member learns only that the port is open.
+        @Test("The TCP listener sends nothing to non-members")
+        func strangersGetNoByte() async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 let rosa = try await nat.site(1, .open, name: "rosa")
                 let eve = try await nat.site(2, .open, name: "eve")
                 _ = try await rosa.machine.up(["--no-mdns", "--listen", "7001"])
-                // A greeting of another protocol, half a frame, a frame that opens to nothing.
+                // Another protocol's greeting, a partial frame, and a frame that does not decrypt.
                 let attempts = ["474554202f0d0a", "", "0400eb5601", "0008eb56010100000000"]
                 for attempt in attempts {
                     let answer = try await eve.machine.host.run(
@@ -88,7 +93,7 @@ extension MeshTests {
             }
         }
 
-        /// Sends bytes and waits for the end: prints how many came back.
+        /// Sends bytes, waits for the close, and prints the number of bytes received.
         private static let stranger = """
             import socket, sys
             connection = socket.create_connection(("45.18.1.2", 7001), 10)

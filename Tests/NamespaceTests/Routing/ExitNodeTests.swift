@@ -1,5 +1,5 @@
-// A machine at home that reaches the Internet through another one far away, though its own router would
-// carry it as well and counts what passes:
+// A home machine uses a remote exit node. Its own router could also carry the traffic, and counts
+// any leaks:
 //
 //     anna ------+--- lan0 --- router --- wan0 ---+--- rita
 //     printer ---+                                +--- world 198.51.100.7, 2001:db8:7::7
@@ -8,12 +8,12 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("A machine reaches the Internet through a member") struct ExitNodeTests {
+    @Suite("Exit nodes") struct ExitNodeTests {
         private static let world = ["198.51.100.7", "2001:db8:7::7"]
         private static let printers = ["192.168.60.9", "fd60::9"]
 
-        /// `leaked` counts what the router carries for its LAN to anybody but rita, whom the node looks for at
-        /// several ports, and `asked` the names that somebody wants of it.
+        /// `leaked` counts packets forwarded from the LAN to any host but rita, on any port.
+        /// `asked` counts DNS queries to the router.
         private static let capture = """
             table inet capture {
                 counter leaked { }
@@ -85,7 +85,7 @@ extension MeshTests {
                 return true
             }
 
-            /// Packets that a counter of the router saw.
+            /// Returns the packet count of one of the router's counters.
             func count(_ name: String) async throws -> Int {
                 let text = try await router.run(["nft", "list", "counter", "inet", "capture", name])
                 let words = text.split(whereSeparator: \.isWhitespace)
@@ -93,7 +93,7 @@ extension MeshTests {
                 return try #require(Int(words[place + 1]))
             }
 
-            /// Tries to get out, and fails unless nothing left the LAN.
+            /// Tries to reach the Internet and expects that nothing leaves the LAN.
             func isShut(_ cause: String) async throws {
                 for address in ExitNodeTests.world {
                     #expect(try await !anna.host.pings(address), "\(cause): \(address) answers")
@@ -103,7 +103,8 @@ extension MeshTests {
             }
         }
 
-        @Test func nothingLeavesPastTheMemberAndEverythingIsTakenBack() async throws {
+        @Test("No traffic bypasses the exit node, and shutdown restores the host's settings")
+        func nothingLeavesPastTheMemberAndEverythingIsTakenBack() async throws {
             try await withMesh { mesh in
                 let scene = try await Scene(mesh)
                 let (anna, rita) = (scene.anna, scene.rita)
@@ -124,7 +125,7 @@ extension MeshTests {
                     try await anna.host.attempt(
                         ["ping", "-c", "1", "-W", "2", "-s", "4000", Self.world[0]]
                     ).status == 0)
-                // Whoever asks the router for names is answered by way of rita.
+                // DNS queries to the router are redirected through rita.
                 _ = try await anna.host.attempt([
                     "dig", "+time=2", "+tries=1", "@192.168.60.254", "example.org",
                 ])
@@ -172,7 +173,7 @@ extension MeshTests {
             }
         }
 
-        /// Everything that an exit node changes, and using one.
+        /// Returns all host state that providing or using an exit node changes.
         private static func state(of machine: MeshMachine) async throws -> String {
             let settings = try await machine.host.run([
                 "sh", "-c",
@@ -180,7 +181,7 @@ extension MeshTests {
             ])
             var text = settings
             for words in ["rule", "-6 rule", "route show table all", "-6 route show table all"] {
-                // The kernel adds link-local ones a moment after an interface is up.
+                // The kernel adds link-local routes shortly after an interface comes up.
                 text += try await machine.host.ip(words).split(separator: "\n")
                     .filter { !$0.contains("fe80::") }.joined(separator: "\n")
             }

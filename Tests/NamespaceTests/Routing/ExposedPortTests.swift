@@ -1,14 +1,16 @@
-// A program that listens on the loopback of anna, a member, and a neighbour who is none:
+// A service on anna's loopback, another member, and a LAN neighbor that is not a member:
 //
 //     anna 127.0.0.1:5300 ---+--- bert
-//                            +--- nina, who routes anna's mesh address to her
+//                            +--- nina, with a route to anna's mesh address
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct ExposedPortTests {
-        @Test func membersReachAProgramOnTheLoopbackAndNeighboursDoNot() async throws {
+    @Suite("Exposed ports")
+    struct ExposedPortTests {
+        @Test("Members reach an exposed loopback port and LAN neighbors do not")
+        func membersReachAProgramOnTheLoopbackAndNeighboursDoNot() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert", "nina"])
                 let (anna, bert, nina) = (machines[0], machines[1], machines[2])

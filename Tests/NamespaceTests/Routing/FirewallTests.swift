@@ -1,5 +1,4 @@
-// Machines on one LAN whose firewalls accept what comes from there, and nothing new that comes out of
-// the mesh:
+// Machines whose firewalls accept LAN traffic but no new connections from the mesh:
 //
 //     eth0, lan0 --> accept --> tunnels
 //     edgevpn0   --> replies only
@@ -7,7 +6,8 @@
 import Foundation
 import Testing
 
-@Suite struct FirewallTests {
+@Suite("Host firewall")
+struct FirewallTests {
     static func denyByDefault(_ host: LabHost) async throws {
         let rules = """
             table inet guard {
@@ -21,7 +21,8 @@ import Testing
         try await host.run(["nft", "-f", try host.lab.file("rules-\(host.name)", rules)])
     }
 
-    @Test func theNodeOpensTheFirewallWhenToldAndTakesItBack() async throws {
+    @Test("--open-firewall adds rules that are removed on exit or after a crash")
+    func theNodeOpensTheFirewallWhenToldAndTakesItBack() async throws {
         try await withMesh { mesh in
             let machines = try await mesh.lan(["anna", "bert"])
             let (anna, bert) = (machines[0], machines[1])
@@ -51,7 +52,7 @@ import Testing
             }
             _ = try await anna.up()
             try await eventually("what the crash left is gone") { try await rules() == original }
-            // Nothing was blocked there.
+            // bert's firewall blocked nothing, so it needs no rules.
             #expect(try await bert.host.run(["nft", "list", "ruleset"]) == "")
         }
     }

@@ -9,7 +9,8 @@ extension MeshTests {
     @Suite("A guest uses an exit node only with --allow-exit") struct GuestExitTests {
         private static let internet = ["198.51.100.7", "2001:db8:7::7"]
 
-        @Test func editingAllowedIPsIsNotEnough() async throws {
+        @Test("A guest cannot reach the Internet just by editing AllowedIPs")
+        func editingAllowedIPsIsNotEnough() async throws {
             try await withMesh { mesh in
                 let rita = try await mesh.machine("rita")
                 let phone = try await mesh.lab.host("phone")

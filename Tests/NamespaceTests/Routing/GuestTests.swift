@@ -1,4 +1,4 @@
-// Two members and a phone that is none, on one switch:
+// Two members and a non-member phone on one switch:
 //
 //     anna 192.168.60.1 --- lan0 --- bert 192.168.60.2
 //                             |
@@ -8,7 +8,7 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("A phone with the stock WireGuard app is a guest of the mesh") struct GuestTests {
+    @Suite("Guests with a standard WireGuard client") struct GuestTests {
         private struct Party {
             let mesh: MeshLab
             let anna: MeshMachine
@@ -48,7 +48,7 @@ extension MeshTests {
                 }
             }
 
-            /// Runs what the phone has as its app.
+            /// Starts the tunnel that represents the phone's app.
             func connect(_ path: String, _ name: String) async throws -> LabProcess {
                 let process = try phone.start(
                     [try Lab.binary(), "tunnel", "--config", path, "--interface", name])
@@ -57,7 +57,8 @@ extension MeshTests {
             }
         }
 
-        @Test func itComesByOneMemberReachesAllAndMovesToAnother() async throws {
+        @Test("A guest connects through one member, reaches all, and can move to another")
+        func itComesByOneMemberReachesAllAndMovesToAnother() async throws {
             try await withMesh { mesh in
                 let party = try await Party(mesh)
                 let (anna, bert, phone) = (party.anna, party.bert, party.phone)
@@ -87,7 +88,7 @@ extension MeshTests {
                         }
                     }
                 }
-                // The phone asks the name server of its configuration.
+                // The phone queries the DNS server in its configuration.
                 let server = try await party.addresses(anna)[0]
                 #expect(file.contains("DNS = \(server)"))
                 for (question, answer) in [
@@ -102,14 +103,14 @@ extension MeshTests {
                 #expect(list.contains("anna") && list.contains("192.168.60.9:"), "\(list)")
                 #expect(try await bert.ask(["status"]).output.contains("connects through anna"))
 
-                // It roams.
+                // The phone roams.
                 try await phone.ip("addr add 192.168.60.10/24 dev lan0")
                 try await phone.ip("addr del 192.168.60.9/24 dev lan0")
                 try await phone.ip("addr replace 192.168.60.10/24 dev lan0")
                 try await party.reaches(bert, app.output)
                 #expect(try await anna.ask(["guest", "list"]).output.contains("192.168.60.10:"))
 
-                // A person puts the section for another member into the app.
+                // The user pastes another member's [Peer] section into the app.
                 app.send(SIGTERM)
                 #expect(try await app.end(within: waitLimit) == 0)
                 let shown = try await anna.ask(["guest", "show", "phone", "--via", "bert"]).output
@@ -123,7 +124,7 @@ extension MeshTests {
                 }
                 #expect(try await anna.ask(["status"]).output.contains("connects through bert"))
 
-                // Whoever removes it, it is out everywhere.
+                // Removal on any member applies to all of them.
                 #expect(try await anna.ask(["guest", "remove", "phone"]).status == 0)
                 for machine in [anna, bert] {
                     let address = try await party.addresses(machine)[0]
@@ -135,7 +136,8 @@ extension MeshTests {
             }
         }
 
-        @Test func theCodeOnAConsoleIsAWholeConfigurationForWireguardGo() async throws {
+        @Test("The QR code on the console is a complete configuration for wireguard-go")
+        func theCodeOnAConsoleIsAWholeConfigurationForWireguardGo() async throws {
             try Lab.requireTool("wireguard-go", package: "wireguard-go")
             try await withMesh { mesh in
                 let party = try await Party(mesh)
@@ -173,7 +175,7 @@ extension MeshTests {
                         (network.contains(":") ? "-6 " : "") + "route add \(network) dev \(name)")
                 }
                 try await party.reaches(party.bert, process.output)
-                // As large as its packets become.
+                // A full-size packet.
                 let address = try await party.addresses(party.bert)[0]
                 try await phone.run([
                     "ping", "-c", "1", "-W", "5", "-M", "do", "-s", "1252", address,

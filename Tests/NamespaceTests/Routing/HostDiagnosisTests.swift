@@ -1,4 +1,4 @@
-// `doctor` names what is in the way, and its commands work when pasted:
+// `doctor` identifies the cause, and its suggested commands work verbatim:
 //
 //     anna --- world --- rita --- lan0 --- printer 192.168.7.9
 
@@ -6,7 +6,7 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("doctor names what blocks a route or an exit node") struct HostDiagnosisTests {
+    @Suite("Diagnosis of blocked subnet routes and exit nodes") struct HostDiagnosisTests {
         private static let peer: [String] = ["--peer", "\(InternetLab.address(1)):7000"]
 
         /// Waits until `doctor` reports a problem that contains `cause`, and returns its command.

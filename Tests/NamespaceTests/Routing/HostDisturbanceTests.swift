@@ -12,7 +12,7 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("The host's networking recovers from disturbances") struct HostDisturbanceTests {
+    @Suite("Recovery from host network changes") struct HostDisturbanceTests {
         private enum Disturbance: CaseIterable {
             case flushFirewall, loadStrictFirewall, deleteRules, deleteRoutes, deleteAddresses
             case resetSysctls, flapInterface, moveUplink, restart, kill
@@ -21,7 +21,7 @@ extension MeshTests {
         private struct Site {
             let machine: MeshMachine
             let options: [String]
-            /// The cable in use comes first.
+            /// The active uplink comes first.
             var uplinks: [Int]
             var node: LabProcess?
         }
@@ -30,7 +30,7 @@ extension MeshTests {
 
         private static let limit: Duration = .seconds(setting("RECOVERY_SECONDS", default: 20))
 
-        /// Counts what anna sends to the servers or to the mesh past the tunnel.
+        /// Counts anna's packets to the servers or the mesh that bypass the tunnel.
         private static let capture: String = """
             table inet capture {
                 counter leaked { }
@@ -43,7 +43,7 @@ extension MeshTests {
             }
             """
 
-        @Test("Traffic returns, nothing leaks, and uninstall restores each host")
+        @Test("Traffic recovers, nothing leaks, and uninstall restores each host")
         func disturbances() async throws {
             try await withMesh { mesh in
                 let lab = try await InternetLab(mesh)
@@ -182,7 +182,7 @@ extension MeshTests {
             try await lab.world.run(["nft", "list", "counter", "inet", "capture", "leaked"])
         }
 
-        /// Runs `uninstall`, then takes back what the disturbances themselves have left.
+        /// Runs `uninstall`, then undoes the leftovers of the disturbances themselves.
         private static func uninstall(_ site: Site, _ lab: InternetLab) async throws {
             let host = site.machine.host
             // The mount hides an installation on the machine that runs the tests.

@@ -7,7 +7,8 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct MappedRouteTests {
+    @Suite("Mapped subnet routes")
+    struct MappedRouteTests {
         @Test("Sites with the same LAN are reached and resolved under their advertised prefixes")
         func sitesWithTheSameLAN() async throws {
             try await withMesh { mesh in

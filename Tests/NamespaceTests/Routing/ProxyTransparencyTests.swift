@@ -1,13 +1,13 @@
 // The same servers run on both machines, and clients reach them in every available way:
 //
-//     anna, TUN device, port 80 ---+--- lan0 ---+--- bert, no interface, port 80 of ::1
+//     anna, TUN interface, port 80 ---+--- lan0 ---+--- bert, no interface, port 80 of ::1
 
 import Foundation
 import Glibc
 import Testing
 
 extension MeshTests {
-    @Suite("TCP keeps its semantics without an interface") struct ProxyTransparencyTests {
+    @Suite("TCP semantics without an interface") struct ProxyTransparencyTests {
         /// Port 80 runs the command in the first line, 81 is an HTTP server, and 82 drops every SYN.
         private static let server = #"""
             import http.server, queue, socket, struct, sys, threading

@@ -1,14 +1,14 @@
-// A container that has neither root nor /dev/net/tun, and a web server on another member:
+// A container with neither root nor /dev/net/tun, and a web server on another member:
 //
-//     anna, TUN device, port 80 ---+--- lan0 ---+--- bert, an ordinary user with a proxy
+//     anna, TUN interface, port 80 ---+--- lan0 ---+--- bert, an unprivileged user with a proxy
 
 import Foundation
 import Glibc
 import Testing
 
 extension MeshTests {
-    @Suite("Programs reach members without root") struct RootlessTests {
-        /// Serves its directory, and answers what is sent to it with the SHA-256 of that.
+    @Suite("Rootless mode") struct RootlessTests {
+        /// Serves its directory, and responds to a POST with the body's SHA-256.
         private static let server = """
             import hashlib, http.server, os, socket, sys
             class Handler(http.server.SimpleHTTPRequestHandler):
@@ -31,7 +31,7 @@ extension MeshTests {
             Server((sys.argv[2], int(sys.argv[1])), Handler).serve_forever()
             """
 
-        /// Runs words as nobody, where /dev/net/tun is hidden.
+        /// Wraps a command to run as nobody, with /dev/net/tun hidden.
         private static func asUser(_ words: [String], home: String) -> [String] {
             [
                 "unshare", "--mount", "sh", "-c",
@@ -40,7 +40,8 @@ extension MeshTests {
             ] + words
         }
 
-        @Test func aUserWithoutATunDeviceReachesAWebServerByName() async throws {
+        @Test("An unprivileged user without TUN reaches a member's web server by name")
+        func aUserWithoutATunDeviceReachesAWebServerByName() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 let (anna, bert) = (machines[0], machines[1])
@@ -58,7 +59,7 @@ extension MeshTests {
                 let sum = try await anna.host.run(["sha256sum", "\(directory)/bulk"]).prefix(64)
 
                 _ = try await anna.up()
-                // One family each, as many programs listen.
+                // One server per address family, as is common.
                 _ = try anna.host.start(["python3", server, "80", "::"])
                 _ = try anna.host.start(["python3", server, "81", "0.0.0.0"])
                 let node = try bert.host.start(
@@ -97,7 +98,7 @@ extension MeshTests {
                 #expect(
                     try await curl(["-o", "/dev/null", "http://127.0.0.1:8080/bulk"]).status == 0)
 
-                // The other way: members reach the one port that was named.
+                // In the other direction, members reach only the served port.
                 _ = try bert.host.start(["python3", server, "9000", "127.0.0.1"])
                 let address = try #require(try await anna.status().peers.first?.ipv4)
                 try await eventually("anna reaches port 9000 of bert") {

@@ -1,4 +1,4 @@
-// A LAN behind two machines, and a third one elsewhere. No host on the LAN knows a way to the mesh:
+// A LAN behind two subnet routers, and a remote member. No LAN host has a route to the mesh:
 //
 //     anna ---+            +--- rita ---+
 //             +--- lan0 ---+            +--- lan1 --- printer 192.168.7.9, fd07::9
@@ -8,7 +8,7 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("Machines share the networks behind them") struct SharedNetworkTests {
+    @Suite("Subnet routes") struct SharedNetworkTests {
         private static let printers = ["192.168.7.9", "fd07::9"]
         private static let offer = ["--route", "192.168.7.0/24", "--route", "fd07::/64"]
 
@@ -20,7 +20,8 @@ extension MeshTests {
             }
             """
 
-        @Test func aNetworkIsReachedThroughEitherRouterAndEverythingIsTakenBack() async throws {
+        @Test("A subnet route fails over between routers, and shutdown restores each host")
+        func aNetworkIsReachedThroughEitherRouterAndEverythingIsTakenBack() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "rita", "rolf"])
                 let (anna, routers) = (machines[0], machines[1...])
@@ -62,7 +63,7 @@ extension MeshTests {
                 nodes[first]?.send(SIGKILL)
                 try await Self.moves(anna, client, "the router died")
                 try await nodes[first]?.end(within: .seconds(20))
-                // It comes back, and then somebody pulls the cable of the one that carries now.
+                // The router returns, and then the active router loses its link.
                 nodes[first] = try await router(first).up(Self.offer)
                 try await eventually("both routers are there") {
                     try await anna.ask(["status"]).output.contains(
@@ -75,7 +76,7 @@ extension MeshTests {
                     try await anna.ask(["status"]).output.contains("7.0/24 through \(first)"))
                 try await hub.ip("link set \(port) up")
 
-                // The next start takes back what a crash left.
+                // The next start cleans up after a crash.
                 nodes[second]?.send(SIGKILL)
                 try await nodes[second]?.end(within: .seconds(20))
                 nodes[second] = try await router(second).up()
@@ -99,7 +100,7 @@ extension MeshTests {
             report("\(cause), and another one carries", [ContinuousClock.now - began])
         }
 
-        /// Everything that sharing a network changes.
+        /// Returns all host state that advertising a route changes.
         private static func state(of machine: MeshMachine) async throws -> String {
             let settings = try await machine.host.run([
                 "sh", "-c",

@@ -1,4 +1,4 @@
-// Two sites with two routers each. The hosts are no members, and nothing translates addresses:
+// Two sites with two routers each. The hosts are not members, and there is no NAT:
 //
 //                          +--- anna ---+            +--- rita ---+
 //     desk 192.168.6.9 ----+            +--- lan0 ---+            +---- disk 192.168.7.9
@@ -8,11 +8,11 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite("Sites with two routers each") struct SiteToSiteTests {
+    @Suite("Site-to-site routing") struct SiteToSiteTests {
         private struct Site {
             let host: LabHost
             let routers: [MeshMachine]
-            /// The first three parts of its addresses.
+            /// The first three octets of its addresses.
             let network: String
 
             init(_ name: String, _ network: String, routers: [MeshMachine], in lab: Lab)
@@ -32,7 +32,7 @@ extension MeshTests {
                 try await useGateway(0)
             }
 
-            /// What VRRP does for the hosts of a site.
+            /// Switches the site's gateway, as VRRP would.
             func useGateway(_ router: Int) async throws {
                 try await host.ip("route replace default via \(network).\(router + 1)")
             }
@@ -45,7 +45,7 @@ extension MeshTests {
             }
         }
 
-        /// Takes one connection in its life.
+        /// An echo server that accepts a single connection.
         private static let echo = """
             import socket
             listener = socket.create_server(("", 7007))
@@ -55,7 +55,7 @@ extension MeshTests {
             while peer.send(peer.recv(1)): pass
             """
 
-        /// Prints a dot for each answer.
+        /// A client that prints a dot for each echo.
         private static let caller = """
             import socket, time
             peer = socket.create_connection(("192.168.7.9", 7007))
@@ -64,7 +64,8 @@ extension MeshTests {
                 time.sleep(0.05)
             """
 
-        @Test func oneConnectionSurvivesTheDeathOfEachRouter() async throws {
+        @Test("A TCP connection survives the failure of each router in turn")
+        func oneConnectionSurvivesTheDeathOfEachRouter() async throws {
             try await withMesh { mesh in
                 let routers = try await mesh.lan(["anna", "arno", "rita", "rolf"])
                 let sites = [
@@ -86,7 +87,7 @@ extension MeshTests {
                 for (site, nodes) in zip(sites, nodes) {
                     for (index, node) in nodes.enumerated() {
                         let name = site.routers[index].name
-                        // One of the two is not the router that the other site sends to.
+                        // One of the two gateways makes the routing asymmetric.
                         for gateway in [1 - index, index] {
                             try await site.useGateway(gateway)
                             try await Self.goesOn(client, "by \(site.routers[gateway].name)")

@@ -1,11 +1,11 @@
 import Foundation
 import Testing
 
-/// Machines with the cloud-config of Kairos' p2p provider, the same on all of them, and K3s installed:
+/// Machines with K3s installed and the same cloud-config for Kairos' p2p provider:
 ///
 ///     n1, n2   172.31.78.1, .2 on eth0
-@Suite(.serialized) struct CloudConfigTests {
-    @Test("Machines with one cloud-config of Kairos found K3s from edgevpn's token")
+@Suite("Kairos cloud-config", .serialized) struct CloudConfigTests {
+    @Test("Machines with the same Kairos cloud-config bootstrap K3s from an edgevpn token")
     func founding() async throws {
         try await withClusterLab(count: 2, policy: [], kind: .k3s) { cluster in
             let directory = "\(cluster.lab.directory)/n1/oem"
@@ -108,7 +108,7 @@ import Testing
         }
     }
 
-    @Test("A machine that was started for repairs is a plain member, and founds nothing")
+    @Test("A machine in recovery mode joins the mesh but not the cluster")
     func repairs() async throws {
         try await withLab { lab in
             let host = try await lab.host("repairs")
@@ -138,9 +138,9 @@ import Testing
     }
 }
 
-/// The program under the name that Kairos' agent calls, on a machine whose root cannot be written to and
-/// whose systemctl writes down what it is asked.
-@Suite(.serialized) struct KairosProviderTests {
+/// Runs the binary as a Kairos provider, with a read-only root and a fake systemctl that records
+/// its arguments.
+@Suite("Kairos provider", .serialized) struct KairosProviderTests {
     private struct Answer: Decodable {
         var state: String
         var data: String
@@ -149,7 +149,7 @@ import Testing
     }
 
     /// - Parameter programs: further programs that record their arguments in /run/calls.
-    /// - Returns: the answers to a bootstrap with each config, and what else the script printed.
+    /// - Returns: the response to a bootstrap event for each config, and the script's output.
     private func bootstrap(
         _ configs: [String], commandLine: String = "root=LABEL=COS_ACTIVE", programs: String = "",
         then script: String
@@ -211,7 +211,7 @@ import Testing
     }
 
     @Test(
-        "A bootstrap writes the service's files and starts it, again only where something changed")
+        "Bootstrap writes the service files and restarts the service only if they changed")
     func mesh() async throws {
         let config = "#cloud-config\n\np2p:\n    network_token: \(try await token())\n"
         let (answers, rest) = try await bootstrap(
@@ -231,7 +231,7 @@ import Testing
         #expect(lines.contains("state-dir: \"/usr/local/.edgevpn\""))
     }
 
-    @Test("K3s without a mesh is started as it is told")
+    @Test("K3s without a mesh starts with its section's arguments and variables")
     func plain() async throws {
         let (answers, rest) = try await bootstrap(
             [
@@ -338,7 +338,7 @@ import Testing
     }
 
     @Test(
-        "A system for repairs or for an installation starts nothing",
+        "Recovery and live boots start no services",
         arguments: [
             "root=LABEL=COS_RECOVERY", "root=live:CDLABEL=COS_LIVE",
         ])

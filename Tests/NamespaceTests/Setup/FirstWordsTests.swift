@@ -2,9 +2,10 @@ import Foundation
 import Testing
 
 extension MeshTests {
-    /// What somebody sees who starts a node by hand, and asks it right away.
-    @Suite struct FirstWordsTests {
-        @Test("`up` tells what it does, each step, and what it waits for, in 80 columns")
+    /// What a user sees when starting a node manually and querying it right away.
+    @Suite("First-run output")
+    struct FirstWordsTests {
+        @Test("up logs each step and what it is waiting for, within 80 columns")
         func steps() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
@@ -29,11 +30,11 @@ extension MeshTests {
             }
         }
 
-        @Test("A node on a TCP address answers commands without `--api`, too")
+        @Test("A node with a TCP API also serves commands on the default socket")
         func bothAddresses() async throws {
             try await withMesh { mesh in
                 let anna = try await mesh.machine("anna")
-                // The usual socket of this test's own, not the machine's.
+                // Use a private /run to avoid the host's default socket.
                 let ownRun = [
                     "unshare", "-m", "sh", "-c", "mount -t tmpfs none /run && exec \"$@\"", "sh",
                 ]
@@ -53,7 +54,7 @@ extension MeshTests {
                 ])
                 #expect(remote.status == 0 && remote.output.contains("anna"), "\(remote.output)")
 
-                // A second node cannot have the usual socket, and works all the same.
+                // A second node cannot bind the default socket but still works.
                 let bert = MeshMachine(
                     host: LabHost(lab: mesh.lab, name: "bert", namespace: anna.host.namespace),
                     tokenPath: anna.tokenPath)

@@ -16,7 +16,8 @@ import Testing
 ///     curl            `bin/curl` returns an installer for the K3s stand-in
 ///
 /// Tests/FreshMachines/readme runs the README with the real apt and systemd.
-@Suite struct GettingStartedTests {
+@Suite("Getting-started pages")
+struct GettingStartedTests {
     /// These commands fetch or build the project. ``demo()`` runs what `.scripts/demo` runs after its
     /// build, and `.scripts/test` runs this test.
     private static let notRun: Set<String> = [
@@ -50,7 +51,7 @@ import Testing
         }
     }
 
-    @Test("The demo that the README starts with passes all of its steps")
+    @Test("The README's demo passes all of its steps")
     func demo() async throws {
         try await withLab(.cluster(machines: 3)) { lab in
             let run = try LabProcess.start([try Lab.binary(), "demo"], in: lab.directory)
@@ -60,7 +61,7 @@ import Testing
     }
 
     @Test(
-        "Output matches a page only if nothing but IDs, addresses and times differs",
+        "Output matches a page only if it differs in just IDs, addresses and times",
         arguments: [
             (["3 servers", "beta (c05c7410) at 10.1.2.3:41641, 2 ms"], true),
             (["...", "3 servers"], true),

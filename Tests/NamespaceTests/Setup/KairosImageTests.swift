@@ -1,12 +1,13 @@
 import Foundation
 import Testing
 
-/// The Dockerfile of docs/guides/kairos.md, carried out in a copy of this machine's files that has what an
-/// image of Kairos has.
-@Suite struct KairosImageTests {
+/// Runs the Dockerfile from docs/guides/kairos.md in an overlay of this machine that resembles a
+/// Kairos image.
+@Suite("Kairos image")
+struct KairosImageTests {
     private static let page = checkout.appending(path: "docs/guides/kairos.md")
 
-    /// The instructions called `name`, with the lines that continue them.
+    /// Returns the instructions called `name`, with continuation lines joined.
     private func steps(_ name: String) throws -> [String] {
         let text = try String(contentsOf: Self.page, encoding: .utf8)
         let block = try #require(text.components(separatedBy: "```dockerfile\n").dropFirst().first)
@@ -15,7 +16,7 @@ import Testing
             .filter { $0.hasPrefix("\(name) ") }.map { String($0.dropFirst(name.count + 1)) }
     }
 
-    @Test("The image of the page has this program for its provider, until it is uninstalled")
+    @Test("The guide's Dockerfile installs the Kairos provider, and uninstall removes it")
     func dockerfile() async throws {
         try await withLab { lab in
             let host = try await lab.host("kairos")

@@ -1,21 +1,22 @@
 import Foundation
 import Testing
 
-/// The same token on every machine, and nothing else typed.
+/// The same token on every machine, with no other setup.
 ///
 ///     n1    n2    n3    n4    n5      172.31.78.1 ... .5 on eth0
 ///       \    \     |    /    /
 ///        +------ switch ----+          they find each other by multicast DNS
 ///
-/// With ONE_TOKEN_MACHINES=1,2,3,5,12 there are sites of other sizes.
-@Suite(.serialized) struct OneTokenTests {
+/// Set ONE_TOKEN_MACHINES=1,2,3,5,12 to test other sizes.
+@Suite("Bootstrap from one token", .serialized) struct OneTokenTests {
     private static let sizes =
         ProcessInfo.processInfo.environment["ONE_TOKEN_MACHINES"]
         .map { $0.split(separator: ",").compactMap { Int($0) } } ?? [2, 5]
 
-    /// Machines elect the founder though more of them have the token than it was made for; one is
-    /// installed anew before the founding, one afterwards.
-    @Test(arguments: sizes.filter { $0 >= 3 })
+    /// One machine is reinstalled before the bootstrap and one after it.
+    @Test(
+        "Three or more machines with a three-node token form one cluster despite reinstalls",
+        arguments: sizes.filter { $0 >= 3 })
     func machinesShareATokenForThree(_ count: Int) async throws {
         try await withClusterLab(count: count, policy: ["--nodes", "3"]) { cluster in
             let nodes = cluster.nodes
@@ -30,8 +31,8 @@ import Testing
         }
     }
 
-    /// Made on a member, the token names that member; no other machine votes.
-    @Test(arguments: sizes)
+    /// A token created on a member designates it as the founder, and no other node votes.
+    @Test("The machine that created the token becomes the founder", arguments: sizes)
     func theMachineThatMadeTheTokenFounds(_ count: Int) async throws {
         try await withClusterLab(count: count, policy: ["--no-found"]) { cluster in
             let founder = cluster.nodes[count / 2]
@@ -53,9 +54,9 @@ import Testing
 }
 
 extension ClusterLab {
-    /// All machines become one cluster, and so does one that loses its disk afterwards.
+    /// Expects all machines to form one cluster, which a wiped agent then rejoins.
     ///
-    /// - Returns: the founder.
+    /// - Returns: the founder's ID.
     @discardableResult
     fileprivate func staysOneWhenAMachineIsReinstalled() async throws -> String {
         let servers = min(nodes.count, 3)
@@ -76,7 +77,7 @@ extension ClusterLab {
         return founder
     }
 
-    /// The machine loses everything on its disk.
+    /// Wipes the machine's disk.
     fileprivate func reinstall(_ node: ClusterNode) async throws {
         node.killEverything()
         try await eventually("\(node.name) is off", within: .seconds(10)) {
@@ -87,7 +88,7 @@ extension ClusterLab {
             atPath: node.directory, withIntermediateDirectories: false)
     }
 
-    /// Replaces the token by one that names `node` the founder.
+    /// Replaces the token with one that designates `node` as the founder.
     func makeToken(on node: ClusterNode) async throws {
         let made = try LabProcess.start(
             [try Lab.binary(), "token", "new", "--dht", "off", "--state-dir", node.state],

@@ -6,8 +6,9 @@ extension MeshTests {
     ///
     ///     new (192.168.61.1)   anna (.2)   bert (.3)
     ///              \_______________|__________/
-    @Suite struct PairingTests {
-        @Test("A member gives a new machine the token; another one with the same code is refused")
+    @Suite("Pairing")
+    struct PairingTests {
+        @Test("A member sends the token, and a second member with the same code is rejected")
         func typedCode() async throws {
             try await withPairing { pairing in
                 let new = try await pairing.wait()
@@ -42,7 +43,7 @@ extension MeshTests {
         }
 
         @Test(
-            "With what it got the new machine finds the member, also where nothing is sent to groups"
+            "A paired machine connects to its member without multicast"
         )
         func joining() async throws {
             try await withPairing { pairing in
@@ -63,11 +64,11 @@ extension MeshTests {
             }
         }
 
-        @Test("Where the service is installed, it is started once everything is in its place")
+        @Test("An installed service is started after the token and config are written")
         func service() async throws {
             try await withPairing { pairing in
                 let log = "\(pairing.lab.directory)/systemctl"
-                // A machine with systemd, as far as this program sees.
+                // Fake a machine with systemd.
                 let machine = """
                     mount -t tmpfs none /run && mkdir -p /run/systemd/system /run/new /run/work &&
                     mount -t overlay none -o lowerdir=/etc,upperdir=/run/new,workdir=/run/work /etc &&
@@ -98,7 +99,7 @@ extension MeshTests {
             }
         }
 
-        @Test("The new machine's firewall lets members in for as long as the code is shown")
+        @Test("The new machine's firewall is open only while the code is shown")
         func firewall() async throws {
             try await withPairing { pairing in
                 let guardian = """
@@ -127,7 +128,7 @@ extension MeshTests {
             }
         }
 
-        @Test("Other words than the new machine's send nothing, and the code is still valid")
+        @Test("Wrong words send nothing and leave the code valid")
         func wrongWords() async throws {
             try await withPairing { pairing in
                 let new = try await pairing.wait()
@@ -147,7 +148,7 @@ extension MeshTests {
         }
 
         @Test(
-            "The picture on a console is read by a scanner, and its text pairs without a question")
+            "The QR code on the console scans and pairs without a prompt")
         func picture() async throws {
             try await withPairing { pairing in
                 let console = "\(pairing.lab.directory)/console"
@@ -162,7 +163,7 @@ extension MeshTests {
             }
         }
 
-        @Test("When the last answers are lost, the new machine has everything")
+        @Test("The new machine keeps the token when its final responses are lost")
         func lostAnswers() async throws {
             try await withPairing { pairing in
                 let new = try await pairing.wait()
@@ -178,7 +179,7 @@ extension MeshTests {
         }
 
         @Test(
-            "When the token itself is lost, the new machine has nothing, and the same code works again"
+            "If the token is lost in transit, nothing is stored and the code can be reused"
         )
         func lostToken() async throws {
             try await withPairing { pairing in
@@ -202,7 +203,7 @@ extension MeshTests {
             }
         }
 
-        @Test("It works by IPv6 alone, and by an address where nothing is sent to groups")
+        @Test("Pairing works over IPv6 only, and with --address when multicast is blocked")
         func otherNetworks() async throws {
             try await withPairing { pairing in
                 for host in [pairing.new, pairing.anna] {
@@ -231,7 +232,7 @@ extension MeshTests {
     }
 }
 
-/// A new machine, two members, and what each of them has in files.
+/// A new machine, two members and their files.
 private struct PairingLab {
     let lab: Lab
     let new: LabHost
@@ -241,7 +242,7 @@ private struct PairingLab {
     let tokenFile: String
     let memberOptions: String
 
-    /// Where the new machine stores what it gets.
+    /// Where the new machine stores the token.
     var stored: String { "\(lab.directory)/stored-token" }
     var options: String { "\(lab.directory)/stored-options" }
 
@@ -261,7 +262,7 @@ private struct PairingLab {
         }
     }
 
-    /// The lab is called after its hosts, and so are these machines.
+    /// Wraps a command so that it runs with the lab host's name as its hostname.
     private func named(_ host: LabHost, _ command: [String]) -> [String] {
         ["unshare", "--uts", "sh", "-c", "hostname \(host.name); exec \"$@\"", "sh"] + command
     }
@@ -285,7 +286,7 @@ private struct PairingLab {
         ]
     }
 
-    /// Starts a member whose person types what ``type(_:at:)`` says.
+    /// Starts `pair accept` on a member, with input from ``type(_:at:)``.
     func accept(_ code: String, at host: LabHost, _ more: [String] = []) throws -> LabProcess {
         let typed = try lab.file("typed-\(host.name)", "")
         let wait = "(until [ -s \(typed) ]; do sleep 0.1; done; cat \(typed)) | \"$@\""
@@ -297,7 +298,7 @@ private struct PairingLab {
         _ = try lab.file("typed-\(host.name)", words.isEmpty ? "" : "\(words)\n")
     }
 
-    /// Loses what matches on its way out of a host.
+    /// Drops the matching outbound packets of a host.
     func drop(_ match: String, leaving host: LabHost) async throws {
         for command in [
             "add table inet lab", "add chain inet lab out { type filter hook output priority 0; }",

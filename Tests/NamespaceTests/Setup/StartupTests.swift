@@ -1,12 +1,14 @@
-// What stands in the way of a start, on one machine without a network: one clear message, the
-// documented exit code (docs/reference/exit-codes.md), and nothing changed on disk.
+// Startup errors on one machine without a network. Each must print one clear message, exit with the
+// documented code (docs/reference/exit-codes.md), and change nothing on disk.
 
 import Foundation
 import Testing
 
 extension MeshTests {
-    @Suite struct RefusalTests {
-        @Test func garbledTokens() async throws {
+    @Suite("Startup errors")
+    struct RefusalTests {
+        @Test("up rejects a corrupt token without printing it")
+        func garbledTokens() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 let token = mesh.token
@@ -25,7 +27,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aStateDirectoryInUse() async throws {
+        @Test("up fails if the state directory is in use")
+        func aStateDirectoryInUse() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 let first = try await machine.up(["--interface", "none"])
@@ -38,7 +41,8 @@ extension MeshTests {
             }
         }
 
-        @Test func anInterfaceNameThatIsTaken() async throws {
+        @Test("up fails if the interface name is taken")
+        func anInterfaceNameThatIsTaken() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 try await machine.host.ip("link add taken0 type bridge")
@@ -50,7 +54,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aPortThatIsTaken() async throws {
+        @Test("up fails if the listen port is in use")
+        func aPortThatIsTaken() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 _ = try await machine.up(["--listen", "7001"])
@@ -62,7 +67,8 @@ extension MeshTests {
             }
         }
 
-        @Test func anAPISocketInUse() async throws {
+        @Test("up fails if the API socket is in use")
+        func anAPISocketInUse() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 _ = try await machine.up()
@@ -70,12 +76,13 @@ extension MeshTests {
                 try await second.expectRefusal(
                     ["--interface", "none", "--api", machine.api], code: 1,
                     mentions: ["\(machine.api.dropFirst("unix:".count))", "--api"])
-                // The first node's socket still leads to the first node.
+                // The first node still owns its socket.
                 #expect(try await machine.status().node.hostname == "anna")
             }
         }
 
-        @Test func aMachineWithoutTunDevices() async throws {
+        @Test("up fails without /dev/net/tun and suggests --interface none")
+        func aMachineWithoutTunDevices() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 let hidden = ["sh", "-c", "mount -t tmpfs none /dev/net && exec \"$@\"", "sh"]
@@ -85,7 +92,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aUserWhoIsNotRoot() async throws {
+        @Test("up fails without root and suggests --interface none")
+        func aUserWhoIsNotRoot() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 try FileManager.default.setAttributes(
@@ -97,7 +105,8 @@ extension MeshTests {
             }
         }
 
-        @Test func aTokenOfAnotherMesh() async throws {
+        @Test("up rejects a token that does not match the state directory's mesh")
+        func aTokenOfAnotherMesh() async throws {
             try await withMesh { mesh in
                 let machine = try await mesh.machine("anna")
                 let process = try await machine.up()
@@ -105,7 +114,7 @@ extension MeshTests {
                 try await process.end(within: waitLimit)
                 let before = try machine.snapshot()
                 let other = try mesh.lab.file("other", try await MeshLab.newToken(mesh.lab))
-                // Another port is asked for as well: not even that may be written.
+                // Also request another port, which must not be saved either.
                 try await machine.expectRefusal(
                     ["--token-file", other, "--listen", "7001"], code: 3,
                     mentions: [machine.state, "a different mesh", "--state-dir"])
@@ -113,7 +122,8 @@ extension MeshTests {
             }
         }
 
-        @Test func truncatedStateFiles() async throws {
+        @Test("up rejects or safely recovers from each truncated state file")
+        func truncatedStateFiles() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 var processes: [LabProcess] = []
@@ -121,7 +131,7 @@ extension MeshTests {
                 for machine in machines { try await machine.reaches(machines[0]) }
                 for process in processes { process.send(SIGTERM) }
                 for process in processes { try await process.end(within: waitLimit) }
-                // Who started the handshakes has a stamp on disk as well.
+                // The handshake initiator also has a timestamp file.
                 let whole =
                     { machine in try machine.snapshot() ?? [:] }
                     as (MeshMachine) throws -> [String: StateFile]
@@ -165,8 +175,8 @@ extension MeshMachine {
 
     fileprivate func url(of name: String) -> URL { URL(fileURLWithPath: "\(state)/\(name)") }
 
-    /// Fails unless `up` with these further options ends with `code` and one line that contains
-    /// every word, and leaves the state directory as it was: also not made.
+    /// Expects `up` with these extra options to exit with `code`, print one line that contains
+    /// every word, and neither create nor change the state directory.
     @discardableResult
     fileprivate func expectRefusal(
         _ options: [String], behind prefix: [String] = [], code: Int32, mentions words: [String],
@@ -197,15 +207,14 @@ extension MeshMachine {
         return output
     }
 
-    /// What a start does about a file that was cut short. A vote that may be forgotten makes a
-    /// node that never votes; a torn end is what a crash leaves of a ledger, and is cut off. All
-    /// else is refused.
+    /// Checks how startup handles a truncated file. A damaged vote stops the node from voting, a
+    /// torn ledger tail is discarded as after a crash, and anything else is rejected.
     fileprivate func meetDamage(of name: String, cutTo count: Int) async throws {
         let path = "\(state)/\(name)"
         let votes = [
             "founding": "will never vote again", "leases": "can no longer vote on leases",
         ]
-        // A torn record of the last run or of its hardware is only lost evidence.
+        // These files only hold diagnostics about the last run and its hardware.
         let isEvidence = ["trap", "hardware"].contains(name)
         guard votes[name] != nil || name == "ledger" && count > 1 || isEvidence else {
             try await expectRefusal(["--interface", "none"], code: 1, mentions: [path, "damaged"])

@@ -1,12 +1,14 @@
-// A router on the way marks what passes instead of dropping it:
+// A router on the path sets ECN marks instead of dropping packets:
 //
 //     left  .1.1  e0 ==== near  router  far ==== e0  .2.1  right
 
 import Testing
 
 extension MeshTests {
-    @Suite struct CongestionTests {
-        @Test func marksOfARouterReachTheProgramsInsideTheTunnel() async throws {
+    @Suite("ECN")
+    struct CongestionTests {
+        @Test("A router's ECN marks propagate to packets inside the tunnel")
+        func marksOfARouterReachTheProgramsInsideTheTunnel() async throws {
             try Lab.requireTool("iperf3", package: "iperf3")
             try Lab.requireTool("nft", package: "nftables")
             try await withMesh { mesh in
@@ -23,7 +25,7 @@ extension MeshTests {
                     ]).status == 0
                 }
 
-                // The router marks what says that it can be marked.
+                // The router marks ECN-capable packets.
                 try await path.mark("ip ecn ect0")
                 let isUnmarked = try await pings("0")
                 #expect(isUnmarked)
@@ -32,14 +34,14 @@ extension MeshTests {
                 #expect(isMarked)
                 #expect(try await path.marksSeen() == 1)
 
-                // A connection that negotiated marks goes on, and hears of them.
+                // A TCP connection that negotiated ECN keeps working and receives the marks.
                 for machine in [path.left, path.right] {
                     try await machine.host.run(["sysctl", "-w", "net.ipv4.tcp_ecn=1"])
                 }
                 try await path.carriesTCP(to: target)
                 #expect(try await path.marksSeen() > 2)
 
-                // A mark that the sender would not understand is a loss.
+                // A marked packet that is not ECN-capable is dropped.
                 try await path.mark("ip ecn not-ect")
                 let isLost = try await !pings("0")
                 #expect(isLost)

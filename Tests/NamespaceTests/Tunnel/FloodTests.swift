@@ -11,8 +11,10 @@ import NetAddress
 import Testing
 
 extension MeshTests {
-    @Suite struct FloodTests {
-        @Test func randomDatagramsGetNoAnswerAndCostNoMemory() async throws {
+    @Suite("UDP flood")
+    struct FloodTests {
+        @Test("Random datagrams get no response and leak no memory")
+        func randomDatagramsGetNoAnswerAndCostNoMemory() async throws {
             try await withMesh(.busy) { mesh in
                 for tool in ["iperf3", "tcpdump"] { try Lab.requireTool(tool, package: tool) }
                 let machines = try await mesh.lan(["anna", "bert", "carl"])
@@ -51,8 +53,8 @@ extension MeshTests {
                 #expect(!capture.output.contains("192.168.60.1.7001 >"), "\(capture.output)")
                 #expect(hit > 1_000, "the flood did not arrive")
                 #expect(stream > 1_000_000, "the stream stood still")
-                // Buffers of a busy node come and go; a leak of one small datagram's worth of
-                // memory per datagram would be far more.
+                // A busy node's buffers fluctuate, but leaking even a small datagram each time
+                // would far exceed this.
                 #expect(growth < max(8_192, count / 32))
                 try await bert.reaches(anna)
                 #expect(try await anna.state(of: "bert") == "alive")
@@ -62,7 +64,7 @@ extension MeshTests {
     }
 }
 
-/// What the process holds in memory; of `RssAnon`, no page is one of its program.
+/// Returns the process's resident memory. `RssAnon` excludes the pages of its binary.
 func residentKiB(_ process: LabProcess, _ field: String = "VmRSS") throws -> Int {
     let status = try #require(Lab.contents(of: "/proc/\(process.identifier)/status"))
     let line = try #require(status.split(separator: "\n").first { $0.hasPrefix("\(field):") })
@@ -88,7 +90,7 @@ extension MeshMachine {
             .compactMap { Int($0.1) }.reduce(0, +)
     }
 
-    /// Sends random datagrams of 0 to 2,048 bytes; the number of answers.
+    /// Sends random datagrams of 0 to 2,048 bytes and returns the number of responses.
     fileprivate func floods(_ target: String, count: Int) async throws -> Int {
         let target = try #require(SocketAddress(target))
         let namespace = host.namespace
@@ -108,12 +110,12 @@ extension MeshMachine {
     }
 }
 
-/// The beginnings that a node tells apart: WireGuard's types and the envelope's kinds.
+/// The prefixes that a node dispatches on: WireGuard message types and envelope kinds.
 private let beginnings: [[UInt8]] =
     (1...6).map { [UInt8($0), 0, 0, 0] } + (1...4).map { [0xEB, 0x56, 1, UInt8($0)] }
 
-/// Every second datagram looks right in its first bytes, and every fourth has a length at which
-/// more of it is read.
+/// Every second datagram has a valid prefix, and every fourth also has a length that is parsed
+/// further.
 private func sendFlood(to target: SocketAddress, count: Int) throws -> Int {
     var random = SeededGenerator(seed: 7)
     let noise = random.bytes(1 << 20)

@@ -1,14 +1,16 @@
-// Needs qemu-user: qemu-x86_64 runs the program as an older processor would.
+// Requires qemu-user: qemu-x86_64 emulates an older CPU.
 
 import Foundation
 import Testing
 
 #if arch(x86_64)
     extension MeshTests {
-        @Suite struct ProcessorTests {
-            /// Small machines at the edge have no AES instructions (Intel's Nehalem is the last of the
-            /// large ones without); without them Intel's library has nothing to offer.
-            @Test func aProcessorWithoutAESMeetsOneThatHasIt() async throws {
+        @Suite("Older CPUs")
+        struct ProcessorTests {
+            /// Small edge machines lack AES instructions, as does Intel's Nehalem. Intel's library
+            /// cannot be used without them.
+            @Test("A node without AES instructions negotiates ChaCha20-Poly1305 with its peers")
+            func aProcessorWithoutAESMeetsOneThatHasIt() async throws {
                 try Lab.requireTool("qemu-x86_64", package: "qemu-user")
                 try await withMesh { mesh in
                     let machines = try await mesh.lan(["anna", "bert", "olga"])

@@ -1,15 +1,17 @@
-// One member's datagrams do not arrive when they leave in one send with others:
+// A path that loses one member's datagrams when they are sent with UDP GSO:
 //
 //     left  .1.1  e0 ==== near  router  far ==== e0  .2.1  right
 //
-// Virtual Ethernet hands a joined send on as one packet until a socket wants its datagrams. So a
-// router that drops packets beyond the MTU takes the place of a network card that garbles them.
+// veth forwards a GSO send as one packet until a socket reads it. A router that drops packets above
+// the MTU therefore emulates a network card that corrupts them.
 
 import Testing
 
 extension MeshTests {
-    @Suite struct SegmentationTests {
-        @Test func bulkTrafficFlowsWhereJoinedDatagramsAreGarbled() async throws {
+    @Suite("UDP segmentation offload")
+    struct SegmentationTests {
+        @Test("A node disables GSO for a peer whose path corrupts it, and bulk traffic flows")
+        func bulkTrafficFlowsWhereJoinedDatagramsAreGarbled() async throws {
             try Lab.requireTool("iperf3", package: "iperf3")
             try Lab.requireTool("nft", package: "nftables")
             try await withMesh { mesh in
@@ -22,7 +24,7 @@ extension MeshTests {
 
                 let rules = try await path.router.run(["nft", "list", "table", "inet", "narrow"])
                 #expect(!rules.contains("> 1500 counter packets 0 "), "nothing was joined")
-                // What the other side sends arrives, joined or not.
+                // The other direction works with or without GSO.
                 #expect(try await path.left.peer("right").refusesJoined == true)
                 #expect(try await path.right.peer("left").refusesJoined == nil)
                 let advice = try await path.left.ask(["doctor"])

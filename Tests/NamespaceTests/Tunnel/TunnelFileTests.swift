@@ -1,15 +1,15 @@
 import Foundation
 import Testing
 
-/// Files as wg-quick(8) takes them, and what they change on a machine.
+/// wg-quick(8) configuration files and their effects on a machine.
 ///
 ///     left  10.77.0.2 ======== 10.77.0.1  right, which also is 192.0.2.1 and, in the tunnel, 198.51.100.7
-@Suite("A file for wg-quick")
+@Suite("wg-quick configuration files")
 struct TunnelFileTests {
     private struct Pair {
         let left: LabHost
         let right: LabHost
-        /// Interfaces of this test alone: `wg` finds all tunnels of a machine in one directory.
+        /// Unique interface names, since `wg` finds all tunnels through one shared directory.
         let names: (left: String, right: String)
         private let keys: [(secret: String, open: String)]
         /// The private key on the left.
@@ -74,7 +74,7 @@ struct TunnelFileTests {
         }
     }
 
-    @Test("A default route leads into the tunnel, the tunnel around it, and all is taken back")
+    @Test("A default route uses the tunnel without looping and is removed on exit")
     func defaultRoute() async throws {
         try await withLab { lab in
             let pair = try await Pair(lab)
@@ -95,7 +95,7 @@ struct TunnelFileTests {
         }
     }
 
-    @Test("Lines for a shell run in their order, with the interface's name")
+    @Test("Hooks run in order with %i replaced by the interface name")
     func hooks() async throws {
         try await withLab { lab in
             let pair = try await Pair(lab)
@@ -119,7 +119,7 @@ struct TunnelFileTests {
         }
     }
 
-    @Test("`wg` is answered while the lines run, and may bring the key")
+    @Test("Hooks can call wg, including to set the private key")
     func keyFile() async throws {
         try await withLab { lab in
             let pair = try await Pair(lab)
@@ -140,7 +140,7 @@ struct TunnelFileTests {
         }
     }
 
-    @Test("`wg set` with /dev/null removes a key, and a tunnel without a private key sends nothing")
+    @Test("wg set with /dev/null removes a key, and a tunnel without a private key is silent")
     func removedKeys() async throws {
         try await withLab { lab in
             let pair = try await Pair(lab)
@@ -180,7 +180,7 @@ struct TunnelFileTests {
         }
     }
 
-    @Test("Without an MTU in the file the tunnel fits the link")
+    @Test("The MTU is derived from the link if the file sets none")
     func narrowLink() async throws {
         try await withLab { lab in
             let pair = try await Pair(lab)
@@ -191,7 +191,7 @@ struct TunnelFileTests {
         }
     }
 
-    @Test("A name that has no address yet is looked up until it has one")
+    @Test("An endpoint hostname is retried until it resolves")
     func lateName() async throws {
         try await withLab { lab in
             let pair = try await Pair(lab)

@@ -18,15 +18,15 @@ struct TunnelEnd: Sendable {
     let program: TunnelProgram
     let host: LabHost
     let interface: String
-    /// The outer IPv4 address at the moment.
+    /// The current outer IPv4 address.
     var address: String
     let innerAddresses: [String]
     let configurationPath: String
-    /// Of our program.
+    /// Extra options for edgevpn-swift.
     var options: [String] = []
     var process: LabProcess?
 
-    /// How often the program has reported `text`.
+    /// Returns the number of output lines that contain `text`.
     func reports(_ text: String) -> Int {
         (process?.output ?? "").split(separator: "\n").count { $0.contains(text) }
     }
@@ -87,7 +87,7 @@ final class TunnelLab {
         }
     }
 
-    /// Kills the program without a word and starts it again.
+    /// Kills the process with SIGKILL and starts it again.
     func restart(_ side: TunnelSide) async throws {
         let process = try #require(self[side].process)
         process.send(SIGKILL)
@@ -155,8 +155,8 @@ func withTunnel(
                     options: options))
         }
         let tunnel = TunnelLab(left: ends[0], right: ends[1])
-        // The control sockets of wireguard-go are not in a namespace, and it leaves them behind
-        // when it is killed.
+        // wireguard-go's control sockets are outside the namespace, and it leaves them behind when
+        // killed.
         defer { for end in ends { unlink("\(Lab.wireguardDirectory)/\(end.interface).sock") } }
         try await tunnel.start(.left)
         try await tunnel.start(.right)

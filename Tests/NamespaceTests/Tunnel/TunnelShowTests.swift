@@ -2,9 +2,9 @@ import Glibc
 import Testing
 
 extension MeshTests {
-    @Suite("`wg` of wireguard-tools")
+    @Suite("wg compatibility")
     struct TunnelShowTests {
-        @Test("shows a tunnel of this program to root alone, and changes no more than keys")
+        @Test("wg shows a tunnel only to root and can change only its keys")
         func show() async throws {
             try await withTunnel(TunnelPair(left: .ours, right: .wireguardGo)) { tunnel in
                 let (left, right) = (tunnel.left, tunnel.right)
@@ -29,7 +29,7 @@ extension MeshTests {
                 #expect((Int(rows[1][5]) ?? 0) > 100 && (Int(rows[1][6]) ?? 0) > 100, "\(dump)")
                 #expect(rows[1][7] == "off")
 
-                // What a person reads holds no secret.
+                // The human-readable output has no secrets.
                 let shown = try await left.host.run(["wg", "show"])
                 #expect(shown.contains("interface: \(left.interface)"))
                 #expect(!shown.contains(rows[0][0]))

@@ -7,7 +7,7 @@
 import Glibc
 import Testing
 
-/// Who speaks WireGuard at one end.
+/// The WireGuard implementation at one end.
 enum TunnelProgram: String, Sendable, CustomTestStringConvertible {
     case ours
     case wireguardGo
@@ -27,10 +27,10 @@ struct TunnelPair: Sendable, CustomTestStringConvertible {
     var testDescription: String { "\(left.testDescription) -> \(right.testDescription)" }
 }
 
-@Suite("A WireGuard tunnel between two machines")
+@Suite("WireGuard tunnel")
 struct TunnelTests {
     /// Traffic begins on the left, so the left end makes the first handshake.
-    @Test(arguments: TunnelPair.all)
+    @Test("IPv4, IPv6 and full-size packets pass through the tunnel", arguments: TunnelPair.all)
     func bothFamiliesAndFullPacketsPass(_ pair: TunnelPair) async throws {
         try await withTunnel(pair) { tunnel in
             try await tunnel.expectPing(from: .left)
@@ -47,13 +47,13 @@ struct TunnelTests {
         }
     }
 
-    @Test(arguments: TunnelPair.all)
+    @Test("Bulk TCP and UDP traffic flows in both directions", arguments: TunnelPair.all)
     func bulkTrafficFlowsBothWays(_ pair: TunnelPair) async throws {
         try Lab.requireTool("iperf3", package: "iperf3")
         try await withTunnel(pair) { tunnel in
             try await tunnel.expectPing(from: .left)
             for options in [["-4"], ["-R"], ["-P", "4"], ["-u", "-b", "20M", "-l", "1200"]] {
-                // One that serves again resets whoever comes between two runs.
+                // Use a new server per run: a reused one resets clients that connect between runs.
                 let server = try tunnel.right.host.start(["iperf3", "-s", "-1", "--forceflush"])
                 try await server.prints("Server listening")
                 let client = ["iperf3", "-c", "10.9.0.2", "-t", "1", "--connect-timeout", "5000"]
@@ -64,9 +64,12 @@ struct TunnelTests {
         }
     }
 
-    @Test(arguments: [
-        TunnelPair(left: .ours, right: .wireguardGo), TunnelPair(left: .wireguardGo, right: .ours),
-    ])
+    @Test(
+        "The tunnel works only if both ends have the same preshared key",
+        arguments: [
+            TunnelPair(left: .ours, right: .wireguardGo),
+            TunnelPair(left: .wireguardGo, right: .ours),
+        ])
     func aPresharedKeyIsNeededByBoth(_ pair: TunnelPair) async throws {
         try await withTunnel(pair, presharedKeys: .same) { tunnel in
             try await tunnel.expectPing(from: .left)
@@ -79,7 +82,7 @@ struct TunnelTests {
         }
     }
 
-    @Test(arguments: TunnelPair.all)
+    @Test("The tunnel works over IPv6 endpoints", arguments: TunnelPair.all)
     func theOutsideMayBeIPv6(_ pair: TunnelPair) async throws {
         try await withTunnel(pair, outside: .ipv6) { tunnel in
             try await tunnel.expectPing(from: .left)
@@ -87,9 +90,9 @@ struct TunnelTests {
         }
     }
 
-    /// A machine moves to another address and speaks; the other end follows it there. Debian's
-    /// wireguard-go clings to the source address that it lost until a handshake 15 seconds later.
-    @Test(arguments: TunnelPair.all)
+    /// A machine changes its address and sends, and its peer follows. Debian's wireguard-go keeps
+    /// the old source address until a handshake 15 seconds later.
+    @Test("Either end can roam to a new address", arguments: TunnelPair.all)
     func eitherEndMayRoam(_ pair: TunnelPair) async throws {
         try await withTunnel(pair) { tunnel in
             try await tunnel.expectPing(from: .left)
@@ -97,19 +100,19 @@ struct TunnelTests {
                 (TunnelSide.left, "10.200.0.11"), (.right, "10.200.0.22"), (.left, "10.200.0.1"),
             ] {
                 let end = tunnel[side]
-                // In this order: with the first address of a network its others would go.
+                // Delete first: removing a subnet's primary address also removes its secondaries.
                 try await end.host.ip("addr del \(end.address)/24 dev e0")
                 try await end.host.ip("addr add \(address)/24 dev e0")
                 tunnel[side].address = address
                 try await tunnel.expectPing(from: side, within: .seconds(60))
-                // Now the other end speaks first, and its configured endpoint is long gone.
+                // Now the other end sends first, although its configured endpoint is stale.
                 try await tunnel.expectPing(from: side.other)
             }
         }
     }
 
-    /// The restarted machine has something to say, so it makes the handshake.
-    @Test(arguments: TunnelPair.all)
+    /// The restarted end has traffic to send, so it initiates the handshake.
+    @Test("A restarted end reconnects when it sends traffic", arguments: TunnelPair.all)
     func aRestartedEndSpeaksAgain(_ pair: TunnelPair) async throws {
         try await withTunnel(pair) { tunnel in
             try await tunnel.expectPing(from: .left)
@@ -121,9 +124,9 @@ struct TunnelTests {
         }
     }
 
-    /// The restarted machine is silent. The other one sends into a dead session until 15 seconds
-    /// without an answer have passed, then makes a new handshake by itself.
-    @Test(arguments: TunnelPair.all)
+    /// The restarted end is idle. Its peer sends on the dead session and initiates a handshake
+    /// after 15 seconds without a response.
+    @Test("A peer reconnects to an end that restarted silently", arguments: TunnelPair.all)
     func aSilentlyRestartedPeerIsFoundAgain(_ pair: TunnelPair) async throws {
         try await withTunnel(pair) { tunnel in
             try await tunnel.expectPing(from: .left)
@@ -132,9 +135,9 @@ struct TunnelTests {
         }
     }
 
-    /// Two rekeys under traffic, each after REKEY_AFTER_TIME = 120 s. It takes four minutes, next
-    /// to the other tests.
-    @Test(arguments: TunnelPair.all)
+    /// Two rekeys under traffic, each after REKEY_AFTER_TIME = 120 s. This takes four minutes, in
+    /// parallel with the other tests.
+    @Test("No packet is lost across rekeys", arguments: TunnelPair.all)
     func rekeysLoseNothing(_ pair: TunnelPair) async throws {
         try await withTunnel(pair) { tunnel in
             try await tunnel.expectPing(from: .left)
@@ -162,9 +165,10 @@ struct TunnelTests {
         }
     }
 
-    /// Eight connections through two packet threads at each end, over the first rekey after
-    /// REKEY_AFTER_TIME = 120 s. It takes two minutes, next to the other tests.
-    @Test func twoShardsCarryTCPThroughARekey() async throws {
+    /// Eight connections through two packet threads at each end, across the first rekey after
+    /// REKEY_AFTER_TIME = 120 s. This takes two minutes, in parallel with the other tests.
+    @Test("TCP over two shards does not stall during a rekey")
+    func twoShardsCarryTCPThroughARekey() async throws {
         try Lab.requireTool("iperf3", package: "iperf3")
         let pair = TunnelPair(left: .ours, right: .ours)
         try await withTunnel(pair, options: ["--shards", "2"]) { tunnel in
@@ -183,14 +187,16 @@ struct TunnelTests {
             ]
             let text = try await tunnel.left.host.run(client, within: .seconds(200))
             server.send(SIGKILL)
-            // A second in which a connection carried nothing is one that the rekey cost.
+            // An interval without data means that the rekey stalled a connection.
             #expect(!text.contains(" 0.00 Bytes  0.00 bits/sec"), "\(text)")
             let count = tunnel.left.reports("handshake with")
             #expect(count >= 2, "\(count) handshakes")
         }
     }
 
-    @Test(arguments: [SIGTERM, SIGINT, SIGKILL])
+    @Test(
+        "The interface and its routes are removed after any signal",
+        arguments: [SIGTERM, SIGINT, SIGKILL])
     func nothingIsLeftBehind(_ signal: Int32) async throws {
         try await withTunnel(TunnelPair(left: .ours, right: .ours)) { tunnel in
             try await tunnel.expectPing(from: .left)
@@ -208,7 +214,8 @@ struct TunnelTests {
         }
     }
 
-    @Test func aTakenNameOrPortIsRefusedAndNothingChanges() async throws {
+    @Test("A port, interface name or route that is in use is rejected without side effects")
+    func aTakenNameOrPortIsRefusedAndNothingChanges() async throws {
         try await withTunnel(TunnelPair(left: .ours, right: .ours)) { tunnel in
             let left = tunnel.left
             let program = try Lab.binary()
@@ -236,8 +243,9 @@ struct TunnelTests {
         }
     }
 
-    /// Packets from the tunnel whose source is not the peer's, and packets for nobody, go nowhere.
-    @Test func aPeerCannotBorrowAnAddress() async throws {
+    /// Packets with a source address outside the peer's AllowedIPs are dropped.
+    @Test("A peer cannot spoof its source address")
+    func aPeerCannotBorrowAnAddress() async throws {
         try await withTunnel(TunnelPair(left: .ours, right: .wireguardGo)) { tunnel in
             try await tunnel.expectPing(from: .left)
             try await tunnel.right.host.ip("addr add 10.9.0.77/32 dev \(tunnel.right.interface)")

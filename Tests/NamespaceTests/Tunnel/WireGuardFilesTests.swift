@@ -1,9 +1,10 @@
 import Foundation
 import Testing
 
-/// Files as people have them, next to wg-quick(8) over wireguard-go. Tests/WireGuardFiles/compare takes
-/// all of them; this takes every WIREGUARD_FILES_EVERYth.
-@Test func filesBecomeWhatWgQuickMakesOfThem() async throws {
+/// Compares real-world files against wg-quick(8) with wireguard-go. Tests/WireGuardFiles/compare
+/// checks all of them; this test samples one in WIREGUARD_FILES_EVERY.
+@Test("Configuration files have the same effect as with wg-quick")
+func filesBecomeWhatWgQuickMakesOfThem() async throws {
     let every = setting("WIREGUARD_FILES_EVERY", default: 5)
     try await withLab { lab in
         let machines = [try await lab.host("left"), try await lab.host("right")]

@@ -1,10 +1,10 @@
 import Foundation
 
-/// What TCP got of a link.
+/// TCP throughput and latency on an emulated link.
 struct LinkSample: CustomStringConvertible {
     /// Mbit/s that the receiver counted, for each flow.
     let flows: [Double]
-    /// The median of pings on the same path meanwhile, in milliseconds.
+    /// The median ping time under load, in milliseconds.
     let roundTrip: Double
 
     var megabits: Double { flows.reduce(0, +) }
@@ -13,7 +13,7 @@ struct LinkSample: CustomStringConvertible {
 }
 
 extension Lab {
-    /// Replaces the wire by a router, which sends everything through the emulator while that runs:
+    /// Replaces the veth pair with a router that forwards through the link emulator while it runs:
     ///
     ///     [a] ---- veth ---- [r] ---- veth ---- [b]
     ///                         |
@@ -29,12 +29,12 @@ extension Lab {
             try ip(name, "route add \(side.other.outer) via \(router)")
             try ip("r", "route add \(side.outer) dev to-\(name)")
             try ip("r", "rule add iif to-\(name) table 7")
-            // No connection begins with what an earlier one has learned.
+            // Do not let a connection reuse the TCP metrics of an earlier one.
             try execute(inside(side, ["sysctl", "-w", "net.ipv4.tcp_no_metrics_save=1"]))
         }
     }
 
-    /// Runs `body` while the router's link is like that.
+    /// Runs `body` while the router emulates `link`.
     func emulating<Result>(_ link: Link, seed: Int, _ body: () throws -> Result) throws -> Result {
         let rate = Link.megabitsPerSecond
         let numbers = [
@@ -45,7 +45,7 @@ extension Lab {
             inside("r", [tools, "link", "link0"] + numbers.map { "\($0)" }))
         defer { emulator.stop() }
         try emulator.waitForLine("ready")
-        // The kernel cuts joined packets before they get there.
+        // Make the kernel segment GSO packets before they reach the emulator.
         try ip("r", "link set link0 gso_max_segs 1 txqueuelen 10000 up")
         try ip("r", "route add default dev link0 table 7")
         let queue =
@@ -55,11 +55,11 @@ extension Lab {
         return try body()
     }
 
-    /// Sends from a to b as fast as TCP will, and pings meanwhile.
+    /// Saturates the link from a to b with TCP and measures ping times under that load.
     func load(_ candidate: Candidate, flows: Int, seconds: Int, congestion: String) throws
         -> LinkSample
     {
-        // A server of its own: the last words to an earlier one may have been lost.
+        // Use a new server: an earlier one may have lost its final control messages.
         let server = try start(inside(.b, ["iperf3", "-s", "-p", "5202"]), log: "iperf3-link")
         defer { kill(server, SIGKILL) }
         Thread.sleep(forTimeInterval: 0.2)

@@ -1,6 +1,6 @@
 import Foundation
 
-/// A link of a wide network, and the traffic that it gets. Times are milliseconds.
+/// An emulated WAN link and its traffic. Times are in milliseconds.
 struct Link {
     let name: String
     var roundTrip = 20
@@ -8,7 +8,7 @@ struct Link {
     var buffer = 50
     var jitter = 0
     var lossPerMillion = 0
-    /// Whether the bottleneck is the sender's own interface, and not a router further on.
+    /// Whether the bottleneck is the sender's own interface rather than a router on the path.
     var isLocal = false
     var flows = 1
 
@@ -27,7 +27,7 @@ struct Link {
     ]
 }
 
-/// Compares TCP through the mesh with TCP beside it, on links with delay, loss and queues.
+/// Compares TCP with and without the mesh, on links with delay, loss and queues.
 ///
 ///     sudo swift run -c release --package-path Benchmarks run links
 ///         [--binary .build/release/edgevpn-swift] [--rounds 5] [--seconds 6]
@@ -74,7 +74,7 @@ enum LinksRun {
         print("\n" + markdown(titles, rows))
     }
 
-    /// - Parameter samples: beside the tunnel and through it, in the order of the rounds.
+    /// - Parameter samples: without the tunnel and through it, each in round order.
     private static func row(_ link: Link, _ samples: [[LinkSample]]) -> [String] {
         let text = { (values: [Double]) in median(values).map { String(format: "%.1f", $0) } ?? "-"
         }

@@ -36,7 +36,7 @@ final class NamesLab {
         for questions in Questions.allCases {
             try write(questions.lines, to: "\(questions.rawValue).questions")
         }
-        // Every name that is asked for exists, and may be kept for an hour.
+        // The upstream resolves every name, with a TTL of one hour.
         _ = try start(
             dnsmasq(at: NamesLab.upstream) + ["--address=/#/192.0.2.7", "--local-ttl=3600"],
             log: "upstream")
@@ -44,7 +44,7 @@ final class NamesLab {
 
     // MARK: Servers
 
-    /// A mesh of one machine, which publishes the records.
+    /// Starts a one-node mesh that publishes the records.
     func ours(binary: String) throws -> NamesServer {
         let token = "\(directory)/token"
         let made = try execute([
@@ -77,7 +77,7 @@ final class NamesLab {
             name: "edgevpn-swift \(version)", address: "127.0.0.1", process: process)
     }
 
-    /// One thread, as ours; no validation, which ours leaves to its upstreams.
+    /// Starts unbound with one thread and no DNSSEC validation, to match edgevpn-swift.
     func unbound() throws -> NamesServer {
         let apex = "\(Zone.name)."
         try write(
@@ -132,7 +132,7 @@ final class NamesLab {
 
     // MARK: Measuring
 
-    /// Asks every question until all are answered, so that caches are full.
+    /// Fills the caches by repeating the queries until all of them succeed.
     func warmUp(_ server: NamesServer) throws {
         for questions in Questions.allCases {
             try wait(for: server.process, server.name) {
@@ -220,7 +220,7 @@ final class NamesLab {
         guard made else { throw Failure("cannot write \(name)") }
     }
 
-    /// Ends what was started here and removes what was made here.
+    /// Stops the lab's processes and deletes its namespace and files.
     func remove() {
         for server in running.reversed() { server.end() }
         _ = try? execute(["ip", "netns", "delete", space])
@@ -228,12 +228,12 @@ final class NamesLab {
     }
 }
 
-/// What dnsperf printed.
+/// The parsed output of dnsperf.
 struct DnsperfRun {
     let sent: Int
     let completed: Int
     let seconds: Double
-    /// The round trip of every answer, when it was asked for them.
+    /// The latency of each response. Empty unless dnsperf ran with `-v`.
     let microseconds: [Double]
 
     init(_ output: String) throws {

@@ -1,6 +1,6 @@
 import Foundation
 
-/// What is measured of a server, in the order of the table.
+/// The DNS server metrics, in table order.
 enum NamesMetric: CaseIterable {
     case rate, work, median, tail, lost
 
@@ -17,12 +17,12 @@ enum NamesMetric: CaseIterable {
 
 struct NamesSample {
     var values: [NamesMetric: Double] = [:]
-    /// The share of CPU time that the hypervisor took.
+    /// CPU steal, as a fraction.
     var steal = 0.0
     /// The machine's one-minute load; it includes the benchmark's own.
     var load = 0.0
 
-    /// Questions per second at which latency is measured: within the reach of every server.
+    /// The query rate at which latency is measured. Every server sustains it.
     static let steadyRate = 10_000
 }
 
@@ -48,7 +48,7 @@ struct NamesReport {
         samples["\(server) \(questions)", default: []].compactMap { $0.values[metric] }
     }
 
-    /// Medians and, where more is better, how we stand beside the second server.
+    /// Returns a table of medians, with our ratio to the second server.
     func table() -> String {
         var lines = [
             row([""] + servers + ["ratio to unbound"]),
@@ -58,7 +58,7 @@ struct NamesReport {
             for metric in NamesMetric.allCases {
                 let figures = servers.map { server in
                     let all = values(metric, server, questions)
-                    // Losses add up.
+                    // Losses are summed over all rounds.
                     return metric == .lost ? all.reduce(0, +) : median(all) ?? 0
                 }
                 let ratio =
@@ -94,7 +94,7 @@ struct NamesReport {
     func write(to path: String, arguments: [String]) throws {
         let date = ISO8601DateFormatter()
         date.formatOptions = [.withFullDate]
-        // Other people's directories say nothing; only the programs' names do.
+        // Reduce absolute paths to file names, since local directories mean nothing to readers.
         let words = arguments.map { $0.hasPrefix("/") ? ($0 as NSString).lastPathComponent : $0 }
         let dnsperf = try execute(["dnsperf", "-h"], mayFail: true).output.split(separator: "\n")
             .first { $0.contains("Version") }.map { $0.replacing("Version ", with: "") }

@@ -1,13 +1,13 @@
 import Foundation
 
-/// Compares our name server with unbound and dnsmasq, on this machine, now.
+/// Compares our DNS server with unbound and dnsmasq on this machine.
 ///
 ///     sudo swift run -c release --package-path Benchmarks run names
 ///         [--binary .build/release/edgevpn-swift] [--rounds 3] [--seconds 3]
 ///         [--write docs/reference/benchmarks-dns.md]
 ///
-/// All three have the same records and ask the same upstream. They take turns inside each round, so
-/// that a noisy minute falls on all of them.
+/// All three have the same records and the same upstream. They take turns within each round, so
+/// that noise affects them equally.
 enum NamesRun {
     static func run(_ arguments: [String]) throws {
         let options = try Options(
@@ -39,7 +39,7 @@ enum NamesRun {
     }
 }
 
-/// What is asked.
+/// A set of DNS queries.
 enum Questions: String, CaseIterable {
     case zone, cache
 
@@ -50,7 +50,7 @@ enum Questions: String, CaseIterable {
         }
     }
 
-    /// One question a line, in an order that repeats.
+    /// One query per line, in a deterministic order.
     var lines: [String] {
         switch self {
         case .zone:

@@ -1,10 +1,10 @@
 import Foundation
 
-/// A server that was started and runs until it is ended.
+/// A server process, started with `posix_spawn`.
 ///
-/// Foundation's Process takes a program for ended as soon as that has closed a descriptor which it
-/// inherited, and waits for it on the thread that watches all others. dnsmasq closes what it
-/// inherits when it starts.
+/// Foundation's Process treats a child as exited once it closes an inherited descriptor, and then
+/// blocks the thread that monitors all other children. dnsmasq closes its inherited descriptors at
+/// startup.
 final class Server {
     let identifier: pid_t
     private var hasEnded = false
