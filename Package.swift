@@ -135,7 +135,7 @@ let package = Package(
 
         // Services: socket servers, each on its own thread
         module(
-            "Services/DNSServer",
+            "Services/DNSService",
             ["DNS", "HostNetwork", "LinuxIO", "MeshBase", "NetAddress", "Transport"]),
         module(
             "Services/PortForwarding",
@@ -156,7 +156,7 @@ let package = Package(
         module(
             "Daemon/Runtime",
             values + cores + [
-                "BridgedSockets", "Configuration", "DNSServer", "DataPlane", "HostNetwork",
+                "BridgedSockets", "Configuration", "DNSService", "DataPlane", "HostNetwork",
                 "LinuxIO", "MeshNode", "PortForwarding", "ProcessSupport", "Storage", logging,
                 lifecycle,
             ]),
@@ -318,7 +318,7 @@ let package = Package(
             "NamespaceTests",
             values + [
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
-                "Configuration", "DNSServer", "BridgedSockets", "HostileMember", "DaemonReplay",
+                "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
                 logging,
             ], exclude: ["HostileMember"]),
         tests("LayeringTests", []),

@@ -158,7 +158,7 @@ struct TrapTests {
                 times: 7),
             Place("PathDiscovery/TwinTable.swift", key, times: 3),
             Place("PathDiscovery/UPnP.swift", compared),
-            Place("DNSServer/NameServerLoop.swift", key),
+            Place("DNSService/NameServerLoop.swift", key),
             Place("Runtime/NodeStore.swift", counted),
             Place("Tunnel/TunnelDescription.swift", namesake, times: 3),
             Place("Storage/LedgerFile.swift", counted),

@@ -2,7 +2,7 @@ import BridgedSockets
 import ClusterPlan
 import Consensus
 import DNS
-import DNSServer
+import DNSService
 import DataPlane
 import HostNetwork
 import Ledger

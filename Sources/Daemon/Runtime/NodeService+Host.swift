@@ -1,5 +1,5 @@
 import Configuration
-import DNSServer
+import DNSService
 import HostNetwork
 import LinuxIO
 import Logging

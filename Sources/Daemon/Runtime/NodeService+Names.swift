@@ -1,6 +1,6 @@
 import Configuration
 import DNS
-import DNSServer
+import DNSService
 import HostNetwork
 import LinuxIO
 import Logging

@@ -3,7 +3,7 @@ import ClusterPlan
 import Configuration
 import Cryptography
 import DNS
-import DNSServer
+import DNSService
 import DataPlane
 import HostNetwork
 import LinuxIO

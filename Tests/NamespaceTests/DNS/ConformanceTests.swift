@@ -5,7 +5,7 @@
 //              -> 127.0.0.3:5300  dnsmasq, as closely as it can be configured
 
 import DNS
-import DNSServer
+import DNSService
 import Glibc
 import LinuxIO
 import MeshBase

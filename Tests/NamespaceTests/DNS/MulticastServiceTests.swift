@@ -1,5 +1,5 @@
 import DNS
-import DNSServer
+import DNSService
 import LinuxIO
 import MeshBase
 import NetAddress

@@ -3,7 +3,7 @@
 //     the test -> 127.0.0.1:5300  the mesh's DNS server  == TLS ==> 127.0.0.2:853  unbound
 
 import DNS
-import DNSServer
+import DNSService
 import Glibc
 import LinuxIO
 import MeshBase

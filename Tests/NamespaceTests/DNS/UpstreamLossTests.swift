@@ -3,7 +3,7 @@
 //     the test -> 127.0.0.1:5300  the mesh's DNS server -> 127.0.0.2, .3, .4: dnsmasq, port 5300
 
 import DNS
-import DNSServer
+import DNSService
 import Glibc
 import LinuxIO
 import MeshBase
