@@ -4,9 +4,9 @@ import LinuxIO
 import NetAddress
 import Testing
 
-@Suite("Congestion marks")
+@Suite("ECN propagation")
 struct CongestionMarkTests {
-    /// RFC 6040 section 4.2, figure 4: columns are the datagram's mark, `nil` drops the packet.
+    /// RFC 6040 section 4.2, figure 4. The columns are the outer ECN field, and `nil` means a drop.
     static let table: [(inner: UInt8, delivered: [UInt8?])] = [
         (0b00, [0b00, 0b00, 0b00, nil]),
         (0b01, [0b01, 0b01, 0b01, 0b11]),
@@ -14,7 +14,7 @@ struct CongestionMarkTests {
         (0b11, [0b11, 0b11, 0b11, 0b11]),
     ]
 
-    @Test("A packet gets the mark that RFC 6040 gives it", arguments: [false, true])
+    @Test("Decapsulation sets the inner ECN field as RFC 6040 specifies", arguments: [false, true])
     func decapsulation(isIPv6: Bool) {
         for (inner, delivered) in CongestionMarkTests.table {
             for (outer, expected) in delivered.enumerated() {
@@ -30,7 +30,7 @@ struct CongestionMarkTests {
         }
     }
 
-    @Test("Datagrams carry the marks of their packets, and never leave joined with others")
+    @Test("Datagrams copy the inner ECN field, and GSO never mixes different values")
     func encapsulation() throws {
         let path = try MarkedPath()
         let marks: [UInt8] = [2, 2, 0, 0, 1, 3, 2, 2, 2]
@@ -38,14 +38,14 @@ struct CongestionMarkTests {
         #expect(path.arrived(marks.count).map(\.mark) == marks)
     }
 
-    @Test("Datagrams to a peer that does not read marks have none")
+    @Test("Datagrams to a peer without ECN support are sent as Not-ECT")
     func compatibilityMode() throws {
         let path = try MarkedPath(propagatesMarks: false)
         for mark: UInt8 in [2, 3, 0] { path.submit(mark) }
         #expect(path.arrived(3).map(\.mark) == [0, 0, 0])
     }
 
-    @Test("A peer that sends marked datagrams gets marked ones, as Linux does both")
+    @Test("ECN is enabled toward a peer once it sends an ECN-marked datagram")
     func otherImplementations() throws {
         let path = try MarkedPath(propagatesMarks: false)
         path.submit(2)
@@ -55,7 +55,7 @@ struct CongestionMarkTests {
         #expect(path.arrived(1).map(\.mark) == [2])
     }
 
-    @Test("What meets congestion on the way arrives marked, or not at all")
+    @Test("A CE datagram marks an ECN-capable packet, and any other packet is dropped")
     func congestion() throws {
         let path = try MarkedPath()
         for mark: UInt8 in [2, 0, 1] { path.submit(mark) }
@@ -64,7 +64,7 @@ struct CongestionMarkTests {
         #expect(path.tunnel.b.plane.drops(.congested) == 1)
     }
 
-    @Test("A packet in two pieces is marked when one of them was")
+    @Test("A reassembled packet is marked CE if either fragment was")
     func pieces() throws {
         let path = try MarkedPath(pathLimit: 1_232)
         path.submit(2, count: 1_400)
@@ -76,7 +76,7 @@ struct CongestionMarkTests {
     }
 }
 
-/// A tunnel whose datagrams from `a` pass the test, which plays the router between the two.
+/// A tunnel in which the test acts as the router for datagrams from `a`.
 private final class MarkedPath {
     let tunnel: Tunnel
     private let router: UDPSocket
@@ -100,13 +100,13 @@ private final class MarkedPath {
     }
 
     func submit(_ mark: UInt8, count: Int = 100) {
-        // Packets of one flow could come out joined.
+        // Use a new flow each time, so that packets are not coalesced.
         flows += 1
         let packet = PacketTemplate(isTCP: false, ports: (flows, 7)).packet(pattern(count - 28))
         tunnel.a.submit(marked(packet, mark))
     }
 
-    /// The next datagrams that `a` sends, one by one.
+    /// Returns the next `count` datagrams that `a` sends.
     func arrived(_ count: Int) -> [(mark: UInt8, bytes: [UInt8])] {
         let memory = UnsafeMutablePointer<UInt8>.allocate(capacity: 65_536)
         defer { memory.deallocate() }
@@ -131,7 +131,7 @@ private final class MarkedPath {
         send(datagram, marked: mark, to: tunnel.b.address)
     }
 
-    /// The peer of `a` sends a packet, which comes out there.
+    /// Sends a packet from the peer to `a`, and waits for its delivery.
     func answer(marked mark: UInt8) throws {
         let template = PacketTemplate(isTCP: false, source: 2, destination: 1)
         let datagram = tunnel.sessionB.seal(template.packet([1]), at: SystemClock.boot())
@@ -150,7 +150,7 @@ private final class MarkedPath {
         }
     }
 
-    /// The marks of the next packets that come out of `b`.
+    /// Returns the ECN fields of the next packets that `b` delivers.
     func delivered(_ count: Int) -> [UInt8] {
         var marks: [UInt8] = []
         run(&a, &b) {
@@ -161,7 +161,7 @@ private final class MarkedPath {
     }
 }
 
-/// The packet with another congestion mark.
+/// Returns the packet with its ECN field replaced.
 private func marked(_ packet: [UInt8], _ mark: UInt8) -> [UInt8] {
     var packet = packet
     if packet[0] >> 4 == 6 {

@@ -4,12 +4,12 @@ import LinuxIO
 import NetAddress
 import Testing
 
-@Suite("The gate of a flood")
+@Suite("Flood detection")
 struct FloodGateTests {
     let window = FloodGate.window
 
-    /// Plays windows of a flood of `count` datagrams each, of which the kernel lets a part
-    /// through and the limiter all but ten; the shift after each.
+    /// Simulates one window for each element of `counts`: the kernel samples the flood, and the
+    /// limiter rejects all but ten datagrams. Returns the shift after each window.
     func play(_ gate: inout FloodGate, _ counts: [Int], from start: UInt64) -> [Int] {
         var now = start
         return counts.map { count in
@@ -22,7 +22,7 @@ struct FloodGateTests {
         }
     }
 
-    @Test("closes as far as the flood is large, follows it, and opens when it ends")
+    @Test("The sampling rate tracks the flood's size, and resets when the flood ends")
     func follows() {
         var gate = FloodGate()
         #expect(play(&gate, [5000, 5000, 5000], from: 0) == [6, 6, 6])
@@ -32,14 +32,14 @@ struct FloodGateTests {
         #expect(gate.dueAt == .max)
     }
 
-    @Test("stays open for what the limiter bears, and for a few refusals")
+    @Test("Sampling stays off for light traffic and for a few rejections")
     func staysOpen() {
         var gate = FloodGate()
         #expect(play(&gate, [10, 59, 30, 0], from: 0) == [0, 0, 0, 0])
         #expect(gate.dueAt == .max)
     }
 
-    @Test("closes no further than the kernel can")
+    @Test("The sampling shift is capped at the kernel filter's maximum")
     func bounded() {
         var gate = FloodGate()
         #expect(play(&gate, [10_000_000], from: 0) == [12])
@@ -47,8 +47,9 @@ struct FloodGateTests {
 }
 
 extension PlaneTests {
-    /// Hundreds of thousands of handshakes a second from strangers; one from where a peer is.
-    @Test("hear a peer's handshake through a flood, and open up when it ends")
+    /// An unknown source sends hundreds of thousands of handshakes per second, and a known peer
+    /// sends one.
+    @Test("A peer's handshake passes during a flood, and the filter is removed afterward")
     func peerInFlood() throws {
         let tunnel = try Tunnel()
         var b = tunnel.b.plane.makeWorker()
@@ -60,13 +61,13 @@ extension PlaneTests {
             _ = b.round()
         }
         try #require(b.gate.shift >= 6)
-        // What came before fills the socket's buffer, and that has no room for friends either.
+        // Drain the socket buffer, which would otherwise drop the peer's datagrams too.
         while b.round() {}
         _ = tunnel.b.events()
 
-        // Not one of 64 is likely to come through without being known.
+        // An unknown source would get at most one datagram in 64 through.
         let honest: [UInt8] = [1, 0, 0, 0] + [UInt8](repeating: 9, count: 144)
-        /// Works until the honest datagram is there, which the kernel may hand over late.
+        /// Runs the worker until the peer's datagram arrives, which the kernel may delay.
         func hears() -> Bool {
             while SystemClock.bootNanoseconds() < limit {
                 while b.round() {}
@@ -85,7 +86,7 @@ extension PlaneTests {
             try #require(hears())
         }
 
-        // Nobody sends any more: the thread opens the gate by itself.
+        // The flood has ended, so the worker removes the filter.
         while b.gate.shift > 0, SystemClock.bootNanoseconds() < limit {
             usleep(20_000)
             _ = b.round()

@@ -5,8 +5,8 @@ import NetAddress
 import Testing
 import WireGuard
 
-/// A guest at 10.0.0.1 and a member at 10.0.0.2, each with a session to the member between them.
-@Suite("Packets of guests pass the member that serves them", .serialized)
+/// A guest at 10.0.0.1 and a member at 10.0.0.2, each with a session to the guest's host.
+@Suite("Forwarding of guest packets", .serialized)
 struct GuestPacketTests {
     private struct Passage {
         let guest: Endpoint
@@ -14,9 +14,9 @@ struct GuestPacketTests {
         let member: Endpoint
 
         /// - Parameters:
-        ///   - isGuest: whether the host knows the first one as a guest.
-        ///   - isExit: whether the other one has another address, and is the host's exit node.
-        ///   - destinations: where the guest may send.
+        ///   - isGuest: Whether the host treats the first peer as a guest.
+        ///   - isExit: Whether the second peer has another address and is the host's exit node.
+        ///   - destinations: The prefixes that the guest may send to.
         init(
             isGuest: Bool, isExit: Bool = false,
             destinations: [IPPrefix] = prefixes("10.0.0.0/8", "fd00::/16")
@@ -51,7 +51,8 @@ struct GuestPacketTests {
     }
 
     @Test(
-        "to the member that they are for, and not to the kernel between", arguments: [false, true])
+        "A guest's packets are forwarded to the member without passing the host's kernel",
+        arguments: [false, true])
     func passes(isIPv6: Bool) throws {
         let passage = try Passage(isGuest: true)
         var guest = passage.guest.plane.makeWorker()
@@ -74,7 +75,9 @@ struct GuestPacketTests {
         #expect(passage.host.take() == nil)
     }
 
-    @Test("and not to its exit node, whose packets do not reach them", arguments: [false, true])
+    @Test(
+        "Packets are not forwarded between a guest and its host's exit node",
+        arguments: [false, true])
     func exitNode(isIPv6: Bool) throws {
         let passage = try Passage(isGuest: true, isExit: true)
         var guest = passage.guest.plane.makeWorker()
@@ -90,14 +93,14 @@ struct GuestPacketTests {
         #expect(received == packet)
         #expect(passage.host.plane.traffic(with: Tunnel.keyB).sentPackets == 0)
 
-        // From somewhere on the Internet to the guest.
+        // A packet from the Internet to the guest.
         let answer = PacketTemplate(isIPv6: isIPv6, isTCP: false, source: 7, destination: 1)
         passage.member.submit(answer.packet(pattern(9)))
         run(&member, &host) { passage.host.plane.drops(.wrongSource) == 1 }
         #expect(passage.host.plane.traffic(with: Tunnel.keyA).sentPackets == 0)
     }
 
-    @Test("and members stay apart, whose packets the kernel gets")
+    @Test("A packet between two members goes to the kernel instead of being forwarded")
     func membersStayApart() throws {
         let passage = try Passage(isGuest: false, destinations: [])
         var first = passage.guest.plane.makeWorker()
@@ -113,9 +116,10 @@ struct GuestPacketTests {
         #expect(passage.host.plane.traffic(with: Tunnel.keyB).sentPackets == 0)
     }
 
-    /// Host 2 is the other member, and host 9 is behind the kernel of the member that serves the guest.
+    /// Address 2 is the other member, and address 9 is routed through the host's kernel.
     @Test(
-        "unless the guest may not reach their destination", arguments: [false, true], [UInt8(2), 9])
+        "A guest's packet to a forbidden destination is dropped", arguments: [false, true],
+        [UInt8(2), 9])
     func forbiddenDestination(isIPv6: Bool, destination: UInt8) throws {
         let passage = try Passage(
             isGuest: true, destinations: prefixes("10.0.0.8/32", "fd00::8/128"))
@@ -135,7 +139,7 @@ struct GuestPacketTests {
         #expect(passage.host.plane.traffic(with: Tunnel.keyB).sentPackets == 0)
     }
 
-    @Test("with their own source address alone")
+    @Test("A guest's packet with a spoofed source address is dropped")
     func ownSource() throws {
         let passage = try Passage(isGuest: true)
         var guest = passage.guest.plane.makeWorker()

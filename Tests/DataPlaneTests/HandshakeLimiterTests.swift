@@ -4,7 +4,7 @@ import LinuxIO
 import NetAddress
 import Testing
 
-@Suite("Handshakes of unproven source")
+@Suite("Handshake rate limiting")
 struct HandshakeLimiterTests {
     let second: UInt64 = 1_000_000_000
     let start: UInt64 = 5_000_000_000_000
@@ -13,7 +13,7 @@ struct HandshakeLimiterTests {
         clinux_address(SocketAddress(ip: .v4(0x0A00_0000 + number), port: 9))
     }
 
-    /// How many of `count` evenly spaced messages of a second pass.
+    /// Returns how many of `count` messages, evenly spaced over one second, pass.
     func passed(
         _ limiter: borrowing HandshakeLimiter, _ source: clinux_address, _ count: UInt64,
         from time: UInt64
@@ -25,25 +25,25 @@ struct HandshakeLimiterTests {
         return passed
     }
 
-    @Test("come through at a rate and in a burst, whoever sends them")
+    @Test("One network is limited to its rate plus one burst")
     func oneNetwork() {
         let limiter = HandshakeLimiter(.handshakes, seed: 0x9E37_79B9_7F4A_7C15)
         #expect(passed(limiter, network(1), 900, from: start) == 900)
         let flooded = passed(limiter, network(1), 50_000, from: start + 10 * second)
         #expect((1254...1257).contains(flooded))
-        // A second of silence, and the whole burst is there again.
+        // The full burst is available again after one idle second.
         let again = passed(limiter, network(1), 50_000, from: start + 12 * second)
         #expect((1254...1257).contains(again))
     }
 
-    @Test("leave room for others while one network floods")
+    @Test("A flood from one network does not limit another network")
     func others() {
         let limiter = HandshakeLimiter(.handshakes, seed: 0x9E37_79B9_7F4A_7C15)
         _ = passed(limiter, network(1), 50_000, from: start)
         #expect(passed(limiter, network(2), 500, from: start + second) == 500)
     }
 
-    @Test("over one stream leave room for other streams, which all come from one loopback address")
+    @Test("A flood on one stream does not limit other streams on the same loopback address")
     func streams() {
         let limiter = HandshakeLimiter(.envelopes, seed: 0x9E37_79B9_7F4A_7C15)
         let stream = { (port: UInt16) in
@@ -53,7 +53,7 @@ struct HandshakeLimiterTests {
         #expect(passed(limiter, stream(40_002), 500, from: start + second) == 500)
     }
 
-    @Test("from everywhere pass at what control can do")
+    @Test("A flood from many networks is limited to the total rate")
     func everywhere() {
         let limiter = HandshakeLimiter(.handshakes, seed: 0x9E37_79B9_7F4A_7C15)
         var passed = 0
@@ -64,7 +64,7 @@ struct HandshakeLimiterTests {
         #expect((5000...5600).contains(passed))
     }
 
-    @Test("of one IPv6 subscriber count together, whatever address it picks")
+    @Test("All addresses in an IPv6 /64 share one limit")
     func subscriber() {
         let limiter = HandshakeLimiter(.handshakes, seed: 0x9E37_79B9_7F4A_7C15)
         var passed = 0

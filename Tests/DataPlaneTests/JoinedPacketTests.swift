@@ -2,10 +2,10 @@ import CRefusingDevice
 import DataPlane
 import Testing
 
-/// What kernels do not take as one packet.
-@Suite("Joined packets", .serialized)
+/// The cases in which the kernel does not accept a coalesced packet.
+@Suite("Packet coalescing", .serialized)
 struct JoinedPacketTests {
-    /// Sends packets to `b` in one go, and returns what its device wrote.
+    /// Sends packets to `b` in one batch, and returns what `b` wrote to its interface.
     private func deliver(
         _ packets: [[UInt8]], over tunnel: Tunnel, _ a: inout PacketWorker, _ b: inout PacketWorker
     ) -> [(header: [UInt8], packet: [UInt8])] {
@@ -20,7 +20,7 @@ struct JoinedPacketTests {
         return written
     }
 
-    /// Five packets that continue each other; the last is short and, in TCP, pushed.
+    /// Returns five consecutive packets. The last is short and, for TCP, has PSH set.
     private func sequence(isIPv6: Bool, isTCP: Bool, from start: UInt32) -> [[UInt8]] {
         (0..<5).map { index in
             var template = PacketTemplate(isIPv6: isIPv6, isTCP: isTCP)
@@ -32,7 +32,7 @@ struct JoinedPacketTests {
     }
 
     @Test(
-        "are written one by one when the kernel refuses them, and none is joined afterwards",
+        "A rejected coalesced packet is written as segments, and coalescing is disabled",
         arguments: [false, true], [false, true])
     func refused(isIPv6: Bool, isTCP: Bool) throws {
         let tunnel = try Tunnel()
@@ -49,7 +49,7 @@ struct JoinedPacketTests {
         #expect(tunnel.b.plane.drops(.deviceRefused) == 0)
     }
 
-    @Test("never hold datagrams for VXLAN", arguments: [4789, 8472, 4790])
+    @Test("Datagrams to a VXLAN port are never coalesced", arguments: [4789, 8472, 4790])
     func vxlan(port: Int) throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
@@ -64,7 +64,7 @@ struct JoinedPacketTests {
         }
     }
 
-    @Test("hold no more than 64 datagrams, the most that every kernel takes")
+    @Test("A coalesced packet has at most 64 datagrams")
     func datagramLimit() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()

@@ -6,8 +6,8 @@ import NetAddress
 import Testing
 import WireGuard
 
-/// A tunnel whose path from `a` to `b` carries datagrams of 1,252 bytes: 1,280 with the headers of
-/// IPv4 and UDP around it.
+/// Returns a tunnel whose path from `a` to `b` has an MTU of 1,280, which leaves 1,252 bytes of UDP
+/// payload over IPv4.
 private func narrowTunnel(joinsPieces: Bool) throws -> Tunnel {
     let tunnel = try Tunnel()
     var peer = tunnel.peerOfA
@@ -17,9 +17,11 @@ private func narrowTunnel(joinsPieces: Bool) throws -> Tunnel {
     return tunnel
 }
 
-@Suite("Packets that a path does not carry whole", .serialized)
+@Suite("Packets that exceed the path MTU", .serialized)
 struct LargePacketTests {
-    @Test("pass in two pieces between nodes that join them", arguments: [false, true])
+    @Test(
+        "A large packet is sent as two fragments if the peer supports reassembly",
+        arguments: [false, true])
     func pieces(isIPv6: Bool) throws {
         let tunnel = try narrowTunnel(joinsPieces: true)
         var a = tunnel.a.plane.makeWorker()
@@ -40,11 +42,11 @@ struct LargePacketTests {
             let datagrams = tunnel.sessionA.activity.messagesSent - before
             #expect(datagrams == (count > 1220 ? 2 : 1), "\(count) bytes")
         }
-        // UDP believes in the device's MTU and is told nothing.
+        // A UDP sender gets no ICMP error and keeps using the interface's MTU.
         #expect(tunnel.a.take() == nil)
     }
 
-    @Test("a super-packet for a connection from before passes, and its sender is told")
+    @Test("Oversized TCP segments are delivered, and the sender gets an ICMP error")
     func superPacket() throws {
         let tunnel = try narrowTunnel(joinsPieces: true)
         var a = tunnel.a.plane.makeWorker()
@@ -59,7 +61,7 @@ struct LargePacketTests {
         }
         #expect(collected == payload)
         let answer = try #require(tunnel.a.take()).packet
-        // ICMP 3/4 from the packet's destination to its source, naming 1,220 bytes.
+        // ICMP type 3, code 4, from the packet's destination to its source, with an MTU of 1,220.
         #expect(answer[9] == 1 && answer[20] == 3 && answer[21] == 4)
         #expect(Array(answer[12..<20]) == [10, 0, 0, 2, 10, 0, 0, 1])
         #expect(Array(answer[26..<28]) == big16(1220))
@@ -68,7 +70,7 @@ struct LargePacketTests {
         #expect(answer[28] == 0x45 && answer.count == 576)
     }
 
-    @Test("are refused and answered where the peer joins nothing")
+    @Test("A large packet is dropped with an ICMP error if the peer cannot reassemble")
     func refused() throws {
         let tunnel = try narrowTunnel(joinsPieces: false)
         var a = tunnel.a.plane.makeWorker()
@@ -86,7 +88,7 @@ struct LargePacketTests {
         #expect(Array(answer[24..<40]) == Array(packet[8..<24]))
         #expect(transportChecksum(answer) == 0)
         #expect(tunnel.a.plane.drops(.tooLarge) == 1)
-        // Nobody may forbid an IPv4 packet without DF to be cut: the network below does it.
+        // An IPv4 packet without DF is still sent, and the underlay fragments it.
         var loose = PacketTemplate(isTCP: false).packet(pattern(1300))
         loose[6] = 0
         loose.replaceSubrange(10..<12, with: [0, 0])
@@ -100,7 +102,7 @@ struct LargePacketTests {
         #expect(received == loose)
     }
 
-    @Test("an error about an error, a group or a later fragment is never sent")
+    @Test("No ICMP error is sent for an ICMP error or a non-initial fragment")
     func noAnswer() throws {
         let tunnel = try narrowTunnel(joinsPieces: false)
         var a = tunnel.a.plane.makeWorker()
@@ -115,7 +117,9 @@ struct LargePacketTests {
         #expect(tunnel.a.take() == nil)
     }
 
-    @Test("new connections agree on segments that fit", arguments: [false, true], [false, true])
+    @Test(
+        "The MSS of a new TCP connection is clamped to the path MTU", arguments: [false, true],
+        [false, true])
     func segmentSize(isIPv6: Bool, isOdd: Bool) throws {
         let tunnel = try narrowTunnel(joinsPieces: true)
         var a = tunnel.a.plane.makeWorker()
@@ -135,7 +139,7 @@ struct LargePacketTests {
         let option = (isIPv6 ? 60 : 40) + (isOdd ? 3 : 2)
         #expect(Array(received[option..<option + 2]) == big16(1220 - (isIPv6 ? 60 : 40)))
         #expect(transportChecksum(received) == 0)
-        // What the other side asks for is lowered here as well, and a smaller wish stands.
+        // The remote side's MSS is clamped too, and a smaller value is left unchanged.
         for (asked, becomes) in [(1400, 1220 - (isIPv6 ? 60 : 40)), (900, 900)] {
             var answer = PacketTemplate(isIPv6: isIPv6, source: 2, destination: 1)
             answer.flags = 0x12
@@ -152,7 +156,7 @@ struct LargePacketTests {
         }
     }
 
-    @Test("pieces may be reordered, lost and malformed; memory stays bounded")
+    @Test("Reassembly handles reordered, lost and malformed fragments in bounded memory")
     func disorder() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
@@ -177,10 +181,10 @@ struct LargePacketTests {
             return !received.isEmpty
         }
         #expect(received == packet)
-        // First pieces alone push each other out.
+        // Unmatched first fragments evict each other.
         for _ in 0..<40 { deliver([try piece(false, packet[..<500])]) }
         run(&a, &b) { tunnel.b.plane.drops(.pieceWithoutOther) == 8 }
-        // Lengths that lie, a piece of pieces, and more than the device takes.
+        // Invalid headers, a nested fragment, and a packet above the interface's MTU.
         deliver([
             try #require(tunnel.sessionA.seal([0xF0, 0, 9, 9, 1, 2], at: now)),
             try #require(tunnel.sessionA.seal([0xF0, 0, 0, 0], at: now)),

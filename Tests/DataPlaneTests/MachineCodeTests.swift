@@ -1,12 +1,14 @@
 import Foundation
 import Testing
 
-/// Reads the release build of the command: what the source promises about the packet path, the
-/// compiler must have kept. Built by `swift build -c release`; another place is named by
-/// EDGEVPN_BINARY. Needs objdump (binutils) and symbols.
-@Suite("The machine code of the packet path")
+/// Disassembles the release binary to check that the compiler kept the packet path free of unwanted
+/// calls.
+///
+/// Build it with `swift build -c release`, or set EDGEVPN_BINARY to another path. Needs objdump
+/// (binutils) and symbols.
+@Suite("Machine code of the packet path")
 struct MachineCodeTests {
-    /// What runs for every packet or batch: on the direct way, on a smaller path, and relayed.
+    /// The functions that run for every packet or batch on direct, low-MTU and relayed paths.
     static let loops = [
         "drainDevice", "transmitSegments", "flushOutgoing", "receive", "beginRun", "join",
         "writeFlow", "writeFlows", "writeAlone",
@@ -14,9 +16,9 @@ struct MachineCodeTests {
         "forward", "decapsulate", "passOn", "isFromStandby",
     ]
 
-    /// What they may call: each other, their system calls, memory copies, and the ways out to
-    /// what is not per packet. Nothing that counts references, allocates, locks or asks for
-    /// exclusive access. Calls through pointers are the cipher's.
+    /// The allowed callees: each other, system calls, memory copies and slow-path exits. Reference
+    /// counting, allocation, locks and exclusivity checks are forbidden. Indirect calls go to the
+    /// cipher.
     static let allowed = [
         "9DataPlane12PacketWorkerV", "9DataPlane12SegmentationV", "9DataPlane11WaitingPoolV",
         "9DataPlane9FlowTableV6remove", "9DataPlane10PieceTableV4take",
@@ -27,7 +29,7 @@ struct MachineCodeTests {
         "checksum_add_words", "memcpy", "memset", "memmove", "__stack_chk_fail",
     ]
 
-    @Test("calls nothing but what is listed")
+    @Test("The packet loops call only allowlisted functions")
     func calls() throws {
         let path =
             ProcessInfo.processInfo.environment["EDGEVPN_BINARY"] ?? ".build/release/edgevpn-swift"
@@ -36,7 +38,7 @@ struct MachineCodeTests {
             "\(path) is missing; build it with: swift build -c release")
         let functions = try callsByFunction(path)
         for loop in MachineCodeTests.loops {
-            // A mangled name counts its letters.
+            // A mangled name is prefixed with its length.
             let prefix = "$s9DataPlane12PacketWorkerV\(loop.utf8.count)\(loop)"
             let found = functions.filter { name, _ in
                 name.hasPrefix(prefix) && !(name.dropFirst(prefix.count).first?.isLetter ?? true)
@@ -52,7 +54,7 @@ struct MachineCodeTests {
         }
     }
 
-    /// The direct calls of every function of the packet worker.
+    /// Returns the direct calls of every packet worker function.
     func callsByFunction(_ path: String) throws -> [String: Set<String>] {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
@@ -84,7 +86,7 @@ struct MachineCodeTests {
         return functions
     }
 
-    /// What stands between < and >, without an offset.
+    /// Returns the symbol between < and >, without its offset.
     func symbol(_ line: some Sequence<UInt8>) -> String {
         let text = String(decoding: Array(line), as: UTF8.self)
         guard let start = text.firstIndex(of: "<"), let end = text.lastIndex(of: ">") else {

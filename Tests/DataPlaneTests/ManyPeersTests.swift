@@ -13,9 +13,9 @@ struct ManyPeersTests {
         StaticPublicKey(Bytes32(word0: UInt64(number), word1: 7, word2: 0, word3: 0))
     }
 
-    /// 10,000 peers with two routes each, a thousand of them with a session. Packets for any of
-    /// the thousand leave under its session, and those of the others ask for one.
-    @Test("each get their own packets")
+    /// There are 10,000 peers with two routes each, and 1,000 of them have a session. Packets to
+    /// those use the right session, and packets to the others request one.
+    @Test("Packets are routed to the right peer among 10,000")
     func manyPeers() throws {
         let (device, kernel) = try devicePair("many")
         let socket = try UDPSocket(port: 0)
@@ -54,7 +54,7 @@ struct ManyPeersTests {
         #expect(sessions.count == 1000)
         #expect(sessions.allSatisfy { $0.activity.messagesSent == 2 })
         #expect(plane.drops(.noRoute) == 0)
-        // A peer without a session: control is asked for this one and no other.
+        // A packet to a peer without a session requests a session for that peer only.
         var packet = PacketTemplate(isTCP: false).packet([1])
         packet.replaceSubrange(18..<20, with: big16(9999))
         try #require(submit(packet, to: kernel))
@@ -62,14 +62,14 @@ struct ManyPeersTests {
         var wanted: [DataPlaneEvent] = []
         plane.drainEvents { wanted.append($0) }
         #expect(wanted == [.sessionWanted(peer: ManyPeersTests.key(9999))])
-        // One more than there is room for is named, and nobody else suffers.
+        // The peer beyond the capacity is reported, and the others are unaffected.
         let stranger = ForwardingPeer(key: ManyPeersTests.key(10_000))
         #expect(plane.publish(ForwardingSnapshot(peers: peers + [stranger])) == [stranger.key])
         close(kernel)
     }
 }
 
-/// The kernel hands a packet to the device; whether there was room.
+/// Writes a packet to the interface as the kernel would. Returns whether it fit.
 private func submit(_ packet: [UInt8], to kernel: Int32) -> Bool {
     let bytes = [UInt8](repeating: 0, count: 10) + packet
     return send(kernel, bytes, bytes.count, 0) == bytes.count

@@ -7,15 +7,14 @@ import NetAddress
 import Testing
 import WireGuard
 
-/// One end of a tunnel without a kernel device: a socket pair stands for it, and the test plays
-/// the kernel.
+/// One end of a tunnel. A socket pair replaces the TUN interface, and the test acts as the kernel.
 final class Endpoint {
     let plane: PacketPlane
-    /// The kernel's side of the device.
+    /// The kernel's side of the interface.
     let kernel: Int32
     /// The side that the packet thread reads and writes.
     let device: Int32
-    /// What the packet thread sends by.
+    /// The packet thread's UDP socket.
     let socket: Int32
     let address: SocketAddress
 
@@ -37,13 +36,13 @@ final class Endpoint {
         close(kernel)
     }
 
-    /// The kernel hands a packet to the device.
+    /// Writes a packet to the interface as the kernel would.
     func submit(_ packet: [UInt8], header: [UInt8] = [UInt8](repeating: 0, count: 10)) {
         let bytes = header + packet
         #expect(send(kernel, bytes, bytes.count, 0) == bytes.count)
     }
 
-    /// What the device handed to the kernel next; `nil` when there is nothing yet.
+    /// Returns the next packet that the worker wrote to the interface, or `nil`.
     func take() -> (header: [UInt8], packet: [UInt8])? {
         var bytes = [UInt8](repeating: 0, count: 70_000)
         let count = recv(kernel, &bytes, bytes.count, 0)
@@ -58,7 +57,7 @@ final class Endpoint {
     }
 }
 
-/// A queue of a device that is a socket pair, and the kernel's side of it.
+/// Returns a fake TUN queue backed by a socket pair, and the kernel's side of it.
 func devicePair(_ name: String) throws -> (TunDevice, Int32) {
     var pair: [Int32] = [-1, -1]
     try #require(socketpair(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0, &pair) == 0)
@@ -124,8 +123,8 @@ func sessionPair(
     )
 }
 
-/// Runs rounds of both workers until `condition` holds; fails the test if it does not within 20 s.
-/// The kernel may hand a datagram over later than it took it.
+/// Runs both workers until `condition` holds, and fails the test after 20 s. Polling is needed
+/// because the kernel may deliver a datagram late.
 func run(
     _ first: inout PacketWorker, _ second: inout PacketWorker,
     until condition: () -> Bool
@@ -139,7 +138,7 @@ func run(
     Issue.record("nothing happened in 20 s")
 }
 
-// MARK: - Packets, built the slow and obvious way
+// MARK: - Reference packet builders
 
 /// RFC 1071 word by word.
 func referenceChecksum(_ bytes: [UInt8]) -> UInt16 {
@@ -158,7 +157,8 @@ func big16(_ value: Int) -> [UInt8] { [UInt8(value >> 8 & 255), UInt8(value & 25
 
 func big32(_ value: UInt32) -> [UInt8] { big16(Int(value >> 16)) + big16(Int(value & 0xFFFF)) }
 
-/// The checksum of the transport part of a packet, over its pseudo header; 0 when it is right.
+/// Returns the transport checksum of a packet, including the pseudo-header. It is 0 for a valid
+/// packet.
 func transportChecksum(_ packet: [UInt8]) -> UInt16 {
     let isIPv6 = packet[0] >> 4 == 6
     let start = isIPv6 ? 40 : Int(packet[0] & 15) * 4
@@ -177,10 +177,10 @@ struct PacketTemplate {
     var sequence: UInt32 = 0xFFFF_FF00
     var flags: UInt8 = 0x10
     var identification = 0xFFFE
-    /// 12 bytes, as the timestamp option takes with its padding.
+    /// The timestamp option, padded to 12 bytes.
     var options: [UInt8] = [1, 1, 8, 10, 1, 2, 3, 4, 5, 6, 7, 8]
 
-    /// A whole packet with right checksums.
+    /// Builds a packet with valid checksums.
     func packet(_ payload: [UInt8]) -> [UInt8] {
         var transport = big16(ports.0) + big16(ports.1)
         if isTCP {
@@ -209,7 +209,7 @@ struct PacketTemplate {
 
     var headerCount: Int { (isIPv6 ? 40 : 20) + (isTCP ? 20 + options.count : 8) }
 
-    /// The virtio header of a super-packet that is to be cut into `size` bytes of payload.
+    /// Returns the virtio header of a GSO super-packet with a segment size of `size`.
     func superHeader(_ size: Int) -> [UInt8] {
         let type: UInt8 = isTCP ? (isIPv6 ? 4 : 1) : 5
         let start = UInt8(isIPv6 ? 40 : 20)

@@ -7,16 +7,16 @@ import NetAddress
 import Testing
 import WireGuard
 
-/// Floods, memory, threads and the end of sessions.
+/// Floods, allocations, threads and session lifetime.
 extension PlaneTests {
-    @Test("outlive a flood: bounded memory, counted drops, traffic as before")
+    @Test("During a flood, memory stays bounded, drops are counted and traffic still passes")
     func flood() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
         var b = tunnel.b.plane.makeWorker()
         var random = SeededGenerator(seed: 3)
         var datagrams = (0..<64).map { _ in random.bytes(Int(random.next() % 200)) }
-        // Half of them well enough formed to reach the ring.
+        // Half of them are well-formed enough to reach the ring.
         for index in 0..<32 { datagrams[index] = [1, 0, 0, 0] + random.bytes(144) }
         let flooder = try UDPSocket(port: 0)
         for round in 0..<1_000_000 {
@@ -25,7 +25,7 @@ extension PlaneTests {
             if round == 100_000 { try #require(tunnel.b.plane.drops(.controlRingFull) > 0) }
         }
         while b.round() {}
-        // The authenticated ring is another one: a control frame comes through a full flood.
+        // Authenticated events have their own ring, so a control frame passes during the flood.
         let frame = try #require(tunnel.sessionA.seal([1], at: SystemClock.boot()))
         tunnel.a.plane.send(datagram: frame, to: tunnel.b.address)
         tunnel.a.submit(PacketTemplate().packet([1]))
@@ -38,7 +38,7 @@ extension PlaneTests {
         }
     }
 
-    @Test("take no memory during traffic")
+    @Test("Forwarding allocates no memory")
     func allocations() throws {
         try #require(allocation_count_works() == 1, "run this test without a sanitizer")
         let tunnel = try Tunnel()
@@ -64,7 +64,7 @@ extension PlaneTests {
         #expect(counted == 0)
     }
 
-    @Test("run on their own threads, through publications and a stop")
+    @Test("Worker threads lose no packets while snapshots are published, and then stop")
     func threads() throws {
         let tunnel = try Tunnel()
         try tunnel.a.plane.start()
@@ -83,7 +83,7 @@ extension PlaneTests {
         tunnel.b.plane.stop()
     }
 
-    @Test("share a port and the peers between several workers")
+    @Test("Several workers share one port and one peer table")
     func shards() throws {
         let tunnel = try Tunnel()
         let first = try UDPSocket(port: 0, sharesPort: true)
@@ -103,7 +103,7 @@ extension PlaneTests {
                     tunnel.sessionA.seal([1, UInt8(round)], at: SystemClock.boot()))
                 source.send(frame, to: address)
             }
-            // Every frame is authentic and new, whichever worker the kernel chose.
+            // Every frame is accepted, whichever worker the kernel chose.
             while frames < (round + 1) * 32 {
                 var entry = pollfd(fd: plane.doorbell.descriptor, events: Int16(POLLIN), revents: 0)
                 try #require(poll(&entry, 1, 10_000) == 1, "\(frames) frames came")
@@ -116,7 +116,7 @@ extension PlaneTests {
         #expect(tunnel.sessionB.activity.messagesReceived == 320)
     }
 
-    @Test("let go of sessions that are published no more")
+    @Test("A session is released after the worker adopts a table without it")
     func release() throws {
         let endpoint = try Endpoint()
         var worker = endpoint.plane.makeWorker()

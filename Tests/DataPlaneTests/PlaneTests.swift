@@ -9,7 +9,7 @@ import WireGuard
 
 @Suite("Two data planes", .serialized)
 struct PlaneTests {
-    @Test("carry single packets", arguments: PacketSuite.allCases)
+    @Test("Single packets pass through the tunnel unchanged", arguments: PacketSuite.allCases)
     func single(suite: PacketSuite) throws {
         let tunnel = try Tunnel(suite: suite)
         var a = tunnel.a.plane.makeWorker()
@@ -31,7 +31,7 @@ struct PlaneTests {
         #expect(tunnel.sessionB.activity.lastDataReceived != nil)
     }
 
-    @Test("finish a checksum that the kernel left open")
+    @Test("An offloaded checksum is completed before sending")
     func partialChecksum() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
@@ -49,7 +49,9 @@ struct PlaneTests {
         #expect(received == whole)
     }
 
-    @Test("cut a super-packet and put it together again", arguments: [false, true], [true, false])
+    @Test(
+        "A super-packet is segmented by the sender and coalesced by the receiver",
+        arguments: [false, true], [true, false])
     func superPacket(isIPv6: Bool, isTCP: Bool) throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
@@ -67,14 +69,14 @@ struct PlaneTests {
             }
             return total >= payload.count
         }
-        // Loopback may deliver the run in several messages; few, and together they are the whole.
+        // Loopback may split the batch into a few messages, which together hold the whole payload.
         #expect(received.count <= 4)
         var collected: [UInt8] = []
         for (header, packet) in received {
             var part = packet
             if header[1] != 0 {
                 #expect(header == template.superHeader(1300))
-                // The kernel will finish the checksum: what is there is the pseudo header's.
+                // The checksum field holds the pseudo-header sum, for the kernel to complete.
                 let field = (isIPv6 ? 40 : 20) + (isTCP ? 16 : 6)
                 let open = Array(part[field..<field + 2])
                 part.replaceSubrange(field..<field + 2, with: [0, 0])
@@ -96,7 +98,7 @@ struct PlaneTests {
         #expect(collected == payload)
     }
 
-    @Test("keep the order within a flow, and never join what differs")
+    @Test("Coalescing preserves order and never merges incompatible packets")
     func order() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
@@ -122,14 +124,14 @@ struct PlaneTests {
         add(500, flags: 0x11)
         add(500) { $0.options[5] = 99 }
         add(500)
-        // A hole in the sequence, and nothing else.
+        // Only the sequence number has a gap.
         add(500) { $0.sequence &+= 7 }
         add(500) { $0.sequence = 5 }
         add(600)
         add(600)
         add(100)
         add(600)
-        // A joined packet whose checksum is wrong must stay alone, wrong.
+        // A packet with a bad checksum must be delivered uncoalesced and unchanged.
         add(600)
         sent[sent.count - 1][60] ^= 1
         for packet in sent { tunnel.a.submit(packet) }
@@ -144,7 +146,7 @@ struct PlaneTests {
         #expect(received == sent)
     }
 
-    /// What the receiving kernel makes of a packet: the packets that were joined into it.
+    /// Splits a coalesced packet into its segments, as the receiving kernel would.
     func split(_ header: [UInt8], _ packet: [UInt8]) -> [[UInt8]] {
         if header[1] == 0 { return [packet] }
         let size = Int(header[4]) | Int(header[5]) << 8
@@ -163,7 +165,7 @@ struct PlaneTests {
         }
     }
 
-    @Test("drop and count what they must not pass on")
+    @Test("Unroutable, malformed, forged and replayed packets are dropped and counted")
     func refusals() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
@@ -175,7 +177,7 @@ struct PlaneTests {
         run(&a, &b) {
             tunnel.a.plane.drops(.noRoute) == 1 && tunnel.a.plane.drops(.malformedFromDevice) == 1
         }
-        // By hand from here: what a hostile or broken peer might send.
+        // The remaining datagrams imitate a malicious or broken peer.
         let good = try #require(tunnel.sessionA.seal(PacketTemplate().packet([1]), at: now))
         var forged = good
         forged[20] ^= 1
@@ -200,7 +202,7 @@ struct PlaneTests {
         #expect(tunnel.b.events().isEmpty)
     }
 
-    @Test("do without a device: control frames pass, IP does not")
+    @Test("Without an interface, control frames pass and IP packets are dropped")
     func withoutDevice() throws {
         let tunnel = try Tunnel()
         let lonely = try Endpoint(hasDevice: false)
@@ -219,7 +221,7 @@ struct PlaneTests {
         #expect(frames == [.controlFrame(peer: Tunnel.keyA, padded)])
     }
 
-    @Test("let packets wait for a session, ask for it once, then send them in order")
+    @Test("Packets wait for a session, request it once, and are then sent in order")
     func waiting() throws {
         let tunnel = try Tunnel()
         var without = tunnel.peerOfA
@@ -247,7 +249,7 @@ struct PlaneTests {
         #expect(received.flatMap { $0[28...] } == payload)
     }
 
-    @Test("bound what waits, per peer and in all")
+    @Test("Queued packets are bounded per peer and in total")
     func waitingBounds() throws {
         let plane = try Endpoint()
         let peers = (0..<20).map { index in
@@ -272,7 +274,8 @@ struct PlaneTests {
         #expect(wanted.count == 20, "a peer that came late is asked for too")
         let dropped = Int(plane.plane.drops(.waitingQueueFull))
         #expect(total - dropped <= 512 && total - dropped > 256)
-        // Those who came first and never answered made room for the last, but not for all of it.
+        // The oldest queues were evicted for the last peer, which is still subject to the per-peer
+        // limit.
         let target = try UDPSocket(port: 0)
         let (session, _) = sessionPair(at: SystemClock.boot())
         var answered = peers
@@ -284,7 +287,7 @@ struct PlaneTests {
         #expect(receives(target))
     }
 
-    @Test("follow an authentic peer that moved, and nobody else")
+    @Test("An endpoint roams only on an authenticated, non-replayed packet")
     func roaming() throws {
         let tunnel = try Tunnel()
         let elsewhere = try UDPSocket(port: 0)
@@ -301,11 +304,11 @@ struct PlaneTests {
         elsewhere.send(packet, to: tunnel.b.address)
         run(&a, &b) { tunnel.b.take() != nil }
         #expect(tunnel.b.events() == [.endpointMoved(peer: Tunnel.keyA, place)])
-        // A replay from a third place moves nothing.
+        // A replay from a third address does not move the endpoint.
         tunnel.a.plane.send(datagram: packet, to: tunnel.b.address)
         run(&a, &b) { tunnel.b.plane.drops(.replayed) == 1 }
         #expect(tunnel.b.events().isEmpty)
-        // An unrelated publication keeps the place; a deliberate one changes it.
+        // An unrelated snapshot keeps the roamed endpoint, and a new endpoint serial overrides it.
         tunnel.publish()
         tunnel.b.submit(PacketTemplate(source: 2, destination: 1).packet([1]))
         for _ in 0..<100 { _ = b.round() }
@@ -323,7 +326,7 @@ struct PlaneTests {
         return recv(socket.descriptor, &bytes, bytes.count, Int32(MSG_DONTWAIT)) > 0
     }
 
-    @Test("report the first packet on a newer session of a responder")
+    @Test("A responder reports the first packet on a newer session")
     func confirmation() throws {
         let tunnel = try Tunnel()
         let (initiator, responder) = sessionPair(at: SystemClock.boot(), base: 0x2000)
@@ -348,7 +351,7 @@ struct PlaneTests {
         #expect(tunnel.b.events().isEmpty)
     }
 
-    @Test("hand handshakes, envelopes and KRPC to control, whole and with their source")
+    @Test("Handshakes, envelopes and KRPC reach the control thread with their source")
     func control() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
@@ -372,7 +375,7 @@ struct PlaneTests {
         #expect(tunnel.b.events() == expected)
     }
 
-    @Test("pass on a burst of handshakes from one source and count the rest")
+    @Test("One burst of handshakes from a source passes, and the rest is counted as dropped")
     func handshakeBurst() throws {
         let tunnel = try Tunnel()
         var b = tunnel.b.plane.makeWorker()
@@ -382,7 +385,7 @@ struct PlaneTests {
         var taken = 0
         var dropped: Int { Int(tunnel.b.plane.drops(.controlRingFull)) }
         let limit = SystemClock.bootNanoseconds() + 20_000_000_000
-        // Where a gate is closed the kernel lets only a part through, and nobody counts the rest.
+        // Once sampling starts, the datagrams that the kernel drops are not counted.
         while taken + dropped < 400, b.gate.shift == 0, SystemClock.bootNanoseconds() < limit {
             while b.round() {}
             taken += tunnel.b.events().count

@@ -3,9 +3,9 @@ import MeshBase
 import NetAddress
 import Testing
 
-@Suite("The route table")
+@Suite("Route table")
 struct RoutingTests {
-    /// Longest match by looking at every prefix; the later of equal ones wins.
+    /// Finds the longest match by linear search. The last of equal prefixes wins.
     func reference(_ routes: [(IPPrefix, Int32)], _ address: IPAddress) -> Int32 {
         var best: (length: Int, slot: Int32) = (-1, RouteTable.none)
         for (prefix, slot) in routes where prefix.contains(address) {
@@ -28,7 +28,7 @@ struct RoutingTests {
         }
     }
 
-    @Test("agrees with looking at every prefix", arguments: 1...6)
+    @Test("Lookups match a linear search on random prefixes", arguments: 1...6)
     func random(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         var routes: [(IPPrefix, Int32)] = []
@@ -64,7 +64,7 @@ struct RoutingTests {
         check(routes, addresses)
     }
 
-    @Test("holds 10,000 routes of both families")
+    @Test("The table holds 10,000 routes of both families")
     func many() throws {
         var routes: [(IPPrefix, Int32)] = []
         for index in UInt32(0)..<5000 {
@@ -85,15 +85,15 @@ struct RoutingTests {
         }
     }
 
-    @Test("without routes nothing has a peer")
+    @Test("An empty table matches no address")
     func empty() {
         check([], [.v4(0), .v4(.max), .v6(0, 0), .v6(.max, .max)])
     }
 }
 
-@Suite("The Internet checksum")
+@Suite("Internet checksum")
 struct ChecksumTests {
-    @Test("agrees with the sum word by word, at every length and alignment")
+    @Test("The checksum matches the reference at every length and alignment")
     func reference() {
         let bytes = pattern(1600)
         bytes.withUnsafeBufferPointer { buffer in
@@ -109,7 +109,7 @@ struct ChecksumTests {
         }
     }
 
-    @Test("carries through the worst bytes of the largest packet")
+    @Test("Carries are folded correctly for a maximum-size packet of 0xFF bytes")
     func carries() {
         let bytes = [UInt8](repeating: 0xFF, count: 65_535)
         bytes.withUnsafeBufferPointer { buffer in
@@ -120,9 +120,9 @@ struct ChecksumTests {
     }
 }
 
-@Suite("Cutting super-packets")
+@Suite("Segmentation of super-packets")
 struct SegmentationTests {
-    /// Each packet, read out before the next is written over its end.
+    /// Segments a packet, copying each segment before the next one overwrites its end.
     func cut(_ header: [UInt8], _ packet: [UInt8]) -> [[UInt8]]? {
         var bytes = packet + [UInt8](repeating: 0xAA, count: 64)
         var template = [UInt8](repeating: 0, count: Segmentation.templateCapacity)
@@ -143,7 +143,8 @@ struct SegmentationTests {
     }
 
     @Test(
-        "gives the packets that the kernel would have sent", arguments: [false, true],
+        "Segmentation produces the packets that the kernel would have sent",
+        arguments: [false, true],
         [true, false])
     func packets(isIPv6: Bool, isTCP: Bool) throws {
         var template = PacketTemplate(isIPv6: isIPv6, isTCP: isTCP)
@@ -166,7 +167,7 @@ struct SegmentationTests {
         }
     }
 
-    @Test("survives any header")
+    @Test("Segmentation does not crash on random virtio headers")
     func hostile() {
         var random = SeededGenerator(seed: 9)
         let packets = [
@@ -177,7 +178,7 @@ struct SegmentationTests {
         var refused = 0
         for round in 0..<20_000 {
             var header = random.bytes(10)
-            // Mostly plausible: the type and a small start get further in.
+            // Make most headers plausible, so that they pass the first checks.
             if round % 2 == 0 { header[1] = [1, 4, 5][round / 2 % 3] }
             if round % 4 < 3 { header[7] = 0 }
             var packet = packets[round % 3]

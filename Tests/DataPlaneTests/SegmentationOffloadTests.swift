@@ -7,10 +7,9 @@ import NetAddress
 import Testing
 import WireGuard
 
-/// Datagrams that leave in one send, for the kernel to cut.
-@Suite("Joined datagrams", .serialized)
+@Suite("UDP GSO", .serialized)
 struct SegmentationOffloadTests {
-    /// Has `a` send a super-packet of 30 packets, and returns the payload that arrived.
+    /// Sends a super-packet of 30 segments from `a`, and returns the payload that arrived.
     private func superPacket(
         over tunnel: Tunnel, _ a: inout PacketWorker, _ b: inout PacketWorker
     ) -> [UInt8] {
@@ -28,7 +27,7 @@ struct SegmentationOffloadTests {
     }
 
     @Test(
-        "that the kernel refuses leave one by one at once, and none is lost",
+        "A rejected GSO send falls back to single datagrams without loss",
         arguments: [EIO, EINVAL, EMSGSIZE], [Int32(0), 2])
     func refused(error: Int32, busyCalls: Int32) throws {
         let tunnel = try Tunnel()
@@ -41,7 +40,7 @@ struct SegmentationOffloadTests {
         #expect(tunnel.a.plane.drops(.sendFailed) == 0)
     }
 
-    @Test("are not made for a peer that does not get them")
+    @Test("GSO is not used for a peer that has it disabled")
     func distrusted() throws {
         let tunnel = try Tunnel()
         var a = tunnel.a.plane.makeWorker()
@@ -56,7 +55,7 @@ struct SegmentationOffloadTests {
         }
     }
 
-    @Test("are reported as bulk traffic, once a second, whether they are joined or not")
+    @Test("Bulk traffic is reported with or without GSO, and light traffic is not")
     func bulk() throws {
         for isUsable in [true, false] {
             let tunnel = try Tunnel()
@@ -65,7 +64,7 @@ struct SegmentationOffloadTests {
             var peer = tunnel.peerOfA
             peer.usesSegmentation = isUsable
             tunnel.a.plane.publish(ForwardingSnapshot(peers: [peer]))
-            // Three packets are no bulk traffic.
+            // Three packets do not count as bulk traffic.
             let template = PacketTemplate(isTCP: false)
             for _ in 0..<3 { tunnel.a.submit(template.packet(pattern(1_000))) }
             run(&a, &b) { tunnel.b.plane.traffic(with: Tunnel.keyA).receivedPackets == 3 }
@@ -76,8 +75,10 @@ struct SegmentationOffloadTests {
         }
     }
 
-    /// A relay cuts what it carries on, too: its own kernel may be the one that garbles.
-    @Test("are carried on as the relay's own ones", arguments: [false, true])
+    /// A relay also uses GSO when it forwards, so its own kernel may be the faulty one.
+    @Test(
+        "A relay forwards with GSO only if GSO is enabled for the destination",
+        arguments: [false, true])
     func relayed(isUsable: Bool) throws {
         let relay = try Endpoint(hasDevice: false)
         let ends = [try UDPSocket(port: 0), try UDPSocket(port: 0)]

@@ -6,11 +6,11 @@ import Synchronization
 import Testing
 import WireGuard
 
-@Suite("A transport session")
+@Suite("Transport session")
 struct SessionTests {
     let start = BootInstant(nanoseconds: 1_000_000_000_000)
 
-    @Test("carries packets both ways, padded to 16 bytes", arguments: PacketSuite.allCases)
+    @Test("Packets pass in both directions, padded to 16 bytes", arguments: PacketSuite.allCases)
     func roundTrip(suite: PacketSuite) throws {
         let (initiator, responder) = sessionPair(suite: suite, at: start)
         for count in [1, 15, 16, 17, 1_419, 1_420] {
@@ -25,7 +25,7 @@ struct SessionTests {
         }
     }
 
-    @Test("writes the header that the protocol asks for")
+    @Test("The transport header follows the WireGuard format")
     func header() throws {
         let (initiator, _) = sessionPair(at: start)
         _ = initiator.seal([1], at: start)
@@ -33,7 +33,7 @@ struct SessionTests {
         #expect(Array(datagram[0..<16]) == [4, 0, 0, 0, 2, 0x10, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0])
     }
 
-    @Test("seals what an independent ChaCha20-Poly1305 opens")
+    @Test("An independent ChaCha20-Poly1305 implementation decrypts the packets")
     func independentCipher() throws {
         let (initiator, _) = sessionPair(at: start)
         _ = initiator.seal([], at: start)
@@ -44,7 +44,7 @@ struct SessionTests {
         #expect(opened == pattern(32))
     }
 
-    @Test("refuses every changed byte and every length, and is none the wiser")
+    @Test("Modified, truncated and replayed datagrams are rejected without side effects")
     func tampering() throws {
         let (initiator, responder) = sessionPair(at: start)
         let datagram = try #require(initiator.seal(pattern(40), at: start))
@@ -63,7 +63,7 @@ struct SessionTests {
         #expect(responder.activity.messagesReceived == 1)
     }
 
-    @Test("is refused at 180 seconds, on both sides")
+    @Test("A session expires on both sides after 180 seconds")
     func age() throws {
         let (initiator, responder) = sessionPair(at: start)
         let last = start + .seconds(180) - .nanoseconds(1)
@@ -73,7 +73,7 @@ struct SessionTests {
         #expect(responder.open(datagram, at: last) != nil)
     }
 
-    @Test("stops before its counter repeats")
+    @Test("A session stops sending before its counter repeats")
     func exhaustion() {
         let (chacha, _) = sessionPair(at: start)
         let (aes, _) = sessionPair(suite: .aes256GCM, at: start)
@@ -86,7 +86,7 @@ struct SessionTests {
         #expect(aes.seal([1], at: start) == nil)
     }
 
-    @Test("tells data from keepalives")
+    @Test("Activity timestamps distinguish data from keepalives")
     func activity() throws {
         let (initiator, responder) = sessionPair(at: start)
         #expect(initiator.activity.lastSent == nil && initiator.activity.lastReceived == nil)
@@ -105,7 +105,7 @@ struct SessionTests {
         #expect(initiator.activity.messagesSent == 2)
     }
 
-    @Test("gives several threads different counters, and takes each packet once")
+    @Test("Concurrent threads get unique counters and accept each packet once")
     func threads() throws {
         let (initiator, responder) = sessionPair(at: start)
         let sealed = Mutex<[[UInt8]]>([])
@@ -136,9 +136,9 @@ struct SessionTests {
     }
 }
 
-@Suite("The replay window")
+@Suite("Replay window")
 struct ReplayWindowTests {
-    /// What the window must do, in the most literal way.
+    /// A naive reference model of the window.
     struct Model {
         var seen: Set<UInt64> = []
         var greatest: UInt64 = 0
@@ -150,7 +150,7 @@ struct ReplayWindowTests {
         }
     }
 
-    @Test("agrees with a set of all counters ever seen", arguments: 1...8)
+    @Test("The window matches a reference model on random counters", arguments: 1...8)
     func model(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         var window = ReplayWindow()
@@ -170,7 +170,7 @@ struct ReplayWindowTests {
         }
     }
 
-    @Test("reaches back 8,128 counters and no further")
+    @Test("The window accepts counters up to 8,128 behind the highest")
     func reach() {
         var window = ReplayWindow()
         var accepted: [UInt64] = []

@@ -8,7 +8,8 @@ import Synchronization
 import Testing
 import WireGuard
 
-/// A plane with two packet threads, each with a queue of the device and a socket on the one port.
+/// A data plane with two packet threads, each with its own TUN queue and a socket on the shared
+/// port.
 final class ShardedEndpoint {
     let plane: PacketPlane
     /// The kernel's sides of the two queues.
@@ -40,9 +41,9 @@ final class ShardedEndpoint {
 
 @Suite("Several packet threads", .serialized)
 struct ShardTests {
-    /// Two flows leave through different threads of one node under one session. The counters come
-    /// from one sequence, so nothing may be refused as a repetition, and each flow stays in order.
-    @Test("send under one session: nothing is lost, repeated or out of order")
+    /// Two flows are sent by different threads on one session. They share one counter, so no packet
+    /// may be rejected as a replay, and each flow must stay in order.
+    @Test("Two threads send on one session without loss, replays or reordering")
     func sending() throws {
         let tunnel = try Tunnel()
         let sender = try ShardedEndpoint()
@@ -57,7 +58,7 @@ struct ShardTests {
         var received: [[Int]] = [[], []]
         var sent = 0
         while received[0].count + received[1].count < 2 * perFlow {
-            // Both threads always have something, and no queue overflows.
+            // Keep both threads busy without overflowing a queue.
             while sent < perFlow, sent - min(received[0].count, received[1].count) < 100 {
                 for flow in 0..<2 {
                     var template = PacketTemplate(isTCP: false)
@@ -73,7 +74,7 @@ struct ShardTests {
             try #require(poll(&entry, 1, 20_000) == 1, "\(received.map(\.count)) came")
             while let (header, packet) = target.take() {
                 let flow = Int(packet[20]) << 8 | Int(packet[21]) - 1000
-                // Datagrams of one flow that arrived together come as one (virtio type UDP).
+                // Datagrams of one flow that arrived together are coalesced (virtio type UDP).
                 let size = header[1] == 0 ? packet.count - 28 : Int(header[4])
                 for start in stride(from: 28, to: packet.count, by: size) {
                     received[flow].append(Int(packet[start]) << 8 | Int(packet[start + 1]))
@@ -87,9 +88,9 @@ struct ShardTests {
         #expect(tunnel.sessionA.activity.messagesSent == UInt64(2 * perFlow))
     }
 
-    /// An attacker repeats every datagram from many addresses, so that the copies reach both
-    /// threads at once. The window is one: each packet is taken once, whoever sees it first.
-    @Test("receive under one session: a datagram counts once, whichever thread gets its copies")
+    /// Every datagram is replayed from many addresses, so copies reach both threads at once. The
+    /// threads share one replay window.
+    @Test("A datagram is accepted once when its copies reach different threads")
     func replay() throws {
         let tunnel = try Tunnel()
         let target = try ShardedEndpoint()
@@ -118,7 +119,7 @@ struct ShardTests {
         #expect(tunnel.sessionB.activity.messagesReceived == UInt64(rounds))
     }
 
-    @Test("are as many as the user says, else as the machine can feed")
+    @Test("The thread count is the configured value, or else depends on the cores")
     func count() {
         #expect(ShardCount.resolve(3) == 3)
         #expect(ShardCount.resolve(0) >= 1)
@@ -126,7 +127,7 @@ struct ShardTests {
         #expect(automatic == [1, 1, 1, 2, 3, 4, 4])
     }
 
-    @Test("a shared port is refused to everybody else, also to the same user")
+    @Test("A second socket group cannot bind a shared port, even as the same user")
     func exclusive() throws {
         let sockets = try UDPSocket.group(of: 2, port: 0)
         #expect(throws: SystemCallError.self) {

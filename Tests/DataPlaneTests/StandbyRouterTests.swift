@@ -4,11 +4,12 @@ import NetAddress
 import Testing
 import WireGuard
 
-@Suite("Networks with several routers")
+@Suite("Subnets with several routers")
 struct StandbyRouterTests {
-    /// Addresses 8 to 15 are the network; 12 has a route of its own, and 16 to 23 are another network.
+    /// The subnet is addresses 8 to 15. Address 12 has its own route, and 16 to 23 are another
+    /// subnet.
     @Test(
-        "A router that stands by may send from its network, and from nowhere else",
+        "A standby router may send only from its own subnet",
         arguments: [false, true], [9, 12, 17, 30] as [UInt8])
     func sources(isIPv6: Bool, source: UInt8) throws {
         let (router, host) = (try Endpoint(), try Endpoint())

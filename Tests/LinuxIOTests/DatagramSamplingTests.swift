@@ -4,7 +4,7 @@ import LinuxIO
 import NetAddress
 import Testing
 
-@Suite("The filter of a flood")
+@Suite("Kernel flood filter")
 struct DatagramSamplingTests {
     let receiver: UDPSocket
     let wanted: (UInt32, UInt32) = (0x0400_0000, 0xEB56_0104)
@@ -18,7 +18,7 @@ struct DatagramSamplingTests {
         try #require(isTaken)
     }
 
-    /// How many of `count` datagrams from `source` get through.
+    /// Returns how many of `count` datagrams from `source` pass the filter.
     func received(
         of count: Int, from source: String, port: UInt16 = 0, _ bytes: [UInt8]
     ) throws -> Int {
@@ -29,7 +29,7 @@ struct DatagramSamplingTests {
         let room = IncomingRoom()
         defer { withExtendedLifetime(room) {} }
         var received = 0
-        // On the loopback a datagram is in the other socket's buffer when the call returns.
+        // On loopback, the datagram is already in the receive buffer when the send returns.
         for _ in 0..<count {
             sender.send(bytes, to: target)
             let arrived = receiver.endpoint.receive(&room.messages, count: 8)
@@ -41,7 +41,7 @@ struct DatagramSamplingTests {
     }
 
     @Test(
-        "lets packets and known sources through, and of all others a part",
+        "Transport packets and known sources pass, and other datagrams are sampled",
         arguments: [("127.0.0.2", "127.0.0.3"), ("::1", "127.0.0.3"), ("127.0.0.2", "::1")])
     func parts(known: String, unknown: String) throws {
         var sampling = DatagramSampling()
@@ -53,7 +53,7 @@ struct DatagramSamplingTests {
         #expect(try received(of: 300, from: known, [1, 0, 0, 0, 5]) < 200)
         #expect(try received(of: 300, from: unknown, [4, 0, 0, 0, 5]) == 300)
         #expect(try received(of: 300, from: unknown, [0xEB, 0x56, 1, 4, 5]) == 300)
-        // 1,000 are expected of 4,000; fewer than 800 or more than 1,200 would be seven deviations.
+        // The expected count is 1,000 of 4,000. The bounds are seven standard deviations away.
         let sampled = try received(of: 4000, from: unknown, [1, 0, 0, 0, 5])
         #expect((800...1200).contains(sampled))
 
@@ -61,7 +61,7 @@ struct DatagramSamplingTests {
         #expect(try received(of: 300, from: unknown, [1, 0, 0, 0, 5]) == 300)
     }
 
-    @Test("knows as many sources as it says, each of them")
+    @Test("The filter recognizes known sources up to its full capacity")
     func many() throws {
         var sampling = DatagramSampling()
         let ports = try (0..<UInt32(DatagramSampling.knownCapacity)).map { number in
@@ -83,7 +83,7 @@ struct DatagramSamplingTests {
         #expect(try received(of: 1000, from: "127.1.0.0", port: ports[0], [1, 0, 0, 0]) < 20)
     }
 
-    /// A port at which nobody listens just now.
+    /// Returns a port that is currently unused.
     func freePort(of ip: IPAddress) throws -> UInt16 {
         try DatagramSocket(boundTo: SocketAddress(ip: ip, port: 0)).localAddress.port
     }

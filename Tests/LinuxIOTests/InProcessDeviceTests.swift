@@ -2,9 +2,10 @@ import Glibc
 import LinuxIO
 import Testing
 
-@Suite("A device without an interface")
+@Suite("In-process interface")
 struct InProcessDeviceTests {
-    @Test func packetsKeepTheirBoundsAndTheirNumberIsBounded() throws {
+    @Test("Packet boundaries are preserved, and the queue is bounded")
+    func packetsKeepTheirBoundsAndTheirNumberIsBounded() throws {
         let pair = try InProcessDevice(name: "none")
         #expect(!pair.device.takesJoinedPackets && !pair.device.offloadsUDP)
         let queue = pair.device.queue

@@ -1,6 +1,6 @@
 import CLinux
 
-/// Room for eight messages of 64 KiB.
+/// Receive buffers for eight messages of 64 KiB.
 final class IncomingRoom {
     var messages: [clinux_incoming]
     private let memory: UnsafeMutablePointer<UInt8>

@@ -2,10 +2,10 @@ import LinuxIO
 import NetAddress
 import Testing
 
-@Suite("What listens on this machine")
+@Suite("Listening ports")
 struct ListeningPortsTests {
-    /// Columns that nobody reads are left out: the first is on the loopback, the second on all addresses,
-    /// the third on another one, the last is a connection.
+    /// Unused columns are omitted. The rows are listeners on loopback, on all addresses and on
+    /// another address, followed by a connection.
     private static let table = """
           sl  local_address rem_address   st tx_queue rx_queue
            0: 0100007F:1F90 00000000:0000 0A 00000000:00000000
@@ -14,12 +14,12 @@ struct ListeningPortsTests {
            3: 0100007F:0051 0100007F:C000 01 00000000:00000000
         """
 
-    @Test("What programs of the machine reach is found in the kernel's table")
+    @Test("Only listeners on loopback or all addresses are parsed from the table")
     func table() {
         #expect(ListeningPorts.read(Self.table, state: "0A") == [8080, 22])
     }
 
-    @Test("The kernel lists a listener", arguments: ["127.0.0.1", "::1"])
+    @Test("A new TCP or UDP listener appears in the list", arguments: ["127.0.0.1", "::1"])
     func listener(host: String) throws {
         let address = SocketAddress(ip: try #require(IPAddress(host)), port: 0)
         let stream = try StreamListener(boundTo: address)

@@ -3,8 +3,7 @@ import LinuxIO
 import NetAddress
 import Testing
 
-/// Runs `body` on a thread of its own in a fresh network namespace, which goes with the thread.
-/// Needs root, and fails without it.
+/// Runs `body` on a new thread in a temporary network namespace. Fails without root.
 private func inNewNamespace(_ body: @escaping @Sendable () throws -> Void) throws {
     final class Job {
         let body: @Sendable () throws -> Void
@@ -42,9 +41,10 @@ private func address(_ text: String, _ length: Int) throws -> InterfaceAddress {
     return try #require(InterfaceAddress(ip, prefixLength: length))
 }
 
-@Suite("Links, addresses and routes in a namespace of their own (root)")
+@Suite("Netlink links, addresses and routes (needs root)")
 struct NetlinkTests {
-    @Test func anInterfaceGetsItsMTUItsAddressesAndItsState() throws {
+    @Test("An interface's MTU, addresses and state can be set and read back")
+    func anInterfaceGetsItsMTUItsAddressesAndItsState() throws {
         try inNewNamespace {
             try ip("link add left type veth peer name right")
             let netlink = try Netlink()
@@ -78,7 +78,8 @@ struct NetlinkTests {
         }
     }
 
-    @Test func anIPv6AddressIsUsableAtOnce() throws {
+    @Test("A new IPv6 address can be bound immediately")
+    func anIPv6AddressIsUsableAtOnce() throws {
         try inNewNamespace {
             try ip("link add left type veth peer name right")
             let netlink = try Netlink()
@@ -161,8 +162,9 @@ struct NetlinkTests {
         }
     }
 
-    /// The best of each family, whether a gateway is named or not.
-    @Test func theWayOutIsTheBestDefaultRoute() throws {
+    /// The best route of each family is returned, with or without a gateway.
+    @Test("The default route with the lowest metric is selected")
+    func theWayOutIsTheBestDefaultRoute() throws {
         try inNewNamespace {
             for link in ["left", "right"] {
                 try ip("link add \(link) type veth peer name \(link)-far")
@@ -177,7 +179,7 @@ struct NetlinkTests {
             try ip("route add default via 10.1.0.1 metric 100")
             let first = DefaultRoute(isIPv4: true, gateway: IPAddress("10.1.0.1"), interface: left)
             #expect(try netlink.routes().defaultRoutes() == [first])
-            // A worse one is no way out, a better one is.
+            // A higher metric is ignored, and a lower one wins.
             try ip("route add default via 10.2.0.1 metric 200")
             #expect(try netlink.routes().defaultRoutes() == [first])
             try ip("route add default via 10.2.0.1 metric 50")
@@ -191,7 +193,8 @@ struct NetlinkTests {
         }
     }
 
-    @Test func nobodysRouteIsReplaced() throws {
+    @Test("Adding a route fails instead of replacing an existing one")
+    func nobodysRouteIsReplaced() throws {
         try inNewNamespace {
             try ip("link add left type veth peer name right")
             let netlink = try Netlink()
@@ -210,7 +213,8 @@ struct NetlinkTests {
         }
     }
 
-    @Test func multicastInterfacesAreThoseOfTheLAN() throws {
+    @Test("Multicast interfaces exclude loopback, tunnels and interfaces that are down")
+    func multicastInterfacesAreThoseOfTheLAN() throws {
         try inNewNamespace {
             try ip("link add lan type veth peer name other")
             try ip("tuntap add dev tunnel mode tun")
@@ -228,7 +232,8 @@ struct NetlinkTests {
         }
     }
 
-    @Test func changesWakeTheSubscriber() throws {
+    @Test("Link, address and route changes are reported to a subscriber")
+    func changesWakeTheSubscriber() throws {
         try inNewNamespace {
             let events = try NetlinkEvents()
             #expect(events.drain() == [])
@@ -250,7 +255,8 @@ struct NetlinkTests {
         }
     }
 
-    @Test func refusalsNameTheOperationAndTheReason() throws {
+    @Test("A netlink error includes the operation and the reason")
+    func refusalsNameTheOperationAndTheReason() throws {
         try inNewNamespace {
             let netlink = try Netlink()
             let refusal = #expect(throws: NetlinkError.self) { try netlink.bringUp(4_000_000) }

@@ -18,12 +18,12 @@ struct OpenFileTests {
         return limit.rlim_cur
     }
 
-    @Test("This process may open more files than usual, and programs that it starts may not")
+    @Test("The open file limit is raised for this process but not for its children")
     func raised() throws {
         _ = limit { $0.rlim_cur = min($0.rlim_max, 1_024) }
         OpenFileLimit.raise()
         #expect(limit() > 1_024)
-        // More files are open than a child may have.
+        // Open more files than the child's limit allows.
         let many = (0..<1_100).map { _ in dup(0) }
         defer { for descriptor in many { close(descriptor) } }
         #expect(many.allSatisfy { $0 > 0 })
@@ -54,7 +54,7 @@ struct OpenFileTests {
         return refused.withLock { $0 }
     }
 
-    /// What waits at a listener for which there are no descriptors.
+    /// The observed behavior of a listener when descriptors run out.
     private struct Rest: Sendable {
         var hasThrown = false
         var wakesWhilePaused = 0
@@ -62,7 +62,7 @@ struct OpenFileTests {
         var isAccepted = false
     }
 
-    @Test("A listener without descriptors lets its thread sleep, and then takes what waited")
+    @Test("A listener pauses when descriptors run out, and accepts after it resumes")
     func exhausted() throws {
         let outcome = Mutex(Rest())
         try WorkerThread(name: "test") {
@@ -76,7 +76,7 @@ struct OpenFileTests {
     }
 
     private static func exhaust() throws -> Rest {
-        // A table of its own, which no other test shares.
+        // Unshare the descriptor table (CLONE_FILES), so that other tests are not affected.
         guard unshare(0x400) == 0 else { return Rest() }
         var rest = Rest()
         let home = SocketAddress(ip: .v4(0x7F00_0001), port: 0)

@@ -3,7 +3,8 @@ import LinuxIO
 import Testing
 
 @Suite("Service notification") struct ServiceNotificationTests {
-    @Test func theManagerHearsReadyAndStopping() throws {
+    @Test("The service manager receives READY and STOPPING")
+    func theManagerHearsReadyAndStopping() throws {
         let path = "/tmp/evpn-notify-\(getpid())"
         let listener = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0)
         defer {
@@ -31,7 +32,8 @@ import Testing
         #expect(heard == ["READY=1", "STOPPING=1"])
     }
 
-    @Test func withoutAManagerThereIsNobodyToTell() {
+    @Test("Notification is disabled if NOTIFY_SOCKET is missing or invalid")
+    func withoutAManagerThereIsNobodyToTell() {
         #expect(ServiceNotification(socket: nil) == nil)
         #expect(ServiceNotification(socket: "relative") == nil)
     }

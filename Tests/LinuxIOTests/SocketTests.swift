@@ -8,7 +8,7 @@ import Testing
 
 @Suite("UDP sockets")
 struct SocketTests {
-    /// Receives until `count` bytes are there, with the size of each datagram.
+    /// Receives until `expected` bytes have arrived, and returns the individual datagrams.
     func receive(_ socket: UDPSocket, bytes expected: Int) -> [(
         bytes: [UInt8], from: SocketAddress
     )] {
@@ -34,7 +34,7 @@ struct SocketTests {
     }
 
     @Test(
-        "send and receive over IPv4 and IPv6 through one descriptor",
+        "One socket sends and receives over both IPv4 and IPv6",
         arguments: ["127.0.0.1", "::1"])
     func families(host: String) throws {
         let ip = try #require(IPAddress(host))
@@ -46,7 +46,7 @@ struct SocketTests {
         #expect(received.from == SocketAddress(ip: ip, port: first.port))
     }
 
-    @Test("send where they are connected to, and hear nobody else")
+    @Test("A connected socket sends to and receives from only its peer")
     func connected() throws {
         let (first, second, third) = (
             try UDPSocket(port: 0), try UDPSocket(port: 0), try UDPSocket(port: 0)
@@ -68,7 +68,7 @@ struct SocketTests {
     }
 
     @Test(
-        "send a run of datagrams in one message, cut by the kernel",
+        "The kernel splits a GSO message into datagrams",
         arguments: ["127.0.0.1", "::1"])
     func segments(host: String) throws {
         let ip = try #require(IPAddress(host))
@@ -88,7 +88,7 @@ struct SocketTests {
         #expect(received.flatMap(\.bytes) == bytes)
     }
 
-    @Test("a taken port is refused with its number, a shared one is not")
+    @Test("Binding a used port fails and reports the port, unless the port is shared")
     func ports() throws {
         let first = try UDPSocket(port: 0)
         let failure = #expect(throws: SystemCallError.self) { try UDPSocket(port: first.port) }
@@ -98,7 +98,7 @@ struct SocketTests {
         #expect(try UDPSocket(port: shared.port, sharesPort: true).port == shared.port)
     }
 
-    @Test("addresses survive the kernel's form")
+    @Test("Socket addresses round-trip through the C representation")
     func addresses() throws {
         for text in ["1.2.3.4:5", "[fd00::1:2]:65535", "[fe80::1%3]:9"] {
             let address = try #require(SocketAddress(text))
@@ -109,7 +109,7 @@ struct SocketTests {
 
 @Suite("Threads, clocks and pollers")
 struct SystemTests {
-    @Test("a thread bears its name and runs once")
+    @Test("A worker thread runs with its name truncated to 15 bytes")
     func thread() throws {
         let name = Mutex("")
         let thread = try WorkerThread(name: "a-rather-long-name") {
@@ -123,7 +123,7 @@ struct SystemTests {
         #expect(name.withLock { $0 } == "a-rather-long-n\n")
     }
 
-    @Test("the boot clock does not go back, and the wall clock is after 2020")
+    @Test("The boot clock is monotonic, and the wall clock is after 2020")
     func clocks() {
         var last = SystemClock.boot()
         for _ in 0..<1000 {
@@ -134,14 +134,14 @@ struct SystemTests {
         #expect(SystemClock.wall().seconds > 1_577_836_800)
     }
 
-    @Test("random bytes differ from call to call")
+    @Test("Random bytes differ from call to call")
     func random() {
         #expect(SystemRandom.bytes(0) == [])
         #expect(SystemRandom.bytes(1000).count == 1000)
         #expect(Set((0..<100).map { _ in SystemRandom.bytes32() }).count == 100)
     }
 
-    @Test("a poller wakes for a doorbell, for a deadline, and says which")
+    @Test("A poller returns the signaled tokens, or none at its deadline")
     func poller() throws {
         let poller = try Poller()
         let first = try Doorbell()
@@ -164,7 +164,7 @@ struct SystemTests {
         #expect(SystemClock.boot() >= deadline)
     }
 
-    @Test("an interface name that is too long is refused before the kernel sees it")
+    @Test("An interface name longer than 15 bytes is rejected")
     func deviceName() {
         let failure = #expect(throws: SystemCallError.self) {
             try TunDevice(name: "sixteen-bytes-xx")

@@ -2,7 +2,7 @@ import Glibc
 import LinuxIO
 import Testing
 
-/// Resident pages of files, KiB (proc_pid_status(5)).
+/// Returns the resident file-backed memory in KiB (proc_pid_status(5)).
 private func residentFiles() throws -> Int {
     let file = try #require(fopen("/proc/self/status", "re"))
     defer { fclose(file) }
@@ -17,12 +17,12 @@ private func residentFiles() throws -> Int {
     return 0
 }
 
-@Test("code that only the start needed is given back, and what is needed returns")
+@Test("Releasing startup memory shrinks the resident code, which still runs")
 func startupMemory() throws {
     let before = try residentFiles()
     StartupMemory.release()
     let after = try residentFiles()
     #expect(after < before * 3 / 4, "\(before) KiB before, \(after) KiB after")
-    // Everything still works; the library's code is read again.
+    // The released code is paged in again.
     #expect((0..<1000).map(String.init).joined().count == 2890)
 }

@@ -2,7 +2,7 @@ import LinuxIO
 import NetAddress
 import Testing
 
-/// An attribute as the kernel writes it.
+/// Encodes a netlink attribute as the kernel does.
 private func attribute(_ type: UInt16, _ value: [UInt8]) -> [UInt8] {
     let length = UInt16(value.count + 4)
     let head = [length, type].flatMap { withUnsafeBytes(of: $0) { Array($0) } }
@@ -13,7 +13,7 @@ private func socketAddress(_ family: UInt16, _ rest: [UInt8]) -> [UInt8] {
     withUnsafeBytes(of: family) { Array($0) } + rest
 }
 
-@Test("The addresses of WireGuard's peers are read, and those without one are left out")
+@Test("WireGuard peer endpoints are parsed, and peers without one are skipped")
 func wireGuardPeers() {
     let nested: UInt16 = 0x8000
     let first = socketAddress(2, [0xCA, 0x6C, 10, 1, 0, 7] + [UInt8](repeating: 0, count: 8))

@@ -5,9 +5,10 @@ import NetAddress
 import Simulator
 import Testing
 
-/// Meshes whose machines have networks of their own inside the mesh's IPv4 plan.
-@Suite struct AddressPlanWorldTests {
-    /// The simulation's plan.
+/// Meshes in which a machine's local network overlaps the mesh's address range.
+@Suite("Address range conflicts")
+struct AddressPlanWorldTests {
+    /// A local network that equals the default address range.
     private static let plan = OutsideNetwork(
         SimulationOptions(seed: 0, machines: 0).ipv4Plan ?? IPPrefix(host: .v4(0)),
         interface: "eth1")
@@ -33,7 +34,7 @@ import Testing
     }
 
     @Test(
-        "A mesh founds its cluster in another plan where one machine cannot use the token's",
+        "The cluster bootstraps in another range if one machine has a conflict",
         arguments: 0..<3, UInt64(1)...4)
     func moves(concerned: Int, seed: UInt64) throws {
         let world = world(3, seed: seed) { $0.outsideNetworks = [concerned: [Self.plan]] }
@@ -41,7 +42,7 @@ import Testing
         let plans = Set((0..<3).compactMap { world.node(of: $0)?.ipv4Plan })
         #expect(plans.count == 1)
         #expect(plans.first != Self.plan.block)
-        // What is founded stays, also when the reason is gone and everybody starts anew.
+        // The range persists after the conflict is gone and every machine restarts.
         world.setOutsideNetworks([], of: concerned)
         for index in 0..<3 { world.crash(index, downTime: .seconds(5)) }
         world.run(until: world.now + .seconds(10))
@@ -49,7 +50,7 @@ import Testing
         #expect(Set((0..<3).compactMap { world.node(of: $0)?.ipv4Plan }) == plans)
     }
 
-    @Test("A company's route of 10.0.0.0/8 changes nothing")
+    @Test("A broader route to 10.0.0.0/8 is not a conflict")
     func wideRoute() throws {
         let company = OutsideNetwork(try #require(IPPrefix("10.0.0.0/8")), interface: "eth0")
         let world = world(3) { $0.outsideNetworks = [0: [company], 1: [company], 2: [company]] }
@@ -57,7 +58,7 @@ import Testing
         #expect(world.node(of: 0)?.ipv4Plan == Self.plan.block)
     }
 
-    @Test("A founded mesh keeps its plan; who cannot use it says why until it can")
+    @Test("A bootstrapped mesh keeps its range, and a conflicting late machine warns")
     func latecomer() throws {
         let world = world(4) {
             $0.policy = GenesisPolicy(voterLimit: 3)
@@ -77,7 +78,7 @@ import Testing
         #expect(world.node(of: 3)?.warnings == [])
     }
 
-    @Test("Without a cluster a machine gives its address up to a network and takes it again")
+    @Test("Without a cluster, a machine releases its address during a conflict and regains it")
     func comesAndGoes() throws {
         let world = world(2, founding: false) { _ in }
         expectWell(world)
@@ -91,7 +92,7 @@ import Testing
         #expect(world.node(of: 1)?.ipv4 == address)
     }
 
-    @Test("Servers keep their addresses when a network of their plan comes later")
+    @Test("Servers keep their addresses when a conflicting network appears later")
     func serversStay() throws {
         let world = world(3) { _ in }
         expectWell(world)

@@ -5,11 +5,13 @@ import MeshNode
 import Simulator
 import Testing
 
-/// Machines whose disks are copied or restored, as whole nodes.
-@Suite struct CopyWorldTests {
+/// Complete nodes whose disks are copied or restored.
+@Suite("Cloned and restored machines")
+struct CopyWorldTests {
     private static let never = Duration.seconds(1_000_000)
 
-    /// Machines with a token that names the first one. Those in `spare` do not start by themselves.
+    /// Returns a simulation whose token designates the first machine as the founder. The machines
+    /// in `spare` do not start automatically.
     private func world(
         seed: UInt64, machines: Int, spare: [Int],
         change: (inout SimulationOptions) -> Void = { _ in }
@@ -95,7 +97,7 @@ import Testing
     }
 
     @Test(
-        "A clone that started in isolation concedes when the network heals, even if it is older",
+        "A clone that started in isolation yields after the partition, even if it is older",
         arguments: [true, false], UInt64(9)...11)
     func isolatedClone(reachesOriginal: Bool, seed: UInt64) throws {
         let world = world(seed: seed, machines: 4, spare: [3])
@@ -118,7 +120,7 @@ import Testing
     }
 
     @Test(
-        "An image that bootstrapped in isolation joins the other cluster without raising an alarm",
+        "An image that bootstrapped in isolation joins the other cluster without an alarm",
         arguments: UInt64(16)...19)
     func isolatedImage(seed: UInt64) throws {
         let world = world(seed: seed, machines: 3, spare: [])
@@ -134,7 +136,7 @@ import Testing
         #expect(count("alarm", in: world) == 0, "\(world.storyTail())")
     }
 
-    @Test("If both clusters of an image have members, the advised reset leads to one cluster")
+    @Test("If both clusters from one image have members, the advised reset leaves one cluster")
     func twoClustersWithMembers() throws {
         let world = world(seed: 21, machines: 4, spare: []) {
             $0.latecomers = [2: .seconds(5), 3: .seconds(5)]
@@ -158,13 +160,13 @@ import Testing
         #expect(isOne, "\(world.storyTail())")
     }
 
-    @Test("Twins that both have sessions with a member are detected when they take turns there")
+    @Test("Two clones are detected when their sessions with a member alternate")
     func twinsTakeTurns() throws {
         let world = world(seed: 20, machines: 4, spare: [3])
         try expectCluster(world, servers: 3, agents: 0)
         let original = try #require(world.status(of: 2)?.id)
         world.run(until: world.now + .seconds(10))
-        // The copy meets the members while the original is unreachable.
+        // The clone connects to the members while the original is unreachable.
         world.split([2])
         world.separate([2, 3])
         world.writeImage(world.takeImage(of: 2), to: 3)
@@ -190,7 +192,7 @@ import Testing
         #expect(hasItsRecordBack)
     }
 
-    @Test("A clone behind another NAT is found through a member", arguments: UInt64(12)...14)
+    @Test("A clone behind another NAT is detected through a member", arguments: UInt64(12)...14)
     func cloneBehindANAT(seed: UInt64) throws {
         let world = world(seed: seed, machines: 3, spare: [2]) {
             $0.usesLocalDiscovery = false

@@ -3,10 +3,11 @@ import MeshBase
 import Simulator
 import Testing
 
-/// Whole nodes; all that each is told is one address of the DHT. A longer run:
+/// Complete nodes that each know only one DHT address. For a larger run:
 ///
 ///     DHT_JOINERS=1000 swift test -c release --filter manyJoinWithinHalfAMinute
-@Test func manyJoinWithinHalfAMinute() {
+@Test("Many machines connect through the DHT within 30 seconds")
+func manyJoinWithinHalfAMinute() {
     let count = getenv("DHT_JOINERS").flatMap { Int(String(cString: $0)) } ?? 12
     var options = SimulationOptions(seed: 12, machines: count)
     options.usesLocalDiscovery = false

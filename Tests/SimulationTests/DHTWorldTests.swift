@@ -2,8 +2,9 @@ import MeshBase
 import Simulator
 import Testing
 
-/// No local discovery, and no peer is named: one address of the DHT is all.
-@Test(arguments: [0, 0.2]) func machinesMeetByDHTAlone(loss: Double) {
+/// There is no local discovery and no configured peer, only one DHT address.
+@Test("Machines discover each other through the DHT alone", arguments: [0, 0.2])
+func machinesMeetByDHTAlone(loss: Double) {
     var options = SimulationOptions(seed: 11, machines: 8)
     options.usesLocalDiscovery = false
     options.usesDHT = true

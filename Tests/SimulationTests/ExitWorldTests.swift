@@ -4,9 +4,10 @@ import NetAddress
 import Simulator
 import Testing
 
-/// Meshes in which one machine is an exit node.
-@Suite struct ExitWorldTests {
-    /// Machine 1 is an exit node. Machine 0 names it, machine 2 nobody, and machine 3 one that is none.
+@Suite("Exit nodes")
+struct ExitWorldTests {
+    /// Machine 1 is an exit node. Machine 0 selects it, machine 2 selects none, and machine 3
+    /// selects a machine that is not an exit node.
     private func world(_ fallback: ExitFallback) -> Simulation {
         var options = SimulationOptions(seed: 7, machines: 4)
         options.exits = [1]
@@ -22,7 +23,7 @@ import Testing
         return families == [.ipv4, .ipv6] && exit.first == world.status(of: 1)?.ipv6
     }
 
-    /// The packet threads give a member what no more specific route covers.
+    /// Returns the number of peers that the machine routes Internet traffic to.
     private func takesTheRest(_ world: Simulation, of index: Int) -> Int {
         let internet = IPPrefix("128.0.0.0/1")
         return world.node(of: index)?.forwarding.count { peer in
@@ -31,7 +32,7 @@ import Testing
     }
 
     @Test(
-        "The named member carries, and what happens without it is the operator's choice",
+        "Traffic uses the selected exit node, and the configured fallback while it is down",
         arguments: [(ExitFallback.block, InternetPath.nowhere), (.direct, .direct)])
     func choiceAndDeath(fallback: ExitFallback, without: InternetPath) {
         let world = world(fallback)
@@ -48,7 +49,7 @@ import Testing
         #expect(world.run(until: world.now + .seconds(120)) { carries($0, for: 0) })
     }
 
-    @Test("The exit node gets nothing that is for pods on the mesh, wherever their machine is")
+    @Test("Pod networks are excluded from the exit routes")
     func pods() throws {
         let world = world(.block)
         #expect(world.run(until: world.now + .seconds(60)) { carries($0, for: 0) })
@@ -60,7 +61,7 @@ import Testing
         #expect(!blocks.contains { $0.overlaps(pods) })
     }
 
-    @Test("The exit node cannot speak for hosts on an IPv6 network of the machine")
+    @Test("A local IPv6 network is excluded from the exit routes")
     func ownNetwork() throws {
         let world = world(.block)
         #expect(world.run(until: world.now + .seconds(60)) { carries($0, for: 0) })
@@ -73,7 +74,7 @@ import Testing
         #expect(isCarried() == false)
     }
 
-    @Test("Nobody becomes the exit node of a machine that did not name it, or without offering it")
+    @Test("An exit node is used only if it is both selected and advertised")
     func uninvited() {
         let world = world(.block)
         #expect(world.run(until: world.now + .seconds(60)) { carries($0, for: 0) })

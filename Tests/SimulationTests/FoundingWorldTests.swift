@@ -4,17 +4,19 @@ import MeshBase
 import Simulator
 import Testing
 
-/// Whole sites of founding and planning cores under everything that may go wrong: loss, repeats,
-/// overtaking, one-way partitions, crashes at any action, torn and lost writes, lost disks, disks
-/// that go back, clones, sleep, clocks that drift and jump by a century, hasty operators, resets, and more
-/// machines than the policy allows.
+/// Simulates the bootstrap and planner state machines under every fault: loss, duplication,
+/// reordering, one-way partitions, crashes at any action, torn and lost writes, lost and
+/// rolled-back disks, clones, suspends, clock drift and century-long jumps, premature operator
+/// commands, resets, and more machines than the policy allows.
 ///
-/// `FOUNDING_SEEDS=1000000` and `CROWD_SEEDS=1000000` are the whole campaigns.
-@Suite struct FoundingWorldTests {
+/// Set `FOUNDING_SEEDS=1000000` and `CROWD_SEEDS=1000000` for the full runs.
+@Suite("Bootstrap simulation")
+struct FoundingWorldTests {
     static let seeds = setting("FOUNDING_SEEDS", default: 14_000)
     static let crowdSeeds = setting("CROWD_SEEDS", default: 6_000)
 
-    @Test func neverTwoFoundingsAndAlwaysOne() async {
+    @Test("Bootstrap is safe and live under random faults")
+    func neverTwoFoundingsAndAlwaysOne() async {
         let results = await SeedCampaign.run(
             0..<UInt64(Self.seeds), lanes: ProcessInfo.processInfo.activeProcessorCount
         ) { SeedCampaign.outcome(of: .founding, seed: $0) }
@@ -27,14 +29,15 @@ import Testing
         print(
             "\(results.count) worlds, \(events / max(results.count, 1)) events each; "
                 + "\(decided) decided, \(whole) with all servers and agents")
-        // The worlds are worth something: where it may, it nearly always comes to a cluster.
+        // Guard against vacuous runs: most scenarios must produce a cluster.
         #expect(decided * 10 >= results.count * 8)
         #expect(whole * 10 >= results.count * 6)
     }
 
-    /// Up to four times as many machines start with the token as it was made for. Two groups may found
-    /// apart only where neither had heard of a quorum of the other.
-    @Test func anyNumberOfMachinesFoundsOnce() async {
+    /// Up to four times as many machines start as the token was made for. Two groups may bootstrap
+    /// separately only if neither knew a quorum of the other.
+    @Test("Bootstrap is safe with more machines than the policy expects")
+    func anyNumberOfMachinesFoundsOnce() async {
         let results = await SeedCampaign.run(
             0..<UInt64(Self.crowdSeeds), lanes: ProcessInfo.processInfo.activeProcessorCount
         ) { SeedCampaign.outcome(of: .crowds, seed: $0) }
@@ -50,21 +53,27 @@ import Testing
         #expect(late * 10_000 <= results.count)
     }
 
-    /// A machine of the former release starts while a proposer asks for promises.
-    @Test func aLateVoterMakesNoSecondQuorum() {
+    /// A machine with the previous release starts while a proposer is collecting promises.
+    @Test("A late voter does not create a second quorum")
+    func aLateVoterMakesNoSecondQuorum() {
         let outcome = SeedCampaign.outcome(of: .crowds, seed: 90_339)
         #expect(outcome.violation == nil && outcome.separateFoundings == nil)
     }
 
-    /// A founder of the former release among too many voters, a takeover there, and twice a second
-    /// certificate whose machine died before it told anybody.
-    @Test(arguments: [54_082, 157_141, 348_741, 626_012] as [UInt64])
+    /// Regression seeds: a founder with the previous release among too many voters, a takeover in
+    /// that state, and two cases of a second certificate whose machine crashed before announcing
+    /// it.
+    @Test(
+        "Regression seeds with excess voters violate no invariant",
+        arguments: [54_082, 157_141, 348_741, 626_012] as [UInt64])
     func aRareCrowdBreaksNoRule(seed: UInt64) {
         #expect(SeedCampaign.outcome(of: .crowds, seed: seed).violation == nil)
     }
 
-    /// Without the rules for many machines two groups that know each other found two clusters.
-    @Test func aCrowdThatCountsNobodyIsCaught() {
+    /// Without the rules for excess machines, two groups that know each other bootstrap two
+    /// clusters.
+    @Test("The simulator detects a mutant that does not count known voters")
+    func aCrowdThatCountsNobodyIsCaught() {
         for seed in UInt64(0)..<10_000 {
             var course = FoundingScenario.crowded(seed)
             course.rules.choosesVoters = false
@@ -78,21 +87,25 @@ import Testing
         Issue.record("10,000 seeds did not notice")
     }
 
-    /// What long campaigns found.
+    /// Seeds that failed in long runs.
     ///
-    /// - 218846, 226903: a founder slept through its deadline just after its datastore had started,
-    ///   got its next hold in the same moment, and nobody told the new start that the datastore ran.
-    /// - 146985, 197818: a reset arrived after everybody knew the cluster, and a torn record had left
-    ///   too few voters for the next one. That is as promised.
-    /// - 991172: the machine that a reset made the next founder waited out the pause that its failed
-    ///   joins of the former cluster had earned.
-    @Test(arguments: [218_846, 226_903, 146_985, 197_818, 991_172] as [UInt64])
+    /// - 218846, 226903: a founder was suspended past its deadline just after its datastore
+    ///   started, and got its next hold at once. The new start was never told that the datastore
+    ///   was running.
+    /// - 146985, 197818: a reset arrived after every node knew the cluster, and a corrupt record
+    ///   left too few voters for the next generation. That is within the guarantees.
+    /// - 991172: the founder after a reset waited out the backoff from its failed joins of the
+    ///   previous cluster.
+    @Test(
+        "Regression seeds from long runs violate no invariant",
+        arguments: [218_846, 226_903, 146_985, 197_818, 991_172] as [UInt64])
     func whatCampaignsFoundStaysMended(seed: UInt64) {
         let outcome = SeedCampaign.outcome(of: .founding, seed: seed)
         #expect(outcome.violation == nil)
     }
 
-    @Test func aSeedIsAStory() {
+    @Test("The same seed produces the same bootstrap trace")
+    func aSeedIsAStory() {
         func trace() -> [String] {
             let world = FoundingWorld(seed: 12, keeping: .story)
             world.run()
@@ -101,27 +114,32 @@ import Testing
         #expect(trace() == trace())
     }
 
-    @Test(arguments: UInt64(40)..<60) func aLogPlaysTheSameRun(seed: UInt64) throws {
+    @Test("Replaying an event log reproduces the run", arguments: UInt64(40)..<60)
+    func aLogPlaysTheSameRun(seed: UInt64) throws {
         let world = FoundingWorld(seed: seed, keeping: .everything)
         world.run()
         let log = FoundingLog.lines(of: world).joined(separator: "\n")
         let (again, isSame) = try FoundingLog(log).replay()
         #expect(isSame)
         #expect(again.story == world.story)
-        // Without the starts of a machine it is another run, in which others hear what that machine
-        // never said.
+        // Removing one machine's starts changes the run: others receive messages that it never
+        // sent.
         let lines = log.split(separator: "\n").filter { !$0.contains(" start 0 ") }
         let other = try FoundingLog(lines.joined(separator: "\n")).replay()
         #expect(!other.isSame)
     }
 
-    @Test(arguments: ["", "founding-world 1 x", "founding-world 1 7\n12 fly 3", "end 3"])
+    @Test(
+        "A malformed event log is rejected",
+        arguments: ["", "founding-world 1 x", "founding-world 1 7\n12 fly 3", "end 3"])
     func aLogThatIsNoneIsRefused(text: String) {
         #expect(throws: FoundingLogProblem.self) { try FoundingLog(text) }
     }
 
-    /// Machines that the admin key did not name join as agents, and the cluster gets all its servers.
-    @Test func inModeVotersOnlyVotersServe() {
+    /// Machines without a grant from the admin key join as agents, and the cluster still gets all
+    /// its servers.
+    @Test("In mode voters, only voters become servers")
+    func inModeVotersOnlyVotersServe() {
         var whole = 0
         for seed in UInt64(0)..<300 {
             var course = FoundingScenario.varied(seed)
@@ -138,10 +156,11 @@ import Testing
 
     // MARK: - Mutants
 
-    /// A rule left out. If the worlds did not notice, they would be worth nothing.
+    /// A protocol rule that is disabled, to prove that the simulation detects the resulting bug.
     struct Mutant: CustomTestStringConvertible, Sendable {
         let testDescription: String
-        /// No world before this one notices; `MUTANT_FIRST=0` looks at them, too.
+        /// The seed to start from, because earlier ones do not detect the mutant. Set
+        /// `MUTANT_FIRST=0` to run them too.
         var first: UInt64 = 0
         let change: @Sendable (inout FoundingScenario) -> Void
     }
@@ -184,14 +203,16 @@ import Testing
         },
     ]
 
-    @Test(arguments: mutants) func mutantIsCaught(_ mutant: Mutant) {
+    @Test("The simulator detects each bootstrap mutant", arguments: mutants) func mutantIsCaught(
+        _ mutant: Mutant
+    ) {
         let first = UInt64(setting("MUTANT_FIRST", default: Int(mutant.first)))
         for seed in first..<first + 10_000 {
             var course = FoundingScenario.varied(seed)
             mutant.change(&course)
             let world = FoundingWorld(course: course, seed: seed)
             world.run()
-            // Only a broken rule counts, not a world that the mutant kept from its end.
+            // Only safety violations count, not liveness failures.
             guard let violation = world.violation, violation.hasPrefix("I") else { continue }
             print("\(mutant.testDescription): seed \(seed): \(violation)")
             return

@@ -3,11 +3,13 @@ import MeshBase
 import Simulator
 import Testing
 
-/// Machines beyond those of the policy, as whole nodes with real certificates and signatures.
-@Suite struct GrowthWorldTests {
-    /// However many machines come with `token grow`: without a quorum of voters nobody founds, and with
-    /// one they only join.
-    @Test(arguments: UInt64(70)...77) func growthTokensNeverFound(seed: UInt64) {
+/// Complete nodes, with real certificates and signatures, in excess of the policy's count.
+@Suite("Cluster growth")
+struct GrowthWorldTests {
+    /// Without a quorum of voters no cluster is bootstrapped. With a quorum, these machines only
+    /// join.
+    @Test("Machines with a growth token never bootstrap a cluster", arguments: UInt64(70)...77)
+    func growthTokensNeverFound(seed: UInt64) {
         var options = SimulationOptions(
             seed: seed, machines: 7, policy: GenesisPolicy(voterLimit: 3))
         options.growth = 4
@@ -28,8 +30,9 @@ import Testing
         #expect(world.safetyViolations == [])
     }
 
-    /// Six machines with the founding token of three: as many vote as are needed, and all are in one cluster.
-    @Test(arguments: UInt64(80)...87) func moreMachinesThanTheTokenCountsFoundOnce(seed: UInt64) {
+    /// Only as many machines vote as are needed.
+    @Test("Six machines with a token for three bootstrap one cluster", arguments: UInt64(80)...87)
+    func moreMachinesThanTheTokenCountsFoundOnce(seed: UInt64) {
         var options = SimulationOptions(
             seed: seed, machines: 6, policy: GenesisPolicy(voterLimit: 3))
         options.startSpread = .zero

@@ -8,7 +8,8 @@ import Simulator
 import Testing
 import WireGuard
 
-/// A phone with the stock WireGuard app: one peer, whose key and address a person can change.
+/// A phone with the standard WireGuard app. It has one peer, whose key and endpoint the user can
+/// change.
 private struct Phone {
     let key = StaticPrivateKey(SecretBytes(Bytes32(word0: 7, word1: 0, word2: 0, word3: 1)))
     var address = SocketAddress(ip: .v4(0xCB00_7105), port: 5_000)
@@ -18,7 +19,8 @@ private struct Phone {
 
     init() { device = TunnelDevice(privateKey: key, lastTimestamp: nil) }
 
-    /// Shakes hands with a machine and sends the first packet; whether that machine answered.
+    /// Performs a handshake with a machine and sends the first packet. Returns whether it
+    /// succeeded.
     mutating func come(to index: Int, of world: Simulation) -> Bool {
         guard let member = world.node(of: index)?.guestAccess(via: nil) else { return false }
         device = TunnelDevice(privateKey: key, lastTimestamp: nil)
@@ -39,7 +41,7 @@ private struct Phone {
         return send(to: index, of: world)
     }
 
-    /// Sends an empty packet; `false` without a session that the machine knows.
+    /// Sends an empty packet. Returns `false` if the machine has no matching session.
     func send(to index: Int, of world: Simulation) -> Bool {
         guard let session, let node = world.node(of: index),
             let route = node.forwarding(ofSession: session.remoteIndex),
@@ -67,8 +69,8 @@ private struct Phone {
     }
 }
 
-/// Meshes that let a phone in.
-@Suite struct GuestWorldTests {
+@Suite("Guests")
+struct GuestWorldTests {
     private func world(seed: UInt64 = 1, machines: Int = 3) -> Simulation {
         let world = Simulation(options: SimulationOptions(seed: seed, machines: machines))
         world.run(until: world.now + .seconds(30))
@@ -86,7 +88,7 @@ private struct Phone {
         world.status(of: index)?.guests ?? []
     }
 
-    /// The machine to which machine `index` sends what is for the guest.
+    /// Returns the peers to which machine `index` routes the guest's packets.
     private func server(_ world: Simulation, _ index: Int, _ guest: Guest) -> [StaticPublicKey] {
         let prefix = IPPrefix(host: guest.ipv6)
         return (world.node(of: index)?.forwarding ?? []).filter { $0.prefixes.contains(prefix) }
@@ -97,7 +99,7 @@ private struct Phone {
         world.node(of: index)?.configuration.identity.staticKey.publicKey
     }
 
-    @Test("A member that let many guests in has room for what else it says")
+    @Test("A member with the maximum number of guests still has ledger quota left")
     func many() throws {
         let world = world(machines: 2)
         func add(_ number: UInt64) throws {
@@ -115,7 +117,7 @@ private struct Phone {
         #expect(own.map { $0.count < 56 } == true)
     }
 
-    @Test("A guest that one member lets in comes to any, and a removal anywhere ends it everywhere")
+    @Test("A guest can connect through any member, and any member can remove it everywhere")
     func life() throws {
         let world = world()
         var phone = Phone()
@@ -156,7 +158,7 @@ private struct Phone {
         #expect(!isServed)
     }
 
-    @Test("A member that was away when a guest was removed does not bring it back")
+    @Test("A member that missed a guest's removal does not restore the guest")
     func removalWins() throws {
         let world = world()
         var phone = Phone()
@@ -168,7 +170,7 @@ private struct Phone {
             try node.removeGuest("phone", at: now, into: &actions)
         }
         #expect(world.run(until: world.now + .seconds(5)) { guests($0, 2).isEmpty })
-        // Its own word still counts where nobody heard another one.
+        // The isolated member still serves the guest, because it has not received the removal.
         var isServed = phone.come(to: 0, of: world)
         #expect(isServed)
         world.rejoin()
@@ -191,7 +193,7 @@ private struct Phone {
         #expect(world.perform(on: index) { $0.adopt(entry, at: $1, into: &$2) == nil } == true)
     }
 
-    /// Machine 0 adds `count` guests and is switched off; machine 1 removes all but one.
+    /// Machine 0 adds `count` guests and goes down. Machine 1 then removes all but one.
     private func worldWithRemovedGuests(_ count: UInt64, machines: Int) throws -> Simulation {
         let world = world(machines: machines)
         for number in 1...count {
@@ -216,7 +218,7 @@ private struct Phone {
     }
 
     @Test(
-        "Guests stay removed when the remover and then a witness are revoked, and across restarts")
+        "Guests stay removed across restarts and revocations of the remover and a witness")
     func removalOutlivesRevocation() throws {
         let world = try worldWithRemovedGuests(20, machines: 4)
         let ids = try (1...2).map { try #require(world.status(of: $0)).id }
@@ -254,7 +256,7 @@ private struct Phone {
     }
 
     @Test(
-        "A guest may send to the mesh and to routes in use, and to an exit node only if allowed",
+        "A guest may reach the mesh and active routes, and an exit node only if allowed",
         arguments: [false, true])
     func destinations(allowsExit: Bool) throws {
         let subnet = try #require(IPPrefix("172.20.0.0/24"))
@@ -292,7 +294,7 @@ private struct Phone {
         }
     }
 
-    @Test("No machine takes the addresses or the name of a guest")
+    @Test("A guest's addresses and name do not collide with any machine's")
     func addresses() throws {
         let world = world(machines: 4)
         let phone = Phone()

@@ -6,12 +6,15 @@ import Sabotage
 import Simulator
 import Testing
 
-/// A member with a valid certificate and without a vote does what it can to keep the others from
-/// founding: signed founding messages of every kind, with ballots as high as they get, a flood of
-/// signed entries, entries in others' names, and a certificate that it made a voter's itself. In mode
-/// `voters` this is all that the token leaves to whoever holds it.
-@Suite struct HostileMemberTests {
-    @Test(arguments: [GenesisPolicy.Mode.count, .voters], UInt64(1)...3)
+/// A non-voting member with a valid certificate tries to prevent the bootstrap. It sends signed
+/// bootstrap messages of every kind with maximal ballots, a flood of signed entries, entries forged
+/// for other owners, and a certificate that it altered to claim the voter role. In mode `voters`,
+/// this is all that a token holder can do.
+@Suite("Malicious member")
+struct HostileMemberTests {
+    @Test(
+        "A malicious member can neither block the bootstrap nor exceed its ledger quota",
+        arguments: [GenesisPolicy.Mode.count, .voters], UInt64(1)...3)
     func itStopsNothingAndFillsNothing(mode: GenesisPolicy.Mode, seed: UInt64) throws {
         var options = SimulationOptions(
             seed: seed, machines: 5, policy: GenesisPolicy(mode: mode, voterLimit: 4, servers: 3))
@@ -23,7 +26,7 @@ import Testing
         let configuration = try #require(world.node(of: 4)).configuration
         var saboteur = try Saboteur(configuration, seed: seed, at: world.now)
 
-        // It goes on when they have founded.
+        // The attack continues after the bootstrap.
         let (least, limit) = (world.now + .seconds(20), world.now + .seconds(60))
         while world.now < least || world.now < limit && !honest.allSatisfy({ isReady(world, $0) }) {
             world.run(until: world.now + .milliseconds(50))
@@ -41,7 +44,7 @@ import Testing
             let kept = node.ledgerEntries(bucket: nil).filter { $0.owner == saboteur.id }
             #expect(kept.count <= LedgerLimits.entriesPerOwner + 1)
             #expect(kept.reduce(0) { $0 + $1.encodedCount } <= 2 * LedgerLimits.bytesPerOwner)
-            // Nobody else's entry is its word.
+            // No forged entry was accepted.
             for entry in node.ledgerEntries(bucket: nil) where entry.owner != saboteur.id {
                 #expect(entry.isSigned(meshID: node.configuration.token.meshID))
                 #expect(entry.version < Saboteur.forgedVersion)
@@ -50,14 +53,15 @@ import Testing
                 node.ledgerEntries(bucket: nil).contains {
                     $0.owner == node.configuration.identity.node && $0.id.isCertificate
                 })
-            // Nobody counts it.
+            // The attacker is not counted as a voter.
             #expect(!node.foundingView.votersSeen.contains(saboteur.id))
             #expect(node.foundingView.votersSeen.count == 4)
         }
         #expect(saboteur.said > 2_000, "\(saboteur.said) messages")
         #expect(saboteur.forged > 200, "\(saboteur.forged) entries in others' names")
-        // When it falls silent, everything becomes well. Only the machine whose identity it shares may
-        // hold other entries of that identity: no other life of a node drives out what it has written.
+        // The mesh converges after the attack stops. Only the machine whose identity the attacker
+        // shares may hold different entries, because another instance of a node never replaces what
+        // that node wrote.
         let isWell = world.run(until: world.now + .seconds(180)) { world in
             let ledgers = honest.map { world.node(of: $0)?.ledgerEntries(bucket: nil) }
             return Set(ledgers).count == 1

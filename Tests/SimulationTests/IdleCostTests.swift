@@ -3,15 +3,16 @@ import MeshBase
 import Simulator
 import Testing
 
-/// `IDLE_MACHINES=200` asks for a larger mesh, too.
+/// Set `IDLE_MACHINES=200` to also test a larger mesh.
 private let idleMeshes: [Int] = {
     let wish = ProcessInfo.processInfo.environment["IDLE_MACHINES"].flatMap { Int($0) }
     return [3, 10, 25] + [wish].compactMap { $0 }
 }()
 
-/// What a mesh costs that has nothing to do, once the ways of the first meetings are forgotten:
-/// at most 700 bytes per second and node on average, headers included, and no node 1 kB.
-@Test(arguments: idleMeshes) func anIdleMeshIsQuiet(machines: Int) {
+/// Measured after the paths from initial discovery have expired. The limits are 700 bytes per
+/// second and node on average, and 1 kB for any node, including headers.
+@Test("An idle mesh sends less than 700 bytes per second and node", arguments: idleMeshes)
+func anIdleMeshIsQuiet(machines: Int) {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: machines))
     world.run(until: world.now + .seconds(250))
     let cost = IdleCost(of: world, machines: machines, seconds: 150)
@@ -20,9 +21,10 @@ private let idleMeshes: [Int] = {
     print("measured: an idle mesh of \(machines), per node and second: \(cost)")
 }
 
-/// Whoever has nothing to do should sleep: the deadlines of many peers share their wake-ups, as each
-/// costs some hundred microseconds with the look at all that could be due.
-@Test(arguments: [3, 11]) func anIdleMemberIsSeldomWoken(machines: Int) {
+/// The timers of different peers should share wakeups, because each wakeup costs a few hundred
+/// microseconds to check all deadlines.
+@Test("An idle node wakes fewer than six times per second", arguments: [3, 11])
+func anIdleMemberIsSeldomWoken(machines: Int) {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: machines))
     world.run(until: world.now + .seconds(120))
     let before = world.wakes
@@ -32,9 +34,10 @@ private let idleMeshes: [Int] = {
     print("measured: \(machines) idle members, wake-ups per second: \(rates)")
 }
 
-/// Machines so slow that an answer takes 0.3 to 2 s. What comes late must not lead to more questions:
-/// that would keep the machines slow.
-@Test(arguments: [1, 2] as [UInt64]) func aMeshOfSlowMachinesIsQuiet(seed: UInt64) {
+/// Responses take 0.3 to 2 s. Late responses must not trigger more requests, which would keep the
+/// machines slow.
+@Test("High latency does not inflate the traffic of an idle mesh", arguments: [1, 2] as [UInt64])
+func aMeshOfSlowMachinesIsQuiet(seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 12)
     options.faults.delay = .milliseconds(150)...(.seconds(1))
     let world = Simulation(options: options)
@@ -48,11 +51,11 @@ private let idleMeshes: [Int] = {
     print("measured: an idle mesh of twelve slow machines, per node and second: \(slow)")
 }
 
-/// What machines send by themselves while a world goes on.
+/// Measures the background traffic of a running simulation.
 private struct IdleCost: CustomStringConvertible {
-    /// Bytes a second by machine, with the headers of Ethernet, IPv4 and UDP.
+    /// Bytes per second for each machine, including Ethernet, IPv4 and UDP headers.
     private(set) var rates: [Double] = []
-    /// Bytes a second and machine by what they say, without headers.
+    /// Bytes per second and machine for each message kind, without headers.
     private var kinds: [String: Double] = [:]
 
     private static let headers = 14 + 20 + 8
@@ -83,9 +86,10 @@ private struct IdleCost: CustomStringConvertible {
     }
 }
 
-/// Machines start at once that take so long for a datagram that the first meetings are more than
-/// they can bear. That must pass by itself: who is late may not be kept late by being asked again.
-@Test func aMeshOfBusyMachinesComesToRest() {
+/// The machines start together and process datagrams so slowly that discovery overloads them.
+/// Retries must not sustain the overload.
+@Test("A mesh that is overloaded at startup recovers by itself")
+func aMeshOfBusyMachinesComesToRest() {
     var options = SimulationOptions(seed: 1, machines: 25)
     options.serviceTime = .milliseconds(20)
     let world = Simulation(options: options)

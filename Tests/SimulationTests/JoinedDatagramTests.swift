@@ -3,7 +3,7 @@ import MeshNode
 import Simulator
 import Testing
 
-/// Whether packets from `n0` to `n1` may leave in one send.
+/// Whether `n0` uses GSO toward `n1`.
 private func joins(_ world: Simulation) -> Bool? {
     guard let node = world.node(of: 0), let other = world.node(of: 1) else { return nil }
     let key = other.configuration.identity.staticKey.publicKey
@@ -18,9 +18,10 @@ private func sendBulk(_ world: Simulation, for duration: Duration) {
     }
 }
 
-/// A machine whose kernel garbles joined datagrams learns it from the other's answers within seconds
-/// of bulk traffic, and learns that a newer kernel is there when it tries again.
-@Test func aMachineStopsJoiningDatagramsThatDoNotArrive() {
+/// A node detects faulty GSO from its peer's responses within seconds of bulk traffic. A later
+/// retry detects that the kernel has been fixed.
+@Test("A node disables GSO that loses datagrams, and enables it again once it works")
+func aMachineStopsJoiningDatagramsThatDoNotArrive() {
     let world = Simulation(options: SimulationOptions(seed: 31, machines: 2))
     let isWell = world.run(until: world.now + .seconds(60)) { $0.complaints.isEmpty }
     #expect(isWell, "\(world.complaints)")

@@ -4,14 +4,16 @@ import MeshBase
 import Simulator
 import Testing
 
-/// Leases under loss, partitions, crashes, drifting clocks, and voters that are replaced.
+/// Leases under loss, partitions, crashes, clock drift and voter replacement.
 ///
-/// `LEASE_SEEDS=20000 swift test -c release --filter LeaseWorldTests` looks longer.
-@Suite struct LeaseWorldTests {
+/// For a longer run: `LEASE_SEEDS=20000 swift test -c release --filter LeaseWorldTests`.
+@Suite("Lease simulation")
+struct LeaseWorldTests {
     static let seeds: UInt64 =
         ProcessInfo.processInfo.environment["LEASE_SEEDS"].flatMap(UInt64.init) ?? 60
 
-    @Test func workNeverOverlapsAndNumbersOnlyGrow() {
+    @Test("Jobs never overlap, and fencing numbers only increase")
+    func workNeverOverlapsAndNumbersOnlyGrow() {
         var starts = 0
         var epochs: UInt32 = 0
         for seed in 0..<Self.seeds {
@@ -23,12 +25,12 @@ import Testing
             starts += world.starts
             epochs = max(epochs, world.epoch)
         }
-        // The worlds are worth something: work is done, and voters come and go.
+        // Guard against vacuous runs: jobs must start and voters must change.
         #expect(starts > Int(Self.seeds) * 5)
         #expect(epochs > 6)
     }
 
-    @Test("Work never overlaps while full disks keep back who the voters are")
+    @Test("Jobs never overlap when full disks delay saving the voter list")
     func fullDisks() {
         var starts = 0
         for seed in 0..<Self.seeds {
@@ -55,7 +57,8 @@ import Testing
         Mutant(testDescription: "voters change before all is settled") { $0.settlesFirst = false },
     ]
 
-    @Test func aMachineThatNeverAsksForVotersIsCaught() {
+    @Test("The simulator detects a mutant that never requests the voter list")
+    func aMachineThatNeverAsksForVotersIsCaught() {
         var rules = LeaseRules()
         rules.asksForVoters = false
         let isCaught = (UInt64(0)..<10_000).contains { seed in
@@ -66,7 +69,9 @@ import Testing
         #expect(isCaught)
     }
 
-    @Test(arguments: mutants) func mutantIsCaught(_ mutant: Mutant) {
+    @Test("The simulator detects each lease mutant", arguments: mutants) func mutantIsCaught(
+        _ mutant: Mutant
+    ) {
         var rules = LeaseRules()
         mutant.change(&rules)
         for seed in UInt64(0)..<10_000 {

@@ -5,16 +5,17 @@ import PathDiscovery
 import Simulator
 import Testing
 
-/// Worlds of members behind NATs, which differ by their seed: `NAT_SEEDS=300` makes a campaign.
+/// The seeds of the NAT tests. Set `NAT_SEEDS=300` for a longer run.
 private let natSeeds: Range<UInt64> = {
     let count = ProcessInfo.processInfo.environment["NAT_SEEDS"].flatMap { UInt64($0) }
     return 21..<(21 + (count ?? 3))
 }()
 
-/// Members behind every kind of NAT, who know one public member. All talk, and those become direct
-/// who can: not two of whom one is behind a symmetric NAT and the other filters by port. Where ports
-/// count up they may be guessed.
-@Test(arguments: [0.0, 0.05], natSeeds)
+/// Every member knows one public member. A direct path is impossible only between a symmetric NAT
+/// and a NAT that filters by port, unless sequential ports are predicted.
+@Test(
+    "Members behind every NAT type connect, directly where possible", arguments: [0.0, 0.05],
+    natSeeds)
 func membersBehindEveryKindOfNATTalk(loss: Double, seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 9)
     options.usesLocalDiscovery = false
@@ -51,7 +52,7 @@ func membersBehindEveryKindOfNATTalk(loss: Double, seed: UInt64) {
     )
 }
 
-/// `nil`: by luck.
+/// Returns `nil` if it depends on chance.
 private func canBeDirect(_ first: SimulatedNAT?, _ second: SimulatedNAT?) -> Bool? {
     let moving: Set<SimulatedNAT?> = [.symmetric, .symmetricSequential]
     let filtering: Set<SimulatedNAT?> = [.portRestricted, .firewall, .doubleNAT]
@@ -63,9 +64,11 @@ private func canBeDirect(_ first: SimulatedNAT?, _ second: SimulatedNAT?) -> Boo
     return both.contains(.symmetricSequential) ? nil : false
 }
 
-/// A NAT that counts its ports up, and one that filters by port: the next port is guessed. A guess may
-/// miss where other flows of the same moment took the port.
-@Test(arguments: [SimulatedNAT.portRestricted, .firewall, .doubleNAT])
+/// One NAT allocates ports sequentially, and the other filters by port. A prediction can miss if a
+/// concurrent flow takes the port.
+@Test(
+    "Port prediction gives a direct path through a sequential symmetric NAT",
+    arguments: [SimulatedNAT.portRestricted, .firewall, .doubleNAT])
 func portsThatCountUpAreGuessed(filter: SimulatedNAT) {
     var missed: [UInt64] = []
     for seed in 1...40 as ClosedRange<UInt64> {
@@ -90,9 +93,10 @@ private func isDirect(_ world: Simulation, from near: Int, to far: Int) -> Bool 
     return !endpoint.isRelayed
 }
 
-/// Far apart, behind routers that take for themselves what comes before their own end has sent: the
-/// first attempt succeeds, as both ends open before either knocks.
-@Test func routersThatAcceptInputAreMetAtTheFirstAttempt() {
+/// The routers create a conntrack entry for packets that arrive before the local node has sent. The
+/// first attempt still succeeds, because both nodes open their mappings before either probes.
+@Test("Hole punching succeeds at once through routers that accept inbound packets")
+func routersThatAcceptInputAreMetAtTheFirstAttempt() {
     var times: [Duration] = []
     for seed in 1...60 as ClosedRange<UInt64> {
         var options = SimulationOptions(seed: seed, machines: 3)
@@ -114,11 +118,13 @@ private func isDirect(_ world: Simulation, from near: Int, to far: Int) -> Bool 
     #expect(times[59] < .seconds(5), "\(times.suffix(10))")
 }
 
-/// After half an hour without a word any two talk within seconds, though their routers may have
-/// forgotten each other: somebody carries the first packets.
-@Test(arguments: [1, 2, 3] as [UInt64]) func membersBehindNATsFindEachOtherAfterSilence(
-    seed: UInt64
-) {
+/// The NAT mappings may have expired, so a relay carries the first packets.
+@Test(
+    "Members behind NATs reach each other within seconds after 30 idle minutes",
+    arguments: [1, 2, 3] as [UInt64]) func membersBehindNATsFindEachOtherAfterSilence(
+        seed: UInt64
+    )
+{
     var options = SimulationOptions(seed: seed, machines: 14)
     options.usesLocalDiscovery = false
     options.nats = [nil] + (1..<14).map { $0.isMultiple(of: 4) ? .symmetric : .portRestricted }
@@ -140,9 +146,10 @@ private func isDirect(_ world: Simulation, from near: Int, to far: Int) -> Bool 
     }
 }
 
-/// A symmetric NAT and one that filters by port. Who is told to tries many ports, twice at most within the
-/// budget; who is not stays relayed and tries nothing.
-@Test func aSymmetricNATIsMetByManyPortsWhereBothWantIt() {
+/// With the option on, the nodes make at most two attempts within the budget. With it off, they
+/// stay relayed and send no probes.
+@Test("Birthday punching crosses a symmetric NAT only if it is enabled")
+func aSymmetricNATIsMetByManyPortsWhereBothWantIt() {
     var direct = 0
     var missed: [UInt64] = []
     for seed in 1...24 as ClosedRange<UInt64> {
@@ -155,7 +162,7 @@ private func isDirect(_ world: Simulation, from near: Int, to far: Int) -> Bool 
         } else {
             missed.append(seed)
         }
-        // 512 guesses and what the two answer each other.
+        // Only the coordination messages are counted, not the 512 probes.
         let said = world.status(of: 2)?.sentBytes["birthday"] ?? 0
         #expect(said > 0 && said < 1_000, "\(said) bytes of agreement")
     }
@@ -168,7 +175,7 @@ private func isDirect(_ world: Simulation, from near: Int, to far: Int) -> Bool 
     #expect(world.status(of: 2)?.sentBytes["birthday"] == nil)
 }
 
-/// Two public members, and two whose NATs do not fit, all acquainted.
+/// Returns a connected mesh of two public members and two members with incompatible NATs.
 private func hardPair(_ seed: UInt64, guessesPorts: Bool) -> Simulation {
     var options = SimulationOptions(seed: seed, machines: 4)
     options.usesLocalDiscovery = false

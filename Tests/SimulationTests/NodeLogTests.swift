@@ -3,21 +3,23 @@ import MeshBase
 import Simulator
 import Testing
 
-/// What a real node writes about its founding is what the same cores do again.
-@Suite struct NodeLogTests {
-    /// What five nodes wrote that found a cluster of three servers and two agents.
+/// Replaying a node's bootstrap log must reproduce its actions and state.
+@Suite("Bootstrap log replay")
+struct NodeLogTests {
+    /// The logs of five nodes that bootstrap a cluster of three servers and two agents.
     private static let site: [String] = {
         var options = SimulationOptions(
             seed: 3, machines: 5, policy: GenesisPolicy(voterLimit: 5, servers: 3))
         options.keepsLogs = true
-        // Of several messages each: between two of them the planner holds a part.
+        // Each grant spans several messages, so the planner holds partial grants in between.
         options.grantBytes = 2_500
         let world = Simulation(options: options)
         world.run(until: world.now + .seconds(120)) { $0.clusterMembers == (3, 2) }
         return (0..<5).flatMap { world.foundingLogs(of: $0) }
     }()
 
-    @Test func everyNodesLogReplaysToItsStates() throws {
+    @Test("Every node's log replays without a difference")
+    func everyNodesLogReplaysToItsStates() throws {
         #expect(NodeLogTests.site.count == 5)
         var stories = ""
         for log in NodeLogTests.site {
@@ -33,9 +35,10 @@ import Testing
         #expect(stories.contains("to the host: start-agent"))
     }
 
-    /// What a grant holds is in no line, neither where it is made nor where it arrives, and the
-    /// states that the lines end with depend on nothing that a reader does not have.
-    @Test func noLogHoldsWhatIsInAGrant() throws {
+    /// Neither the sender nor the receiver logs a grant's contents, and the logged state hashes do
+    /// not depend on them.
+    @Test("No log contains the secrets of a grant")
+    func noLogHoldsWhatIsInAGrant() throws {
         let noise = SimulatedDatastores.noise.map { byte in
             let hex = String(byte, radix: 16)
             return hex.count < 2 ? "0" + hex : hex
@@ -45,7 +48,7 @@ import Testing
             #expect(!log.contains(noise))
             for line in log.split(separator: "\n") where line.contains(" cluster report admitted ")
             {
-                // The grant is the last word: zeros, as many as it has bytes.
+                // The last field is the grant, redacted to zeros of the same length.
                 let grant = try #require(line.split(separator: " ").last)
                 #expect(grant.count > 5_000 && grant.dropFirst().allSatisfy { $0 == "0" })
                 parts += 1
@@ -54,8 +57,10 @@ import Testing
         #expect(parts >= 4)
     }
 
-    /// Crashes, lost disks, partitions: each life of a node replays from what its disk held.
-    @Test(arguments: [UInt64(5), 14, 31, 477]) func soDoTheLogsOfHostileWorlds(seed: UInt64) throws
+    /// With crashes, lost disks and partitions, each run of a node replays from its restored state.
+    @Test(
+        "Logs written under random faults replay without a difference",
+        arguments: [UInt64(5), 14, 31, 477]) func soDoTheLogsOfHostileWorlds(seed: UInt64) throws
     {
         var options = SimulationOptions.hostile(seed: seed)
         options.keepsLogs = true
@@ -71,12 +76,13 @@ import Testing
         #expect(lives >= options.machines)
     }
 
-    @Test func aLineThatWasChangedIsNamed() throws {
+    @Test("Replay reports a modified or missing line")
+    func aLineThatWasChangedIsNamed() throws {
         let log = try #require(NodeLogTests.site.first { $0.contains("> host found ") })
         let lines = log.split(separator: "\n", omittingEmptySubsequences: false)
         let inputs = lines.indices.filter { lines[$0].contains(" founding message ") }
         let chosen = try #require(inputs.dropFirst(inputs.count / 2).first)
-        // Another last digit: the signature of the message fits no more.
+        // Changing the last digit invalidates the message's signature.
         var changed = lines.map(String.init)
         changed[chosen].append(changed[chosen].removeLast() == "0" ? "1" : "0")
         let replay = try NodeLogReplay(changed.joined(separator: "\n"))
@@ -84,22 +90,23 @@ import Testing
         #expect(difference.line > chosen && difference.line < chosen + 20)
         #expect(difference.replayed.contains("badSignature"))
 
-        // What the node wanted was another thing than what is written.
+        // The logged action differs from the replayed one.
         let wish = try #require(lines.firstIndex { $0.hasPrefix("> host found ") })
         changed = lines.map(String.init)
         changed[wish] = "> host stop \"no%20reason\""
         let other = try #require(try NodeLogReplay(changed.joined(separator: "\n")).difference)
         #expect(other.line == wish + 1 && other.replayed == String(lines[wish]))
-        // And a line that is missing.
+        // A line is missing.
         changed.remove(at: wish)
         let shorter = try #require(try NodeLogReplay(changed.joined(separator: "\n")).difference)
         #expect(shorter.line == wish + 1 && shorter.replayed == String(lines[wish]))
     }
 
-    @Test func brokenLinesAreNamed() throws {
+    @Test("Replay reports the number of a malformed line")
+    func brokenLinesAreNamed() throws {
         let log = NodeLogTests.site[1]
         let lines = log.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
-        // Cut off in the middle of a line: what was whole is played.
+        // A log that is truncated mid-line replays up to its last complete step.
         let cut = try NodeLogReplay(String(log.dropLast(7)))
         #expect(cut.difference == nil && cut.steps > 50)
         for nonsense in ["nonsense", "1 2 founding message", "5 5 cluster report founded 1", "= "] {

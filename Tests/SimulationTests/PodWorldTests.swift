@@ -4,8 +4,9 @@ import NetAddress
 import Simulator
 import Testing
 
-/// Machines of a Kubernetes cluster whose pods are reached through the tunnel as they are.
-@Suite struct PodWorldTests {
+/// Kubernetes machines whose pod traffic is routed natively through the tunnel.
+@Suite("Pod routing")
+struct PodWorldTests {
     private static func prefix(_ text: String) throws -> IPPrefix {
         try #require(IPPrefix(text))
     }
@@ -23,14 +24,15 @@ import Testing
         return (world, try (0..<3).map { try #require(world.status(of: $0)?.ipv4) })
     }
 
-    /// What machine 0 sends to `other` besides the member's own addresses.
+    /// Returns the prefixes that machine 0 routes to `other`, except for that member's own
+    /// addresses.
     private func pods(_ world: Simulation, of other: Int) throws -> [IPPrefix] {
         let key = world.node(of: other)?.configuration.identity.staticKey.publicKey
         let peer = try #require(world.node(of: 0)?.forwarding.first { $0.key == key })
         return peer.prefixes.filter { $0.length < $0.address.bitWidth }.sorted()
     }
 
-    @Test("Pods are reached once their machine has them and Kubernetes routes to it")
+    @Test("A pod network is routed once it is advertised and Kubernetes has a route to it")
     func accepted() throws {
         let (world, addresses) = try world()
         let theirs = try Self.prefix("10.42.1.0/24")
@@ -48,9 +50,9 @@ import Testing
         #expect(try pods(world, of: 1) == [theirs])
         #expect(world.status(of: 0)?.pods.map(\.state) == [.own, .direct])
         #expect(world.node(of: 0)?.doubt(about: pod) == nil)
-        // That one has no route back yet.
+        // Machine 1 has no return route yet.
         #expect(world.status(of: 1)?.pods.map(\.state) == [.missing, .own])
-        // Who is not in the cluster has nothing to do with it.
+        // A machine outside the cluster ignores pod networks.
         #expect(world.status(of: 2)?.pods == [])
 
         world.setPods(LocalPods(networks: here.networks), of: 0)
@@ -58,14 +60,14 @@ import Testing
         #expect(world.status(of: 0)?.pods.map(\.state) == [.own, .missing])
     }
 
-    @Test("Nobody takes a LAN, the mesh's addresses or another one's pods by claiming them")
+    @Test("A member cannot hijack a LAN, the mesh's range or other pods by advertising them")
     func refused() throws {
         let (world, addresses) = try world()
         let theirs = try Self.prefix("10.42.1.0/24")
         let lan = try Self.prefix("192.168.7.0/24")
         let mesh = try #require(IPPrefix(addresses[1], length: 24))
         let everything = try Self.prefix("0.0.0.0/0")
-        // Somebody has written routes to machine 2 here that no Kubernetes writes.
+        // Machine 0 has routes to machine 2 that Kubernetes would never add.
         world.setPods(
             LocalPods(
                 networks: [try Self.prefix("10.42.0.0/24")],

@@ -4,11 +4,12 @@ import NetAddress
 import Simulator
 import Testing
 
-/// Meshes whose machines share networks behind them.
-@Suite struct RouteWorldTests {
+@Suite("Subnet routes")
+struct RouteWorldTests {
     private static let network = "192.168.7.0/24"
 
-    /// Machines 1 and 2 offer the network, machine 0 takes every one, and machine 3 none.
+    /// Machines 1 and 2 advertise the subnet. Machine 0 accepts it, and machine 3 accepts no
+    /// routes.
     private func world(
         seed: UInt64, _ change: (inout SimulationOptions) -> Void = { _ in }
     ) throws -> Simulation {
@@ -20,7 +21,7 @@ import Testing
         return Simulation(options: options)
     }
 
-    /// The machine through which 0 reaches the network, as the packet threads see it.
+    /// Returns the machine through which machine 0's data plane routes the subnet.
     private func carrier(_ world: Simulation) -> Int? {
         guard let node = world.node(of: 0), let network = IPPrefix(Self.network) else { return nil }
         let peers = node.forwarding.filter { $0.prefixes.contains(network) }
@@ -30,7 +31,7 @@ import Testing
             } : nil
     }
 
-    @Test("Another machine carries a network within 5 s of a crash", arguments: UInt64(1)...8)
+    @Test("A subnet route fails over within 5 s of a crash", arguments: UInt64(1)...8)
     func failover(seed: UInt64) throws {
         let world = try world(seed: seed)
         let isCarried = world.run(until: world.now + .seconds(60)) { carrier($0) != nil }
@@ -46,13 +47,13 @@ import Testing
         #expect(
             world.run(until: world.now + .seconds(5)) { carrier($0) == other },
             "\(world.storyTail())")
-        // It comes back, and nothing moves.
+        // The route does not move back when the first router returns.
         world.run(until: world.now + .seconds(150))
         #expect(world.node(of: first) != nil)
         #expect(carrier(world) == other)
     }
 
-    @Test("A machine that stands by for a network may send from it while it is there")
+    @Test("A standby router may send from its subnet only while it is online")
     func standby() throws {
         let world = try world(seed: 1)
         let standbys = { (machine: Int) in
@@ -68,7 +69,7 @@ import Testing
         #expect(standbys(0) == [])
     }
 
-    @Test("A machine that loses its link to a network leaves it to another one")
+    @Test("A subnet route fails over when the router loses its link to the subnet")
     func lostLink() throws {
         let network = try #require(IPPrefix(Self.network))
         let own = OutsideNetwork(network, interface: "eth1")
@@ -84,7 +85,7 @@ import Testing
         #expect(world.status(of: first)?.routes.map(\.state) == [.offeredHere])
     }
 
-    @Test("A machine that joins an offered network itself leaves the way through the mesh")
+    @Test("A machine stops using a subnet route while it is attached to that subnet")
     func ownNetwork() throws {
         let world = try world(seed: 1)
         #expect(world.run(until: world.now + .seconds(60)) { carrier($0) != nil })

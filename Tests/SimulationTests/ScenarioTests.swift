@@ -9,7 +9,7 @@ private func voters(_ count: Int, servers: Int? = nil) -> GenesisPolicy {
     GenesisPolicy(voterLimit: count, servers: servers)
 }
 
-/// Runs until all is well, or says what is not.
+/// Runs until the simulation converges, or fails with the unmet conditions.
 private func expectWell(
     _ world: Simulation, within limit: Duration = .seconds(180),
     sourceLocation: SourceLocation = #_sourceLocation
@@ -26,11 +26,12 @@ private func expectQuicklyWell(
     expectWell(world, within: .seconds(45), sourceLocation: sourceLocation)
 }
 
-// MARK: - What the simulator found
+// MARK: - Regressions found by the simulator
 
-/// Sessions outlive a short partition although liveness declared the other side dead; once it is
-/// heard again, ledger and founding must talk over the old session and not wait for a new one.
-@Test func aPartitionThatSessionsOutliveHealsAtOnce() {
+/// Sessions survive a short partition even though the peer was declared dead. Once it responds
+/// again, the ledger and the bootstrap must use the old session instead of waiting for a new one.
+@Test("A partition shorter than the session lifetime heals quickly")
+func aPartitionThatSessionsOutliveHealsAtOnce() {
     let world = Simulation(options: SimulationOptions(seed: 9, machines: 3))
     expectQuicklyWell(world)
     world.split([1])
@@ -41,18 +42,20 @@ private func expectQuicklyWell(
     expectQuicklyWell(world)
 }
 
-/// In a full block of addresses a newcomer's wish with the lower hash must not take the address of
-/// a running server, neither while that server restarts nor while the newcomer is cut off.
-@Test(arguments: [UInt64(57), 251, 412]) func aServerKeepsItsAddress(seed: UInt64) {
+/// In a full address range, a new node with a lower hash must not take a running server's address,
+/// either while the server restarts or while the new node is partitioned.
+@Test("A server keeps its address when a new node claims it", arguments: [UInt64(57), 251, 412])
+func aServerKeepsItsAddress(seed: UInt64) {
     let trial = Trial(.hostile(seed: seed))
     #expect(trial.problems.isEmpty, "\(trial.story())")
 }
 
 // MARK: - Restarts
 
-/// A machine is wiped again and again, with and without a goodbye. It is a new member each time,
-/// and what is remembered of the former ones does not keep its hostname from it.
-@Test func aWipedMachineKeepsItsHostname() {
+/// The machine is wiped repeatedly, after clean shutdowns and after crashes. It is a new member
+/// each time, and the records of its previous identities must not block its hostname.
+@Test("A wiped machine keeps its hostname")
+func aWipedMachineKeepsItsHostname() {
     let world = Simulation(options: SimulationOptions(seed: 25, machines: 3))
     expectQuicklyWell(world)
     for round in 0..<8 {
@@ -71,13 +74,15 @@ private func expectQuicklyWell(
     }
 }
 
-@Test func everybodyStartsAtTheSameInstant() {
+@Test("The cluster converges when all machines start at the same instant")
+func everybodyStartsAtTheSameInstant() {
     var options = SimulationOptions(seed: 21, machines: 6, policy: voters(6))
     options.startSpread = .zero
     expectQuicklyWell(Simulation(options: options))
 }
 
-@Test func aNodeRestartsWhileOthersHoldItsOldSessions() {
+@Test("The mesh converges when a node restarts while peers hold its old sessions")
+func aNodeRestartsWhileOthersHoldItsOldSessions() {
     let world = Simulation(options: SimulationOptions(seed: 22, machines: 4, policy: voters(4)))
     expectQuicklyWell(world)
     world.crash(2, downTime: .milliseconds(200))
@@ -85,7 +90,8 @@ private func expectQuicklyWell(
     expectQuicklyWell(world)
 }
 
-@Test func aNodeThatSaidGoodbyeComesBack() {
+@Test("A node rejoins after a graceful shutdown")
+func aNodeThatSaidGoodbyeComesBack() {
     let world = Simulation(options: SimulationOptions(seed: 23, machines: 4, policy: voters(4)))
     expectQuicklyWell(world)
     for downTime in [Duration.milliseconds(50), .seconds(2), .seconds(100)] {
@@ -95,7 +101,8 @@ private func expectQuicklyWell(
     }
 }
 
-@Test func allMachinesLosePowerAtOnce() {
+@Test("The cluster recovers after all machines lose power")
+func allMachinesLosePowerAtOnce() {
     let world = Simulation(options: SimulationOptions(seed: 24, machines: 5, policy: voters(5)))
     expectQuicklyWell(world)
     for index in 0..<5 { world.crash(index, downTime: .seconds(30)) }
@@ -103,8 +110,9 @@ private func expectQuicklyWell(
     expectQuicklyWell(world)
 }
 
-/// The machine that is about to found crashes before each single action of its way there.
-@Test(arguments: 0..<60) func anOwnerThatCrashesAnywhereFoundsInTheEnd(actions: Int) {
+/// Each argument crashes the future founder before a different action.
+@Test("The bootstrap completes wherever the founder crashes", arguments: 0..<60)
+func anOwnerThatCrashesAnywhereFoundsInTheEnd(actions: Int) {
     let options = SimulationOptions(
         seed: UInt64(100 + actions), machines: 3, policy: voters(3))
     let world = Simulation(options: options)
@@ -120,7 +128,8 @@ private func expectQuicklyWell(
 
 // MARK: - Addresses
 
-@Test func aMemberMovesToAnotherAddress() {
+@Test("A member stays reachable after its underlay address changes")
+func aMemberMovesToAnotherAddress() {
     let world = Simulation(options: SimulationOptions(seed: 31, machines: 3))
     expectQuicklyWell(world)
     for _ in 0..<3 {
@@ -136,7 +145,8 @@ private func expectQuicklyWell(
     }
 }
 
-@Test func allMachinesMoveAtOnce() {
+@Test("The mesh converges after all underlay addresses change at once")
+func allMachinesMoveAtOnce() {
     let world = Simulation(options: SimulationOptions(seed: 32, machines: 4))
     expectQuicklyWell(world)
     for index in 0..<4 { world.move(index) }
@@ -144,13 +154,15 @@ private func expectQuicklyWell(
     expectWell(world)
 }
 
-@Test(arguments: UInt64(1)...8) func aCrowdedBlockOfAddressesIsShared(seed: UInt64) {
+@Test("Machines get unique addresses in a small address range", arguments: UInt64(1)...8)
+func aCrowdedBlockOfAddressesIsShared(seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 8, policy: voters(8))
     options.ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 28)
     expectQuicklyWell(Simulation(options: options))
 }
 
-@Test func machinesThatClaimedApartAgreeWhenTheyMeet() {
+@Test("Address conflicts from a partition are resolved after it heals")
+func machinesThatClaimedApartAgreeWhenTheyMeet() {
     var options = SimulationOptions(seed: 33, machines: 8)
     options.ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 28)
     let world = Simulation(options: options)
@@ -162,7 +174,8 @@ private func expectQuicklyWell(
 
 // MARK: - Ledger
 
-@Test(arguments: UInt64(1)...5) func bothSidesOfAPartitionWrite(seed: UInt64) {
+@Test("Ledgers converge after writes on both sides of a partition", arguments: UInt64(1)...5)
+func bothSidesOfAPartitionWrite(seed: UInt64) {
     let world = Simulation(options: SimulationOptions(seed: seed, machines: 5))
     expectQuicklyWell(world)
     world.split([0, 1])
@@ -178,7 +191,8 @@ private func expectQuicklyWell(
 
 // MARK: - Roles and sizes
 
-@Test func agentsOnlyUseTheCluster() {
+@Test("A machine configured as an agent joins as an agent and does not bootstrap")
+func agentsOnlyUseTheCluster() {
     var options = SimulationOptions(seed: 41, machines: 5, policy: voters(5, servers: 3))
     options.agents = 1
     let world = Simulation(options: options)
@@ -187,16 +201,18 @@ private func expectQuicklyWell(
     #expect(world.status(of: 4)?.founding.isOwner == false)
 }
 
-/// A machine that joins a mesh which no local discovery reaches knows one address only.
-@Test func oneKnownAddressIsEnough() {
+/// Without local discovery, each machine knows only one address.
+@Test("One configured peer address is enough to form the cluster")
+func oneKnownAddressIsEnough() {
     var options = SimulationOptions(seed: 42, machines: 6, policy: voters(6))
     options.usesLocalDiscovery = false
     expectQuicklyWell(Simulation(options: options))
 }
 
-/// More voters than the eight neighbours with which a node keeps sessions of its own accord, and
-/// all of them know all others from their disks, so that nobody is met by chance.
-@Test func manyVotersFindAQuorumAfterAPowerCut() {
+/// There are more voters than the eight neighbors that a node normally keeps sessions with. All
+/// nodes know each other from disk, so discovery opens no sessions.
+@Test("Twenty voters reach a quorum after a power cut")
+func manyVotersFindAQuorumAfterAPowerCut() {
     let count = 20
     var options = SimulationOptions(seed: 43, machines: count, policy: voters(count))
     options.startSpread = .zero
@@ -213,10 +229,12 @@ private func expectQuicklyWell(
     #expect(world.safetyViolations == [])
 }
 
-// MARK: - Faults that last
+// MARK: - Permanent faults
 
-/// One voter's disk is lost before, while and after the cluster is founded; f = 1 covers it.
-@Test(arguments: [Duration.milliseconds(300), .milliseconds(1_500), .seconds(20)])
+/// The disk is lost before, during or after the bootstrap, which f = 1 tolerates.
+@Test(
+    "The cluster converges when one voter loses its disk",
+    arguments: [Duration.milliseconds(300), .milliseconds(1_500), .seconds(20)])
 func aVoterLosesItsDisk(after time: Duration) {
     for seed in UInt64(50)..<56 {
         var options = SimulationOptions(seed: seed, machines: 5, policy: voters(5))
@@ -232,9 +250,10 @@ func aVoterLosesItsDisk(after time: Duration) {
     }
 }
 
-/// The owner of the claim is cut off before READY. It stops by itself when its time is over, and
-/// only after that the others give up on it and found without it; then it comes back and joins.
-@Test func aLostOwnerIsSucceededAndJoinsItsSuccessor() {
+/// The claim's owner is partitioned before READY and stops itself at its deadline. Only then do the
+/// others abandon it and bootstrap without it.
+@Test("A partitioned founder is replaced, and later joins the new cluster")
+func aLostOwnerIsSucceededAndJoinsItsSuccessor() {
     var policy = voters(5)
     policy.takeover = .minutes(1)
     var options = SimulationOptions(seed: 61, machines: 5, policy: policy)
@@ -257,8 +276,9 @@ func aVoterLosesItsDisk(after time: Duration) {
     #expect(world.status(of: first)?.founding.generation == 2)
 }
 
-/// Boot clocks that differ by forty percent, wall clocks that differ by centuries.
-@Test(arguments: UInt64(1)...4) func clocksAreWrong(seed: UInt64) {
+/// Boot clock rates differ by up to 40 percent, and wall clocks by centuries.
+@Test("The cluster converges despite wrong and drifting clocks", arguments: UInt64(1)...4)
+func clocksAreWrong(seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 4, policy: voters(4))
     options.faults.clockDrift = 0.2
     options.faults.wallClockError = 100 * 365 * 86_400
@@ -267,8 +287,10 @@ func aVoterLosesItsDisk(after time: Duration) {
     #expect(trial.problems.isEmpty, "\(trial.story())")
 }
 
-/// Two halves that never met: by the time they can, their questions on the network are rare.
-@Test func halvesThatNeverMetFoundWithinAMinute() {
+/// The halves never saw each other, and their discovery queries have backed off when the partition
+/// ends.
+@Test("Two halves bootstrap within a minute after a long initial partition")
+func halvesThatNeverMetFoundWithinAMinute() {
     var options = SimulationOptions(
         seed: 3, machines: 4, policy: GenesisPolicy(voterLimit: 4, servers: 3))
     options.startSpread = .seconds(1)

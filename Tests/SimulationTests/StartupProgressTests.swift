@@ -4,14 +4,15 @@ import MeshNode
 import Simulator
 import Testing
 
-/// What `up` says while machines of a simulated world start.
-@Suite struct StartupProgressTests {
+/// The output of `up` while simulated machines start.
+@Suite("Startup progress")
+struct StartupProgressTests {
     private struct Told {
         var at: BootInstant
         var report: StartupProgress.Report
     }
 
-    /// Runs the world and keeps what one machine says, as its runtime does.
+    /// Runs the simulation and collects one machine's progress reports, as its runtime does.
     private func listen(
         to index: Int, _ progress: inout StartupProgress, in world: Simulation, for span: Duration
     ) -> [Told] {
@@ -32,7 +33,7 @@ import Testing
         told.compactMap { if case .reached(let step) = $0.report.event { step } else { nil } }
     }
 
-    @Test("Each machine tells every step once, in its order, until it is ready")
+    @Test("Each machine reports every step once, in order, until it is ready")
     func everyStep() throws {
         for index in 0..<3 {
             let world = Simulation(
@@ -49,7 +50,7 @@ import Testing
         }
     }
 
-    @Test("A mesh without a cluster is ready with the first machine that answers")
+    @Test("A mesh without a cluster is ready when the first peer responds")
     func meshAlone() {
         let world = Simulation(options: SimulationOptions(seed: 12, machines: 2))
         var progress = StartupProgress(wantsCluster: false, at: world.clock(of: 0).boot)
@@ -57,7 +58,7 @@ import Testing
         #expect(steps(told) == [.address, .member, .ready])
     }
 
-    @Test("Who waits alone says so after 15 s with a way out, and seldom again")
+    @Test("An isolated node reports waiting after 15 s, with advice, and rarely repeats it")
     func waiting() throws {
         let world = Simulation(
             options: SimulationOptions(seed: 13, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
@@ -80,7 +81,7 @@ import Testing
         #expect(steps(rest) == [.member, .founder, .datastore, .ready])
     }
 
-    @Test("A founding that waits for its operator names the command")
+    @Test("A bootstrap that waits for the operator reports the command to run")
     func waitingForOperator() throws {
         var policy = GenesisPolicy(voterLimit: 2)
         policy.mode = .external
@@ -91,7 +92,7 @@ import Testing
         #expect(wait.report.lines.contains { $0.contains("cluster init") }, "\(wait.report.lines)")
     }
 
-    @Test("Who is here and does not vote is not said to be missing")
+    @Test("Online machines that do not vote are not reported as missing")
     func machinesWithoutVotes() throws {
         let world = Simulation(
             options: SimulationOptions(seed: 15, machines: 3, policy: GenesisPolicy(voterLimit: 3)))

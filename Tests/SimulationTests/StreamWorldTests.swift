@@ -4,9 +4,7 @@ import NetAddress
 import Simulator
 import Testing
 
-// n0, n1    public, take streams
-// n2, n4    no UDP
-// n3        behind a NAT
+// n0 and n1 are public and accept streams. n2 and n4 have UDP blocked. n3 is behind a NAT.
 
 private func world(_ seed: UInt64) -> Simulation {
     var options = SimulationOptions(seed: seed, machines: 5)
@@ -24,7 +22,7 @@ private func endpoint(_ world: Simulation, from near: Int, to far: Int) -> Socke
     return world.status(of: near)?.peers.first { $0.id == other }?.endpoint
 }
 
-/// Until an answer comes, a question each second.
+/// Pings once a second, and returns the time until the first reply.
 private func timeToAnswer(
     _ world: Simulation, from near: Int, to far: Int, within seconds: UInt32
 ) -> Duration? {
@@ -39,9 +37,10 @@ private func timeToAnswer(
     return nil
 }
 
-/// They meet by TCP, whom TCP does not reach by a relay that it reaches; another one takes over when that
-/// goes; and when UDP comes through again, the streams end.
-@Test(arguments: 1...8 as ClosedRange<UInt64>) func sitesWithoutUDPTalkByStreams(seed: UInt64) {
+/// Peers that TCP cannot reach directly are reached through a relay, which fails over. The streams
+/// close once UDP works again.
+@Test("Machines without UDP connect over TCP streams", arguments: 1...8 as ClosedRange<UInt64>)
+func sitesWithoutUDPTalkByStreams(seed: UInt64) {
     let world = world(seed)
     let begin = world.now
     let met = world.run(until: begin + .seconds(60)) { $0.isFullyConnected }

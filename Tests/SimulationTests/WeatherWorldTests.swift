@@ -3,8 +3,8 @@ import PathDiscovery
 import Simulator
 import Testing
 
-/// Two members behind NATs that filter by port, and a public one that both know. What is lost
-/// is lost on either leg of a relay, too.
+/// Two members behind port-restricted NATs, and a public member that both know. Loss also applies
+/// to both legs of a relayed path.
 private func worldOfThree(
     _ seed: UInt64, loss: Double = 0.2, routersAcceptInput: Bool = false
 ) -> Simulation {
@@ -17,9 +17,10 @@ private func worldOfThree(
     return Simulation(options: options)
 }
 
-/// How long until both find each other by their direct ways, over many seeds: lost knocks cost
-/// tenths of a second, never a pause of the back-off.
-@Test(arguments: [false, true]) func aFifthLostKeepsNobodyApartForLong(routersAcceptInput: Bool) {
+/// Measures the time to a direct path over many seeds. A lost probe must cost tenths of a second,
+/// not a backoff interval.
+@Test("A direct path is found within 10 s at 20% packet loss", arguments: [false, true])
+func aFifthLostKeepsNobodyApartForLong(routersAcceptInput: Bool) {
     var times: [Duration] = []
     for seed in 1...200 as ClosedRange<UInt64> {
         let world = worldOfThree(seed, routersAcceptInput: routersAcceptInput)
@@ -41,8 +42,9 @@ private func worldOfThree(
     #expect(times[197] < .seconds(10), "the slowest: \(times.suffix(8))")
 }
 
-/// Once there, the direct way is not left for a relay that loses more than it does.
-@Test func theDirectWayIsKeptThoughItLosesAFifth() {
+/// The relayed path loses more packets than the direct one.
+@Test("A direct path with 20% loss is preferred to a relay")
+func theDirectWayIsKeptThoughItLosesAFifth() {
     var direct = 0
     var samples = 0
     for seed in 1...20 as ClosedRange<UInt64> {
@@ -62,11 +64,13 @@ private func worldOfThree(
     #expect(direct * 20 > samples * 19)
 }
 
-/// What lies between two members breaks for a while and their relay carries; afterwards they are
-/// direct again within 15 s, however long it took.
-@Test(arguments: [2, 8, 12, 25, 60, 200, 900]) func anOutageOfTheDirectWayIsOverAtOnce(
-    seconds: Int
-) {
+/// Traffic uses the relay during the outage, however long it lasts.
+@Test(
+    "A direct path is restored within 15 s after an outage ends",
+    arguments: [2, 8, 12, 25, 60, 200, 900]) func anOutageOfTheDirectWayIsOverAtOnce(
+        seconds: Int
+    )
+{
     for seed in 1...10 as ClosedRange<UInt64> {
         let world = worldOfThree(seed, loss: 0.01)
         let bothDirect: (Simulation) -> Bool = {
@@ -84,10 +88,13 @@ private func worldOfThree(
     }
 }
 
-/// A router starts anew, with its old address or another, while packets flow.
-@Test(arguments: [false, true], [false, true]) func aRouterThatStartsAnewKeepsNobodyApart(
-    renumbering: Bool, routersAcceptInput: Bool
-) {
+/// The router restarts, with its old address or a new one, while traffic flows.
+@Test(
+    "A direct path is restored within 15 s after a NAT router restarts", arguments: [false, true],
+    [false, true]) func aRouterThatStartsAnewKeepsNobodyApart(
+        renumbering: Bool, routersAcceptInput: Bool
+    )
+{
     var times: [Duration] = []
     for seed in 1...12 as ClosedRange<UInt64> {
         let world = worldOfThree(seed, loss: 0.01, routersAcceptInput: routersAcceptInput)
@@ -95,7 +102,7 @@ private func worldOfThree(
         let bothDirect: (Simulation) -> Bool = {
             $0.isDirect(from: 1, to: 2) && $0.isDirect(from: 2, to: 1)
         }
-        // Both ends talk all the time.
+        // Both ends ping continuously.
         func run(for seconds: Int) -> Bool {
             for _ in 0..<(seconds * 2) {
                 beat += 1
@@ -112,7 +119,7 @@ private func worldOfThree(
         let becameDirect = run(for: 60)
         #expect(becameDirect)
         world.rebootRouter(of: 1, renumbering: renumbering)
-        // Long enough to notice.
+        // Wait until the nodes detect the broken path.
         while bothDirect(world), world.now < BootInstant(nanoseconds: 200_000_000_000) {
             world.run(until: world.now + .milliseconds(100)) { !bothDirect($0) }
         }
@@ -125,16 +132,18 @@ private func worldOfThree(
         "measured: router anew (\(renumbering), \(routersAcceptInput)), median \(times[6]), worst \(times[11])"
     )
     #expect(times[11] < .seconds(15), "\(times)")
-    // Whoever is called opens for the caller also where its own way seems to be well: without that it
+    // A node must punch back on request even if its own path looks healthy. Otherwise recovery
     // takes a second longer.
     #expect(times[6] < .milliseconds(1_400), "\(times)")
 }
 
-/// Both ends talk ten times a second when a router starts anew. Packets flow again in both directions
-/// within 2 s where a relay is known, and within 8 s where there are only the two.
-@Test(arguments: [false, true], [2, 3]) func trafficResumesAfterARouterStartedAnew(
-    renumbering: Bool, machines: Int
-) {
+/// Both ends ping ten times a second when the router restarts.
+@Test(
+    "Traffic resumes within 2 s of a router restart, or 8 s without a relay",
+    arguments: [false, true], [2, 3]) func trafficResumesAfterARouterStartedAnew(
+        renumbering: Bool, machines: Int
+    )
+{
     var times: [Duration] = []
     for seed in 1...40 as ClosedRange<UInt64> {
         var options = SimulationOptions(seed: seed, machines: machines)
@@ -162,7 +171,7 @@ private func worldOfThree(
         talk(until: world.now + .seconds(5)) { _ in false }
         world.rebootRouter(of: pair[1], renumbering: renumbering)
         let begin = world.now
-        // What was under way arrives.
+        // Let the packets in flight arrive.
         world.run(until: world.now + .milliseconds(60))
         let before = pair.map { world.pongs(of: $0) }
         talk(until: world.now + .seconds(30)) { world in

@@ -10,7 +10,8 @@ private func run(_ options: SimulationOptions, seconds: Int64) -> Simulation {
     return world
 }
 
-@Test func threeMachinesMeetAndAgree() {
+@Test("Three machines connect, agree on the ledger and get unique addresses")
+func threeMachinesMeetAndAgree() {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: 3))
     let met = world.run(until: world.now + .seconds(20)) { $0.isFullyConnected && $0.ledgersAgree }
     #expect(met, "\(world.storyTail())")
@@ -21,7 +22,8 @@ private func run(_ options: SimulationOptions, seconds: Int64) -> Simulation {
     }
 }
 
-@Test func aSeedReplaysToTheSameTrace() {
+@Test("The same seed produces the same trace")
+func aSeedReplaysToTheSameTrace() {
     var options = SimulationOptions(seed: 7, machines: 4, policy: GenesisPolicy(voterLimit: 4))
     options.faults.loss = 0.1
     options.faults.duplication = 0.05
@@ -35,8 +37,10 @@ private func run(_ options: SimulationOptions, seconds: Int64) -> Simulation {
     #expect(run(options, seconds: 40).traceHash != first.traceHash)
 }
 
-/// As above with everything that can go wrong, through healing.
-@Test(arguments: [UInt64(5), 14, 477]) func aHostileSeedReplaysToTheSameTrace(seed: UInt64) {
+@Test(
+    "The same seed produces the same trace through faults and recovery",
+    arguments: [UInt64(5), 14, 477]) func aHostileSeedReplaysToTheSameTrace(seed: UInt64)
+{
     var options = SimulationOptions.hostile(seed: seed)
     options.hashesEveryStep = true
     let first = Trial(options, faultsFor: .seconds(45))
@@ -46,7 +50,8 @@ private func run(_ options: SimulationOptions, seconds: Int64) -> Simulation {
     #expect(first.simulation.story == second.simulation.story)
 }
 
-@Test func fiveMachinesFoundOneClusterOfThreeServersAndTwoAgents() {
+@Test("Five machines bootstrap one cluster of three servers and two agents")
+func fiveMachinesFoundOneClusterOfThreeServersAndTwoAgents() {
     let options = SimulationOptions(
         seed: 3, machines: 5, policy: GenesisPolicy(voterLimit: 5, servers: 3))
     let world = Simulation(options: options)
@@ -55,7 +60,8 @@ private func run(_ options: SimulationOptions, seconds: Int64) -> Simulation {
     #expect(world.safetyViolations.isEmpty)
 }
 
-@Test func aMeshWithoutPolicyRefusesToFound() {
+@Test("A mesh without a bootstrap policy creates no cluster")
+func aMeshWithoutPolicyRefusesToFound() {
     let world = run(SimulationOptions(seed: 4, machines: 3), seconds: 30)
     for index in 0..<3 {
         #expect(world.status(of: index)?.founding.phase != .ready)
@@ -63,7 +69,8 @@ private func run(_ options: SimulationOptions, seconds: Int64) -> Simulation {
     #expect(world.clusterMembers == (0, 0))
 }
 
-@Test func aMinorityFoundsNothing() {
+@Test("Machines without a quorum do not bootstrap until the partition heals")
+func aMinorityFoundsNothing() {
     let options = SimulationOptions(
         seed: 5, machines: 4, policy: GenesisPolicy(voterLimit: 4, servers: 3))
     let world = Simulation(options: options)

@@ -3,14 +3,15 @@ import NetAddress
 import Testing
 import Transport
 
-/// The test plays the machine at the other end of a device that is a socket pair.
-@Suite("TCP within a process", .serialized)
+/// A socket pair replaces the interface, and the test acts as the remote machine.
+@Suite("Userspace TCP stack", .serialized)
 struct UserStackTests {
     private static let own = IPAddress.v4(0x0A00_0001)
     private static let other = IPAddress.v4(0x0A00_0002)
     private static let headerCount = 10
 
-    /// A segment without options, by default from `other` port 80, with right checksums.
+    /// Builds a TCP segment with valid checksums and no options, by default from port 80 of
+    /// `other`.
     private static func segment(
         to port: UInt16, flags: UInt8, sequence: UInt32, acknowledges: UInt32, _ data: [UInt8] = [],
         from other: IPAddress = UserStackTests.other, port source: UInt16 = 80
@@ -44,7 +45,7 @@ struct UserStackTests {
         bytes.reduce(0) { $0 << 8 | UInt32($1) }
     }
 
-    /// A stack and the other end of its device.
+    /// A stack and the remote end of its socket pair.
     private final class Link {
         let stack: UserStack
         private let pair: [Int32]
@@ -92,7 +93,7 @@ struct UserStackTests {
         }
     }
 
-    @Test("Ending a stream before both FINs sends a reset")
+    @Test("Closing a stream before both FINs sends a reset")
     func endingResets() throws {
         let link = try Link()
         #expect(link.stack.listen(on: 7000))
@@ -139,7 +140,8 @@ struct UserStackTests {
         #expect((10...11).contains(link.stack.takeEvictions().closing))
     }
 
-    @Test func aStreamIsOpenedFedAndEnded() throws {
+    @Test("A stream connects, exchanges data and closes")
+    func aStreamIsOpenedFedAndEnded() throws {
         let link = try Link()
         let (stack, give) = (link.stack, link.give)
 

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-/* Compilers turn this into vector code of the widest registers that they may use. */
+// Compilers vectorize this loop with the widest registers that the target allows.
 static inline __attribute__((always_inline)) uint64_t add_words(
     const uint8_t *bytes, size_t count, uint64_t sum) {
     for (size_t offset = 0; offset < count; offset += 4) {

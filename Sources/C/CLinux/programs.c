@@ -11,13 +11,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Zero until the limit is raised. */
+// Zero until the limit is raised.
 static struct rlimit inherited_files, raised_files;
 
-/*
- * When this process has more files than the inherited limit, a child could open none before it
- * starts its program: these low numbers become free in it.
- */
+// If this process has more open files than the inherited limit, a forked child could not open any
+// before exec. The child closes these low-numbered descriptors to make room.
 static int spare_files[8];
 
 static void restore_files(void) {
@@ -41,7 +39,7 @@ int clinux_raise_files(unsigned limit) {
     return -pthread_atfork(NULL, NULL, restore_files);
 }
 
-/* In the child: what a program expects to find. */
+// Runs in the child before exec: resets signals, standard streams and the open file limit.
 static void prepare(const int streams[3], int kept) {
     struct sigaction usual = {.sa_handler = SIG_DFL}, present;
     for (int signal = 1; signal < NSIG; signal++) {
@@ -62,7 +60,7 @@ static void prepare(const int streams[3], int kept) {
 }
 
 pid_t clinux_start(char *const argv[], char *const envp[], const int streams[3], int kept) {
-    /* posix_spawn cannot limit the child's files, and this process' limit is that of all threads. */
+    // posix_spawn cannot set the child's file limit, and changing our own would affect all threads.
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);

@@ -57,7 +57,7 @@ int clinux_tun_set_offload(int fd, enum clinux_tun_offload offload) {
 
 static const uint8_t mapped_prefix[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
 
-/* Whether packets to the address are IPv4, also from a socket of IPv6. */
+// Whether the address is IPv4 (mapped), even if the socket is IPv6.
 static int is_v4(const struct clinux_address *address) {
     return memcmp(address->ip, mapped_prefix, sizeof mapped_prefix) == 0;
 }
@@ -91,7 +91,7 @@ static void from_kernel(const struct sockaddr_storage *storage, struct clinux_ad
         const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)storage;
         memcpy(address->ip, &v6->sin6_addr, 16);
         address->port = ntohs(v6->sin6_port);
-        /* Global addresses compare equal whatever interface they came in by. */
+        // Only link-local addresses keep a scope, so global ones compare equal across interfaces.
         if (IN6_IS_ADDR_LINKLOCAL(&v6->sin6_addr)) address->scope = v6->sin6_scope_id;
     }
 }
@@ -123,16 +123,16 @@ static int configure(
         set_buffer(fd, SO_SNDBUFFORCE, SO_SNDBUF, options->buffer_bytes);
         set_buffer(fd, SO_RCVBUFFORCE, SO_RCVBUF, options->buffer_bytes);
     }
-    /* A tunnel's outer packets may be fragmented, as other WireGuard implementations allow. */
+    // A tunnel's outer packets may be fragmented, as other WireGuard implementations allow.
     setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &fragment, sizeof fragment);
     fragment = IPV6_PMTUDISC_DONT;
     if (family == AF_INET6) {
         setsockopt(fd, IPPROTO_IPV6, IPV6_MTU_DISCOVER, &fragment, sizeof fragment);
     }
-    /* What arrives tells its type of service or traffic class, which has the congestion mark. */
+    // Receive the TOS or traffic class of each datagram, which holds the ECN bits.
     setsockopt(fd, IPPROTO_IP, IP_RECVTOS, &on, sizeof on);
     if (family == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_RECVTCLASS, &on, sizeof on);
-    /* Absent before Linux 5.0: datagrams then arrive one by one. */
+    // Not available before Linux 5.0, where datagrams arrive one by one.
     setsockopt(fd, IPPROTO_UDP, UDP_GRO, &on, sizeof on);
     struct sockaddr_storage storage;
     socklen_t length = to_kernel(bind_to, family, &storage);
@@ -152,7 +152,7 @@ int clinux_udp_open(
     if (fd < 0) return -errno;
     int status = configure(fd, *family, bind_to, options);
     if (status == -EADDRNOTAVAIL && *family == AF_INET6) {
-        /* IPv6 is compiled in but disabled. */
+        // IPv6 is compiled in but disabled.
         close(fd);
         *family = AF_INET;
         fd = socket(AF_INET, kind, 0);
@@ -214,13 +214,13 @@ int clinux_udp_share_port(int fd) {
     return setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) < 0 ? -errno : 0;
 }
 
-/* Room for UDP_SEGMENT, and for IP_TOS or IPV6_TCLASS. */
+// Room for UDP_SEGMENT, and for IP_TOS or IPV6_TCLASS.
 union send_control {
     char bytes[CMSG_SPACE(sizeof(uint16_t)) + CMSG_SPACE(sizeof(int))];
     struct cmsghdr header;
 };
 
-/* Appends a control message; the room behind what is there must suffice. */
+// Appends a control message. The buffer must have enough space left.
 static void add_control(
     struct msghdr *message, union send_control *room, int level, int type, const void *value,
     size_t size) {
@@ -281,7 +281,7 @@ int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *mess
     header.msg_control = &space;
     header.msg_controllen = sizeof space.bytes;
     struct cmsghdr *control = CMSG_FIRSTHDR(&header);
-    /* An IPv4 address in an IPv6 socket is sent by IPv4, which reads its own options. */
+    // An IPv6 socket sends to a mapped address through the IPv4 stack, which reads IPv4 options.
     int v4 = is_v4(&message->to);
     control->cmsg_level = v4 ? IPPROTO_IP : IPPROTO_IPV6;
     control->cmsg_type = v4 ? IP_TTL : IPV6_HOPLIMIT;
@@ -290,7 +290,7 @@ int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *mess
     return sendmsg(fd, &header, MSG_DONTWAIT) < 0 ? -errno : 1;
 }
 
-/* Room for UDP_GRO, and for IP_TOS or IPV6_TCLASS. */
+// Room for UDP_GRO, and for IP_TOS or IPV6_TCLASS.
 union receive_control {
     char bytes[2 * CMSG_SPACE(sizeof(int))];
     struct cmsghdr header;

@@ -120,7 +120,7 @@ int clinux_steer(const uint8_t *address, int size, uint16_t port, int udp, int t
         result = run(BPF_MAP_UPDATE_ELEM, &request);
     }
     if (result == 0) result = attach(map, address, size, port);
-    // The program keeps the map.
+    // The BPF program holds a reference to the map.
     close(map);
     return result;
 }

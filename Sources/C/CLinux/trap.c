@@ -13,7 +13,7 @@ static pid_t handler;
 
 void clinux_write_trap(void) {
     if (record < 0) return;
-    /* What one thread handles has nothing to do with the end of another. */
+    // The recorded entries are unrelated to a crash on another thread.
     if (syscall(SYS_gettid) != handler) present.count = 0;
     ssize_t ignored = pwrite(record, &present, sizeof present, 0);
     (void)ignored;
@@ -21,7 +21,7 @@ void clinux_write_trap(void) {
 
 static void end_by(int number) {
     clinux_write_trap();
-    /* The handler is gone by now (SA_RESETHAND): the process ends as it would have without one. */
+    // SA_RESETHAND has removed the handler, so the signal now has its default effect.
     raise(number);
 }
 
@@ -39,7 +39,7 @@ void clinux_watch_traps(int fd) {
 }
 
 void clinux_handle_here(void) {
-    /* A recursion without end leaves the handler no room on the thread's own stack. */
+    // After a stack overflow, the handler needs an alternate stack.
     static char room[16384];
     stack_t stack = {.ss_sp = room, .ss_size = sizeof room};
     sigaltstack(&stack, NULL);
@@ -50,7 +50,7 @@ void clinux_handle_here(void) {
 void clinux_note_entry(const unsigned char *digest) {
     unsigned place = present.count % CLINUX_TRAP_ENTRIES;
     memcpy(present.entries[place], digest, sizeof present.entries[place]);
-    /* Of more than there is room for, the last ones stay. */
+    // The array is a ring that keeps the most recent entries.
     present.count++;
     if (present.count == 2 * CLINUX_TRAP_ENTRIES) present.count = CLINUX_TRAP_ENTRIES;
 }

@@ -2,7 +2,8 @@
 
 #include <errno.h>
 
-/* Instead of lwip.c where its headers were missing: there is no stack, and nobody calls the others. */
+// Stubs that replace lwip.c if the lwIP headers are missing. clwip_start() fails, so the rest is
+// unused.
 
 #if !__has_include(<lwip/tcp.h>)
 

@@ -1,15 +1,15 @@
-/*
- * Selects the connection to evict when there are too many that no stream owns. lwIP does not bound them:
- * Debian builds it without a listen backlog, and with malloc() instead of pools.
- *
- * lwIP's lists start with the most recently used connection. Each function returns NULL within the limit.
- */
+// Selects the connection to evict when there are too many that no stream owns. lwIP does not bound
+// them: Debian builds it without a listen backlog, and with malloc() instead of pools.
+//
+// lwIP's lists start with the most recently used connection. Each function returns NULL within the
+// limit.
 
 #include <lwip/tcp.h>
 
 #include "CLwIP.h"
 
-/* An address that exceeds its share evicts its own attempts, so a flood does not lock out other peers. */
+// An address that exceeds its share evicts its own attempts, so a flood does not lock out other
+// peers.
 static struct tcp_pcb *excess_half_open(struct tcp_pcb *newest, clwip_limits limits) {
     unsigned total = 0, from_address = 0;
     for (struct tcp_pcb *control = newest; control != NULL; control = control->next) {
@@ -22,7 +22,7 @@ static struct tcp_pcb *excess_half_open(struct tcp_pcb *newest, clwip_limits lim
     return NULL;
 }
 
-/* Connections that were left to lwIP after both ends had sent a FIN. */
+// Connections that were left to lwIP after both ends had sent a FIN.
 static struct tcp_pcb *excess_closing(struct tcp_pcb *list, unsigned limit) {
     unsigned count = 0;
     for (struct tcp_pcb *control = list; control != NULL; control = control->next) {

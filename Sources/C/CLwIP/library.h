@@ -1,4 +1,4 @@
-/* Binds lwip.c to lwIP, which is either linked in or opened at run time. */
+// Binds lwip.c to lwIP, which is either linked in or opened at run time.
 
 #include <dlfcn.h>
 #include <errno.h>
@@ -32,7 +32,7 @@ static struct tcp_pcb **library_connections, **library_time_wait;
 #define active_connections (*library_connections)
 #define time_wait_connections (*library_time_wait)
 
-/* Debian's names; 13 has the second. */
+// Debian's sonames. Debian 13 has liblwip.so.2.
 #define LIBRARY (LWIP_VERSION_MINOR < 2 ? "liblwip.so.0" : "liblwip.so.2")
 
 static int open_library(void) {

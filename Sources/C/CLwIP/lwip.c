@@ -2,11 +2,9 @@
 
 #include <errno.h>
 
-/*
- * Debian's liblwip, through lwIP's callback ("raw") interface. The library is made for programs with several
- * threads, but starts none before tcpip_init(): called from one thread, it works as lwIP does without a
- * system (doc/NO_SYS_SampleCode.c). A self-contained program has the library inside.
- */
+// Uses Debian's liblwip through lwIP's callback ("raw") API. The library is built for multithreaded
+// use, but starts no thread before tcpip_init(). Called from one thread, it behaves as in NO_SYS
+// mode (doc/NO_SYS_SampleCode.c). The static binary links the library in.
 
 #if __has_include(<lwip/tcp.h>)
 
@@ -19,16 +17,17 @@
 
 enum { HEADER_LIMIT = 16, PIECES = 8, LARGEST_PACKET = 65535, IDLE_PAUSE = 3600000 };
 
-/* Twice the room: another version of the library may have a larger one, which is found out below. */
+// Twice the size, because the struct may be larger in another library version. prepare() detects
+// that.
 static struct netif interfaces[2];
 static struct netif *const interface = &interfaces[0];
 static int device = -1;
 static size_t header_size;
 static clwip_limits limits;
 static clwip_evictions evictions;
-/* A stream was left to lwIP since the closing connections were last counted. */
+// A stream was released to lwIP since the closing connections were last counted.
 static bool has_released;
-/* The device took no more; the connections try again. */
+// A write to the descriptor failed, so the connections must retry.
 static bool is_held_up;
 static clwip_stream *first_changed, *last_changed;
 
@@ -50,7 +49,7 @@ clwip_stream *clwip_next(void) {
     return stream;
 }
 
-/* The interface */
+// The interface
 
 static err_t send_packet(struct pbuf *packet) {
     static uint8_t header[HEADER_LIMIT];
@@ -62,7 +61,7 @@ static err_t send_packet(struct pbuf *packet) {
     }
     if (writev(device, pieces, count) >= 0) return ERR_OK;
     is_held_up = true;
-    /* TCP keeps the segment and sends it with the next ones. */
+    // TCP keeps the segment and sends it with the next ones.
     return ERR_MEM;
 }
 
@@ -79,7 +78,7 @@ static err_t send_ipv6(struct netif *netif, struct pbuf *packet, const ip6_addr_
 }
 
 static err_t prepare(struct netif *netif) {
-    /* lwIP's structures belong to one version and one set of options. */
+    // The layout of lwIP's structs depends on its version and build options.
     if (netif != interface || netif->state != interfaces || netif->input != call(ip_input)) {
         return ERR_VAL;
     }
@@ -90,7 +89,7 @@ static err_t prepare(struct netif *netif) {
     return ERR_OK;
 }
 
-/* Whether a connection looks as this program was told when it was built. */
+// Whether the library's tcp_pcb layout matches the headers that this binary was built with.
 static bool is_known_layout(void) {
     struct tcp_pcb *control = call(tcp_new_ip_type)(IPADDR_TYPE_V4);
     if (control == NULL) return false;
@@ -104,7 +103,7 @@ static bool is_known_layout(void) {
 static int prepare_library(unsigned seed) {
     int status = open_library();
     if (status != 0) return status;
-    /* lwIP takes its first local port from rand(). */
+    // lwIP takes its first local port from rand().
     srand(seed);
     call(lwip_init)();
     ip4_addr_t any = {0};
@@ -115,13 +114,13 @@ static int prepare_library(unsigned seed) {
     call(netif_set_default)(interface);
     call(netif_set_link_up)(interface);
     call(netif_set_up)(interface);
-    /* Nobody in a mesh advertises routers. */
+    // A mesh has no router advertisements, so send no router solicitations.
     interface->rs_count = 0;
     return 0;
 }
 
 int clwip_start(int descriptor, unsigned header, unsigned mtu, unsigned seed, clwip_limits bounds) {
-    /* lwIP cannot be initialized twice. */
+    // lwIP cannot be initialized twice.
     static int preparation = 1;
     if (device >= 0) return -EBUSY;
     if (preparation == 1) preparation = prepare_library(seed);
@@ -144,7 +143,7 @@ static ip_addr_t address_of(const uint8_t *bytes, size_t count) {
     return address;
 }
 
-/* lwIP passes what goes to its own address through a thread that does not run here. */
+// lwIP loops packets to its own address back through a thread that does not run here.
 static bool is_own(const ip_addr_t *address) {
     return address->type == IPADDR_TYPE_V4
         ? ip4_addr_cmp(ip_2_ip4(address), netif_ip4_addr(interface))
@@ -169,7 +168,7 @@ void clwip_set_addresses(const uint8_t *ipv4, const uint8_t *ipv6) {
             call(netif_set_addr)(interface, ip_2_ip4(&address), &alone, &none);
         }
     }
-    /* The first place is that of a link-local address. */
+    // Index 0 is reserved for the link-local address.
     ip_addr_t address = address_of(ipv6, 16);
     if (!is_own(&address)) {
         call(netif_ip6_addr_set)(interface, 1, ip_2_ip6(&address));
@@ -177,7 +176,7 @@ void clwip_set_addresses(const uint8_t *ipv4, const uint8_t *ipv6) {
     }
 }
 
-/* A SYN puts its connection first in the list. */
+// A SYN puts its connection first in the list.
 static void limit_half_open(void) {
     if (active_connections == NULL || active_connections->state != SYN_RCVD) return;
     struct tcp_pcb *excess = excess_half_open(active_connections, limits);
@@ -194,7 +193,7 @@ static void limit_closing(void) {
         call(tcp_abort)(excess);
         evictions.closing++;
     }
-    /* These have delivered everything, so their eviction is not reported. */
+    // These have delivered everything, so their eviction is not reported.
     while ((excess = excess_closing(time_wait_connections, limits.closing)) != NULL) {
         call(tcp_abort)(excess);
     }
@@ -234,15 +233,16 @@ int clwip_work(void) {
         call(tcp_txnow)();
         if (is_held_up) return 1;
     }
-    /* What lwIP does by itself at other times concerns neighbours and routers. Its clock has 32 bits. */
+    // Without connections, lwIP's timers only concern neighbors and routers. Its clock has 32 bits.
     if (active_connections == NULL && time_wait_connections == NULL) return IDLE_PAUSE;
     u32_t pause = call(sys_timeouts_sleeptime)();
     return pause > IDLE_PAUSE ? IDLE_PAUSE : (int)pause;
 }
 
-/* Connections */
+// Connections
 
-/* Leaves the connection to lwIP: to finish it if both ends have sent a FIN, and otherwise to reset it. */
+// Releases the connection to lwIP, which closes it if both ends have sent a FIN and otherwise
+// resets it.
 static void release(clwip_stream *stream) {
     struct tcp_pcb *control = stream->control;
     stream->control = NULL;
@@ -262,14 +262,14 @@ static err_t receive(void *argument, struct tcp_pcb *control, struct pbuf *packe
     clwip_stream *stream = argument;
     if (packet == NULL) {
         stream->has_ended = true;
-        /* Both ends are done: lwIP frees its part when it likes. */
+        // Both ends have sent a FIN, so lwIP can free the control block on its own.
         if (stream->is_shut) release(stream);
         changed(stream);
         return ERR_OK;
     }
     size_t count = packet->tot_len;
     if (stream->received == NULL) stream->received = malloc(TCP_WND);
-    /* lwIP offers it again. */
+    // lwIP delivers the data again later.
     if (stream->received == NULL || TCP_WND - (stream->end - stream->start) < count) {
         return ERR_MEM;
     }
@@ -292,7 +292,7 @@ static err_t acknowledge(void *argument, struct tcp_pcb *control, u16_t count) {
     return ERR_OK;
 }
 
-/* lwIP has freed its part already. */
+// lwIP has already freed the control block.
 static void fail(void *argument, err_t error) {
     clwip_stream *stream = argument;
     stream->control = NULL;
@@ -319,7 +319,7 @@ static clwip_stream *new_stream(struct tcp_pcb *control) {
     call(tcp_sent)(control, acknowledge);
     call(tcp_err)(control, fail);
     tcp_nagle_disable(control);
-    /* A peer that vanished is noticed within two minutes. */
+    // Detects a dead peer within two minutes.
     ip_set_option(control, SOF_KEEPALIVE);
     control->keep_idle = 60000;
     control->keep_intvl = 10000;
@@ -347,7 +347,7 @@ clwip_stream *clwip_connect(const uint8_t *bytes, size_t count, uint16_t port, u
 static err_t take(void *argument, struct tcp_pcb *control, err_t error) {
     if (error != ERR_OK || control == NULL) return ERR_VAL;
     clwip_stream *stream = new_stream(control);
-    /* lwIP resets the connection. */
+    // lwIP resets the connection.
     if (stream == NULL) return ERR_MEM;
     stream->served_port = (uint16_t)(uintptr_t)argument;
     stream->is_connected = true;
@@ -391,7 +391,7 @@ size_t clwip_room(const clwip_stream *stream) {
     const struct tcp_pcb *control = stream->control;
     if (control == NULL || stream->is_shut || !stream->is_connected) return 0;
     if (control->snd_queuelen >= TCP_SND_QUEUELEN / 2) return 0;
-    /* lwIP counts what it is given with 16 bits. */
+    // tcp_write() takes a 16-bit length.
     return LWIP_MIN(tcp_sndbuf(control), 0xFFFF);
 }
 

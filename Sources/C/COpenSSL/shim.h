@@ -4,7 +4,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
-// These are macros, which Swift does not see.
+// Wrappers for macros, which Swift cannot import.
 
 static inline long copenssl_require_tls12(SSL_CTX *context) {
     return SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
@@ -14,7 +14,7 @@ static inline long copenssl_set_server_name(SSL *session, const char *name) {
     return SSL_set_tlsext_host_name(session, name);
 }
 
-/* Makes a P-256 key and a certificate for ten years that it signs itself; 1 when it worked. */
+// Generates a P-256 key and a self-signed certificate valid for ten years. Returns 1 on success.
 static inline int copenssl_use_own_certificate(SSL_CTX *context) {
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *certificate = X509_new();

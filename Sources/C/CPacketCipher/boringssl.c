@@ -1,11 +1,9 @@
 #include "internal.h"
 #include <pthread.h>
 
-/*
- * BoringSSL, which swift-crypto puts into the program anyway. That package keeps the headers to itself, so
- * what is used of its public interface (aead.h) is declared here. The references are weak: a program without
- * it, or with one that has other names, runs on the other implementations.
- */
+// BoringSSL, which swift-crypto already links in. That package does not export its headers, so the
+// parts of the public API (aead.h) used here are declared below. The symbols are weak: if they are
+// missing or renamed, the other implementations are used.
 
 typedef struct evp_aead_st aead;
 
@@ -24,13 +22,13 @@ __attribute__((weak)) int CCryptoBoringSSL_EVP_AEAD_CTX_open_gather(
     const uint8_t *input, size_t count, const uint8_t *tag, size_t tag_length, const uint8_t *data,
     size_t data_length);
 
-/* Room for a context: 576 bytes in 2025. */
+// Space for an EVP_AEAD_CTX, which had 576 bytes in 2025.
 enum { CONTEXT_BYTES = 640 };
 
 static pthread_once_t looked = PTHREAD_ONCE_INIT;
 static int is_present, has_aes;
 
-/* A context is a struct without pointers of its own, whose size belongs to the version. */
+// A context owns no other memory, and its size depends on the BoringSSL version.
 static int context_fits(const aead *kind) {
     _Alignas(64) uint8_t room[2 * CONTEXT_BYTES];
     uint8_t key[32] = {0};
@@ -47,7 +45,7 @@ static void look(void) {
         !CCryptoBoringSSL_EVP_AEAD_CTX_seal_scatter || !CCryptoBoringSSL_EVP_AEAD_CTX_open_gather)
         return;
     is_present = context_fits(CCryptoBoringSSL_EVP_aead_chacha20_poly1305());
-    /* Without instructions for AES it is constant-time, too, and far slower than ChaCha20. */
+    // Without AES instructions, AES is still constant-time but far slower than ChaCha20.
     has_aes = is_present && CCryptoBoringSSL_EVP_aead_aes_256_gcm &&
               CCryptoBoringSSL_EVP_has_aes_hardware && CCryptoBoringSSL_EVP_has_aes_hardware() &&
               context_fits(CCryptoBoringSSL_EVP_aead_aes_256_gcm());
@@ -64,7 +62,7 @@ static void seal(
     if (CCryptoBoringSSL_EVP_AEAD_CTX_seal_scatter(
             key_form(key), output, output + count, &tag_length, PACKET_TAG_BYTES, nonce, 12, input,
             count, NULL, 0, NULL, 0) != 1) {
-        /* Cannot happen; a packet without a valid tag leaks nothing and is refused. */
+        // Cannot happen. A zeroed packet leaks nothing, and the peer rejects its tag.
         memset(output, 0, count + PACKET_TAG_BYTES);
     }
 }

@@ -1,10 +1,8 @@
 #include "internal.h"
 
-/*
- * Intel's Multi-Buffer Crypto library, through its public interface. It exists for x86-64 only, so
- * it is opened at run time; a machine without it runs on the others. A self-contained program has it
- * inside.
- */
+// Intel's Multi-Buffer Crypto library, through its public API. It exists only for x86-64, so it is
+// loaded at run time, and the other libraries are used if it is missing. The static binary links it
+// in.
 
 #if defined(__x86_64__) && __has_include(<intel-ipsec-mb.h>)
 
@@ -20,12 +18,14 @@ static pthread_once_t opened = PTHREAD_ONCE_INIT;
 static IMB_MGR *(*library_alloc)(uint64_t);
 static void (*library_free)(IMB_MGR *);
 static void (*library_init)(IMB_MGR *, IMB_ARCH *);
-/* Of all threads, for AES, which needs nothing of it but pointers; written once before any reader. */
+// Shared by all threads for AES, which only reads its function pointers. Written once before any
+// read.
 static IMB_MGR *shared;
-/* Of a packet thread, for jobs. */
+// The packet thread's own manager, for jobs.
 static _Thread_local IMB_MGR *own;
 
-/* A manager that is ready. On a processor without AES-NI the library leaves its pointers empty. */
+// Returns an initialized manager, or NULL. Without AES-NI the library leaves the function pointers
+// unset.
 static IMB_MGR *new_manager(void) {
     IMB_MGR *manager = library_alloc(0);
     if (manager == NULL) return NULL;
@@ -48,7 +48,7 @@ static void open_library(void) {
     void *library = dlopen("libIPSec_MB.so.1", RTLD_NOW | RTLD_LOCAL);
     if (library == NULL) return;
     unsigned (*version)(void) = (unsigned (*)(void))dlsym(library, "imb_get_version");
-    /* The manager is a struct of function pointers whose layout belongs to one minor version. */
+    // The manager is a struct of function pointers whose layout changes between minor versions.
     if (version == NULL || (version() >> 8) != (IMB_VERSION_NUM >> 8)) return;
     library_alloc = (IMB_MGR * (*)(uint64_t)) dlsym(library, "alloc_mb_mgr");
     library_free = (void (*)(IMB_MGR *))dlsym(library, "free_mb_mgr");
@@ -58,7 +58,7 @@ static void open_library(void) {
 }
 #endif
 
-/* A single-packet AEAD job is complete when submitting it returns: nothing stays queued. */
+// A single-packet AEAD job is complete when submitting it returns: nothing stays queued.
 static int run_chacha(
     const packet_key *key, uint64_t counter, const uint8_t *input, size_t count, uint8_t *output,
     uint8_t *tag, IMB_CIPHER_DIRECTION direction) {
@@ -97,7 +97,7 @@ static void seal_chacha(
         sodium_chacha.seal(key, counter, input, count, output);
     } else if (
         run_chacha(key, counter, input, count, output, output + count, IMB_DIR_ENCRYPT) != 0) {
-        /* Cannot happen; a packet without a valid tag leaks nothing and is refused. */
+        // Cannot happen. A zeroed packet leaks nothing, and the peer rejects its tag.
         memset(output, 0, count + PACKET_TAG_BYTES);
     }
 }
@@ -145,8 +145,8 @@ static const struct packet_cipher aes = {
 
 const struct packet_cipher *ipsec_mb_cipher(enum packet_suite suite) {
     pthread_once(&opened, open_library);
-    /* libsodium does ChaCha20-Poly1305 for some threads, and knows whether the processor has AES
-       instructions: with them nothing is looked up in tables. */
+    // libsodium is the ChaCha20-Poly1305 fallback for some threads. It also detects AES
+    // instructions, which rule out table lookups.
     if (shared == NULL || sodium_cipher(suite) == NULL) return NULL;
     return suite == PACKET_CHACHA20_POLY1305 ? &chacha : &aes;
 }

@@ -1,8 +1,6 @@
-/*
- * IPsec-MB inside a program that opens no shared libraries. Whoever calls init_mb_mgr_auto links every
- * cipher of the library, 12 MB; this manager points to the two suites alone, 1 MB. The functions are
- * those that the library's own managers point to.
- */
+// IPsec-MB for the static binary. Calling init_mb_mgr_auto links every cipher in the library (12
+// MB). This manager references only the two packet suites (1 MB), with the same functions that the
+// library's own managers use.
 
 #if defined(IPSEC_MB_LINKED) && defined(__x86_64__)
 
@@ -30,7 +28,7 @@ struct kind {
     gcm_function *open;
 };
 
-/* The best first; what a processor lacks in between costs it little. */
+// Fastest first. Omitting the intermediate CPU generations costs little.
 static const struct kind kinds[] = {
     {IMB_CPUFLAGS_AVX512_T2, IMB_ARCH_AVX512, aead_chacha20_poly1305_avx512,
      aes_gcm_precomp_256_vaes_avx512, aes_gcm_enc_256_vaes_avx512, aes_gcm_dec_256_vaes_avx512},
@@ -42,7 +40,7 @@ static const struct kind kinds[] = {
      aes_gcm_enc_256_sse, aes_gcm_dec_256_sse},
 };
 
-/* This processor's: the first manager sets it before a second thread has one. */
+// The implementation for this CPU. The first manager sets it before any other thread has a manager.
 static const struct kind *present;
 
 static IMB_JOB *next_job(IMB_MGR *manager) { return &manager->jobs[0]; }

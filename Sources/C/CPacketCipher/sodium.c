@@ -45,7 +45,7 @@ static const struct packet_cipher aes = {
     KEY_FORM + sizeof(crypto_aead_aes256gcm_state), expand_aes, seal_aes, open_aes};
 
 const struct packet_cipher *sodium_cipher(enum packet_suite suite) {
-    /* Without it the library runs its portable code only, and knows no processor. */
+    // Without sodium_init() the library detects no CPU features and runs only its portable code.
     if (sodium_init() < 0) return NULL;
     if (suite == PACKET_CHACHA20_POLY1305) return &sodium_chacha;
     return crypto_aead_aes256gcm_is_available() ? &aes : NULL;

@@ -4,16 +4,16 @@ import MeshBase
 import MeshNode
 import NetAddress
 
-/// What must hold in every world at every time, told as sentences when it does not. The names I1
-/// to I7 are those of docs/development/protocols/founding.md.
+/// The safety invariants, which must always hold. I1 to I7 are defined in
+/// docs/development/protocols/founding.md.
 extension Simulation {
-    /// Every rule that was broken so far; empty in a good world.
+    /// The invariant violations so far.
     package var safetyViolations: [String] {
         checkEverything()
         return violations
     }
 
-    /// Adds a broken rule once, and to the story.
+    /// Records a violation once, and adds it to the trace.
     func report(_ violation: String) {
         guard !violations.contains(violation) else { return }
         violations.append(violation)
@@ -26,7 +26,7 @@ extension Simulation {
         checkAddresses()
     }
 
-    /// I1, I5: all nodes that believe in a founder believe in the same.
+    /// I1, I5: all nodes that know a founder agree on it.
     private func checkBeliefs() {
         var founders: Set<NodeID> = []
         for machine in machines {
@@ -41,8 +41,8 @@ extension Simulation {
         }
     }
 
-    /// I2, I3, I7: one certified cluster, and at no moment two datastores that do not belong
-    /// together.
+    /// I2, I3, I7: at most one cluster is certified, and datastores of different bootstraps never
+    /// run at once.
     func checkDatastores() {
         for violation in datastores.violations { report(violation) }
         let released = datastores.released
@@ -73,7 +73,7 @@ extension Simulation {
         }
     }
 
-    /// I2 where it is decided: what a node orders must be right at the moment of the order.
+    /// I2: a host command must be valid at the moment the node issues it.
     func checkOrder(_ command: HostCommand, of machine: SimulatedMachine) {
         guard let view = machine.node?.foundingView else { return }
         switch command {
@@ -117,9 +117,9 @@ extension Simulation {
     }
 }
 
-/// What must come true after the faults are over.
+/// The liveness conditions, which must hold after the faults end.
 extension Simulation {
-    /// Everything that is not as it should be yet; empty when all is well.
+    /// The liveness conditions that are not met yet.
     package var complaints: [String] {
         var result: [String] = []
         if !machines.allSatisfy(\.isUp) { result.append("machines are down") }
@@ -137,8 +137,8 @@ extension Simulation {
         return result
     }
 
-    /// Whether a disk was lost on which the founding or a place in the datastore depended: what
-    /// becomes of the cluster then is not for machines to decide.
+    /// Whether a disk that the bootstrap or a datastore member depended on was lost, so that an
+    /// operator must intervene.
     package var needsAPerson: Bool {
         lostClaim || !lostIdentities.isDisjoint(with: datastores.known)
     }
@@ -165,7 +165,7 @@ extension Simulation {
         }
     }
 
-    /// Addresses are distinct, and everybody has the same opinion of them.
+    /// Checks that addresses are unique and that all nodes agree on them.
     private var addressComplaints: [String] {
         var owners: [IPAddress: Int] = [:]
         for machine in machines {
@@ -185,7 +185,7 @@ extension Simulation {
         return []
     }
 
-    /// What users were told is written can be read on every machine.
+    /// Checks that every acknowledged write can be read on every machine.
     private var writeComplaints: [String] {
         for author in machines {
             guard let owner = author.node?.configuration.identity.node else { continue }
@@ -204,7 +204,7 @@ extension Simulation {
         return []
     }
 
-    /// How many nodes take part in a certified cluster now.
+    /// The number of nodes that are currently in a certified cluster.
     package var clusterMembers: (servers: Int, agents: Int) {
         var servers = 0
         var agents = 0
@@ -219,12 +219,12 @@ extension Simulation {
 
     // MARK: - For tests
 
-    /// The last lines of what happened, for a failing test.
+    /// Returns the last lines of the trace, for a failing test.
     package func storyTail(_ count: Int = 60) -> String {
         story.suffix(count).joined(separator: "\n")
     }
 
-    /// Says one thing to one node, as its API would.
+    /// Sends a command to a node, as its API would.
     package func command(_ command: NodeCommand, on index: Int) {
         step(machines[index], .command(command))
     }
@@ -234,28 +234,28 @@ extension Simulation {
         machines[index].node?.status(at: machines[index].clock.local(now))
     }
 
-    /// What the node of a machine wrote in each of its lives.
+    /// Returns the machine's bootstrap logs, one for each run of its node.
     package func foundingLogs(of index: Int) -> [String] { machines[index].foundingLogs }
 
     /// The node of a machine, `nil` while it is down.
     package func node(of index: Int) -> Node? { machines[index].node }
 
-    /// What a machine would find on its disk if it started now.
+    /// Returns the state that the machine would restore from disk if it started now.
     package func storedState(of index: Int) -> RestoredState { machines[index].disk.restored }
 
-    /// What the clocks of a machine say.
+    /// Returns the current time on the machine's clocks.
     package func clock(of index: Int) -> Now { machines[index].clock.now(now) }
 
     /// What every machine has sent so far.
     package var traffic: [SimulatedTraffic] { machines.map(\.traffic) }
 
-    /// How often each machine was woken by a deadline of its node.
+    /// The number of timer wakeups of each machine.
     package var wakes: [Int] { machines.map(\.allWakes) }
 
-    /// How many pings of this machine were answered.
+    /// Returns the number of ping replies that the machine received.
     package func pongs(of index: Int) -> Int { machines[index].pongs }
 
-    /// Feeds one input to a node, whatever it is.
+    /// Feeds an arbitrary input to a node.
     package func inject(_ input: NodeInput, into index: Int) {
         step(machines[index], input)
     }

@@ -1,11 +1,11 @@
 import MeshBase
 
-/// Events ordered by time and, at the same time, by the order in which they were added.
+/// A priority queue of events, ordered by time and then by insertion order.
 struct EventQueue<Event> {
     private struct Item {
         let time: BootInstant
         let order: UInt64
-        /// Where the event is: events are large, and items change places often.
+        /// The event's index in `events`. Events are large, and heap items move often.
         let slot: Int
 
         func isBefore(_ other: Item) -> Bool {

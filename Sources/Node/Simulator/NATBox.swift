@@ -1,7 +1,7 @@
 import MeshBase
 import NetAddress
 
-/// What a NAT does, in the terms of RFC 4787: how it maps, and whom it lets in.
+/// A NAT's mapping and filtering behavior, as defined in RFC 4787.
 package enum SimulatedNAT: String, Sendable, CaseIterable {
     /// No mapping, address- and port-dependent filtering.
     case firewall
@@ -13,9 +13,9 @@ package enum SimulatedNAT: String, Sendable, CaseIterable {
     case portRestricted
     /// Address- and port-dependent mapping and filtering.
     case symmetric
-    /// The same, with ports that count up.
+    /// The same, with sequential port allocation.
     case symmetricSequential
-    /// Two of the kind ``portRestricted``: one's own and the provider's.
+    /// Two ``portRestricted`` NATs: a home router and a carrier-grade NAT.
     case doubleNAT
 
     var isSymmetric: Bool { self == .symmetric || self == .symmetricSequential }
@@ -25,7 +25,7 @@ package enum SimulatedNAT: String, Sendable, CaseIterable {
 struct NATBox {
     private struct Flow: Hashable {
         var inner: SocketAddress
-        /// `nil` where one mapping serves all.
+        /// `nil` for an endpoint-independent mapping.
         var remote: SocketAddress?
     }
 
@@ -36,35 +36,36 @@ struct NATBox {
 
     let kind: SimulatedNAT
     private(set) var address: IPAddress
-    /// The router takes what comes to itself, as Linux does without rules: an entry of its table
-    /// then belongs to the router, and a flow from inside that would need the same gets another port.
+    /// Whether the router accepts unsolicited inbound packets itself, like Linux without firewall
+    /// rules. Such a packet creates a conntrack entry, so a colliding outbound flow gets another
+    /// port.
     let acceptsInput: Bool
     private var ports: [Flow: UInt16] = [:]
     private var inners: [UInt16: SocketAddress] = [:]
-    /// When a datagram last went from a port to somebody.
+    /// When each external port last sent to each remote address.
     private var spoken: [UInt16: [SocketAddress: Contact]] = [:]
-    /// When somebody last sent to the router itself, by the port that it went to.
+    /// When each flow addressed to the router itself was last active.
     private var inputFlows: [Flow: BootInstant] = [:]
 
-    /// What Linux gives a flow that was answered, and one that was not.
+    /// Linux's conntrack timeouts for replied and unreplied UDP flows.
     private static let memory = Duration.seconds(120)
     private static let shortMemory = Duration.seconds(30)
-    /// The port that the next flow gets where they count up.
+    /// The next port for sequential allocation.
     private var nextPort: UInt16 = 40_000
 
     init(_ kind: SimulatedNAT, address: IPAddress, acceptsInput: Bool = false) {
         self.kind = kind
         self.address = address
-        // What a firewall refuses was never for itself.
+        // A firewall has no address of its own to accept packets on.
         self.acceptsInput = acceptsInput && kind != .firewall
     }
 
-    /// Where a datagram from inside is seen to come from.
+    /// Translates an outbound datagram, and returns its external source address.
     mutating func outgoing(
         from inner: SocketAddress, to remote: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator
     ) -> SocketAddress {
-        // Linux maps every flow for itself, and to the same port if it can.
+        // Linux maps each flow separately, and preserves the port if it can.
         let isPerFlow = kind.isSymmetric || acceptsInput
         let flow = Flow(inner: inner, remote: isPerFlow ? remote : nil)
         let known = ports[flow].flatMap { isFresh($0, to: flow.remote, at: now) ? $0 : nil }
@@ -76,7 +77,8 @@ struct NATBox {
         return SocketAddress(ip: address, port: port)
     }
 
-    /// Where a datagram from outside goes; `nil` when it is not let in.
+    /// Translates an inbound datagram. Returns its internal destination, or `nil` if it is
+    /// filtered.
     mutating func incoming(
         to port: UInt16, from remote: SocketAddress, at now: BootInstant
     ) -> SocketAddress? {
@@ -99,7 +101,7 @@ struct NATBox {
         return nil
     }
 
-    /// The provider gives the router another address, or its flows are gone with a power cut.
+    /// Clears all mappings and sets the external address, as after a power cut or renumbering.
     mutating func reboot(address: IPAddress) {
         self.address = address
         ports = [:]
@@ -123,7 +125,8 @@ struct NATBox {
         return contacts.values.contains { isFresh($0, at: now) }
     }
 
-    /// The inner port if it is free and the NAT keeps ports, else one at random.
+    /// Returns the internal port if it is free and the NAT preserves ports. Otherwise allocates
+    /// another.
     private mutating func freePort(
         for inner: SocketAddress, to remote: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator

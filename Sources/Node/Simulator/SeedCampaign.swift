@@ -1,32 +1,33 @@
 import MeshBase
 
-/// The kinds of worlds that one seed decides.
+/// The kinds of seeded simulation.
 package enum WorldKind: String, CaseIterable, Sendable {
     /// ``FoundingWorld``
     case founding
-    /// The same with up to four times as many machines as the policy counts on.
+    /// The same, with up to four times as many machines as the policy expects.
     case crowds
     /// ``LeaseWorld``
     case leases
-    /// ``Simulation``: whole nodes with real cryptography.
+    /// ``Simulation``: complete nodes with real cryptography.
     case nodes
 }
 
-/// What became of one world.
+/// The result of one simulation.
 package struct WorldOutcome: Hashable, Sendable {
     package var seed: UInt64
-    /// The first rule that was broken.
+    /// The first invariant violation.
     package var violation: String?
     package var events: Int
-    /// Founding worlds: every machine knew the cluster after healing.
+    /// For bootstrap simulations, whether every machine learned of the cluster after the faults
+    /// ended.
     package var isDecided = false
-    /// Founding worlds: the datastore had all its members.
+    /// For bootstrap simulations, whether all members joined the datastore.
     package var isWhole = false
-    /// Two groups that could not know of each other founded a cluster each.
+    /// Set if two groups that could not know of each other each bootstrapped a cluster.
     package var separateFoundings: String?
 }
 
-/// Many worlds, one from each seed.
+/// Runs one simulation for each seed in a range.
 package enum SeedCampaign {
     package static func outcome(of kind: WorldKind, seed: UInt64) -> WorldOutcome {
         switch kind {
@@ -49,7 +50,7 @@ package enum SeedCampaign {
         }
     }
 
-    /// Runs worlds on so many threads at a time; the outcomes are in the order of the seeds.
+    /// Runs the simulations in `lanes` parallel tasks. The results are sorted by seed.
     package static func run(
         _ seeds: Range<UInt64>, lanes: Int,
         outcome: @escaping @Sendable (UInt64) -> WorldOutcome

@@ -1,9 +1,9 @@
-/// How far a campaign of seeds has come, as lines of text that a later run goes on from.
+/// The progress of a long seed run, as lines of text that a later run can resume from.
 ///
 ///     KIND FIRST COUNT EVENTS DECIDED WHOLE VIOLATIONS [SEED...]
 ///
-/// One line for each part that is done; the seeds at its end are those that broke a rule. In crowds WHOLE
-/// counts worlds in which two groups founded that could not know of each other.
+/// Each line is one finished batch and ends with the seeds that failed. For `crowds`, WHOLE counts
+/// the runs in which two groups that could not know of each other both bootstrapped.
 package struct SeedProgress: Hashable, Sendable {
     package let kind: WorldKind
     package private(set) var next: UInt64
@@ -18,8 +18,8 @@ package struct SeedProgress: Hashable, Sendable {
         next = first
     }
 
-    /// Goes on from what an earlier run wrote; `nil` when a line is not of this campaign. A last line
-    /// without its end was cut off while it was written, and its part is done again.
+    /// Resumes from the text of an earlier run. Returns `nil` if a line does not match this run. A
+    /// truncated last line is ignored, and its batch runs again.
     package init?(kind: WorldKind, first: UInt64, text: String) {
         self.init(kind: kind, first: first)
         for line in text.split(separator: "\n", omittingEmptySubsequences: false).dropLast() {
@@ -37,7 +37,7 @@ package struct SeedProgress: Hashable, Sendable {
         }
     }
 
-    /// Adds a part that was run from ``next`` on; returns its line.
+    /// Adds a batch that started at ``next``, and returns its line.
     package mutating func add(_ outcomes: [WorldOutcome]) -> String {
         let first = next
         let broken = outcomes.filter { $0.violation != nil }.map(\.seed)

@@ -1,20 +1,20 @@
 import MeshBase
 
-/// The boot clock of one life of a machine, as seen from the simulation's own time.
+/// A machine's boot clock for one run, as a function of simulated time.
 ///
-/// It starts near zero with every life and may run fast or slow, so an instant that leaks into
-/// another life or to another machine is plainly wrong.
+/// It restarts near zero with every run and may drift, which exposes any instant that leaks to
+/// another run or another machine.
 struct SimulatedClock {
-    /// The simulation's time at which this life began.
+    /// The simulated time at which this run began.
     let start: BootInstant
-    /// What the machine's clock said then.
+    /// The machine's clock value at `start`.
     let origin: BootInstant
     /// Machine seconds per simulated second.
     let rate: Double
-    /// Seconds by which the wall clock is wrong.
+    /// The wall clock error, in seconds.
     let wallError: Int64
 
-    /// The wall time of the simulation's beginning: late in 2023.
+    /// The wall time at the start of the simulation, in late 2023.
     private static let wallOrigin: Int64 = 1_700_000_000
 
     func local(_ time: BootInstant) -> BootInstant {
@@ -32,14 +32,14 @@ struct SimulatedClock {
         return Now(boot: local(time), wall: WallTime(seconds: wall))
     }
 
-    /// The wall clock was set.
+    /// Returns the clock after a wall clock step.
     func jumped(by seconds: Int64) -> SimulatedClock {
         SimulatedClock(start: start, origin: origin, rate: rate, wallError: wallError + seconds)
     }
 
     private func scaled(_ duration: Duration, by factor: Double) -> Int64 {
         let nanoseconds = max(0, duration.clampedNanoseconds)
-        // Whole simulations last hours, deadlines may lie at the end of time.
+        // Clamp the result, because deadlines may be in the distant future.
         return Int64(min(Double(nanoseconds) * factor, 9e18))
     }
 }

@@ -3,10 +3,10 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// Stands in for the datastores that all machines found and join.
+/// A fake of the datastores that the machines bootstrap and join.
 ///
-/// It keeps what no single node can see: every founding that ever happened, and which of them were
-/// certified. The checkers ask it.
+/// For the invariant checks, it records what no single node can see: every bootstrap, and which of
+/// them were certified.
 package struct SimulatedDatastores {
     struct Cluster {
         var founder: NodeID
@@ -15,26 +15,25 @@ package struct SimulatedDatastores {
         var isReleased = false
     }
 
-    /// Grants are as long with noise that stands for their secrets.
+    /// Grants are padded to this size with filler that represents their secrets.
     var grantBytes = 0
     private(set) var clusters: [ClusterIdentity: Cluster] = [:]
-    /// Everybody who ever founded a datastore or was admitted to one.
+    /// Every node that has bootstrapped a datastore or been admitted to one.
     private(set) var known: Set<NodeID> = []
-    /// Rules that a host would have had to break to do as it was told.
+    /// The invariants that host commands have violated.
     private(set) var violations: [String] = []
 
-    /// The clusters that a certified outcome released; more than one is the failure that must
-    /// never happen.
+    /// The clusters released by a certified outcome. More than one is a split brain.
     var released: [ClusterIdentity] {
         clusters.filter(\.value.isReleased).keys.sorted {
             ($0.generation, $0.caHash) < ($1.generation, $1.caHash)
         }
     }
 
-    /// What a log must not hold.
+    /// The filler in grants, which must never appear in a log.
     package static let noise: [UInt8] = Array("sealed and not for logs ".utf8)
 
-    /// Carries out one command of `node`.
+    /// Executes one host command for `node`.
     mutating func execute(
         _ command: HostCommand, of node: NodeID, data: inout LocalDatastore,
         isRunning: inout Bool, random: inout SeededGenerator
@@ -122,7 +121,7 @@ package struct SimulatedDatastores {
         return .founded(cluster, facts: facts(of: cluster))
     }
 
-    /// Settings that no other cluster has.
+    /// Returns settings that are unique to the cluster.
     private func facts(of cluster: ClusterIdentity) -> GenesisFacts {
         GenesisFacts(settings: cluster.caHash)
     }

@@ -5,16 +5,16 @@ import MeshBase
 import MeshNode
 import WireGuard
 
-/// What survives a crash of one machine.
+/// The persistent state of one machine.
 struct SimulatedDisk {
     var identitySeed: UInt64
-    /// The certificate that the node made itself when it became a voter.
+    /// The certificate that the node issued to itself when it became a voter.
     var certificate: MembershipCertificate?
     var founding: [UInt8]?
     var leases: [UInt8]?
     var leaseVoters: [UInt8]?
     var ledgerEntries: [[UInt8]] = []
-    /// How many entries the file had when it was written anew.
+    /// The number of entries after the last compaction.
     private var rewrittenCount = 0
     var timestamp: TAI64N?
     var peerCache: [UInt8]?
@@ -53,7 +53,7 @@ struct SimulatedDisk {
         }
     }
 
-    /// The file is written anew now and then, as on a machine.
+    /// The ledger file is compacted periodically, as on a real machine.
     private static let rewriteCount = 400
 
     var restored: RestoredState {

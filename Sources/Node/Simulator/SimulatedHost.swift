@@ -1,16 +1,16 @@
 import ClusterPlan
 import MeshBase
 
-/// The executor of one machine: one step after the other, and `stop` interrupts.
+/// A machine's command executor. It runs one command at a time, and `stop` interrupts it.
 struct SimulatedHost {
-    /// Waiting steps, oldest first.
+    /// Pending commands, oldest first.
     var queue: [HostCommand] = []
     var current: HostCommand?
-    /// Names the running step; the end of an interrupted one is void.
+    /// Identifies the running command, so that the completion of an interrupted one is ignored.
     var ticket = 0
-    /// Whether the datastore's process is there.
+    /// Whether the datastore process is running.
     var isRunning = false
-    /// Until when an uncertified datastore may run, on the machine's clock.
+    /// The deadline of an uncertified datastore, on the machine's clock.
     var deadline: BootInstant = .zero
 
     mutating func powerOff() {
@@ -19,7 +19,7 @@ struct SimulatedHost {
         isRunning = false
     }
 
-    /// How long a step takes; steps without an answer take no time.
+    /// Returns the typical duration of a command.
     static func duration(of command: HostCommand) -> Duration {
         switch command {
         case .found: .milliseconds(1_600)
@@ -32,7 +32,7 @@ struct SimulatedHost {
         }
     }
 
-    /// What a step that can fail says when it does.
+    /// Returns the report for a failed command, or `nil` if the command cannot fail.
     static func failure(of command: HostCommand) -> HostReport? {
         let reason = "simulated failure"
         switch command {
@@ -51,7 +51,7 @@ struct SimulatedHost {
 }
 
 extension Simulation {
-    /// Takes an order of the node's coordinator.
+    /// Accepts a command from the node's coordinator.
     func order(_ command: HostCommand, on machine: SimulatedMachine) {
         checkOrder(command, of: machine)
         switch command {
@@ -67,7 +67,7 @@ extension Simulation {
         }
     }
 
-    /// The long steps before a `stop` break off; the short ones are done first.
+    /// Aborts the long commands queued before a `stop`, and completes the short ones.
     private func interrupt(_ machine: SimulatedMachine) {
         let steps = (machine.host.current.map { [$0] } ?? []) + machine.host.queue
         machine.host.current = nil
@@ -75,7 +75,7 @@ extension Simulation {
         for command in steps {
             switch command {
             case .found(_, let generation, _):
-                // The start may have come as far as data on disk.
+                // The interrupted start may already have written data to disk.
                 if chance(0.5) {
                     _ = perform(command, on: machine)
                     machine.host.isRunning = false
@@ -110,7 +110,7 @@ extension Simulation {
             after: random.duration(in: usual / 2...usual * 2))
     }
 
-    /// The running step came to its end.
+    /// Completes the running command.
     func finishStep(on machine: SimulatedMachine, ticket: Int) {
         guard machine.host.ticket == ticket, let command = machine.host.current else { return }
         machine.host.current = nil
@@ -119,7 +119,7 @@ extension Simulation {
             ?? perform(command, on: machine)
         checkDatastores()
         if machine.actionsUntilCrash != nil {
-            // Done, and nobody was told.
+            // The command took effect, but the machine crashes before the report.
             crashNow(machine)
             return
         }

@@ -1,8 +1,8 @@
 import MeshBase
 import NetAddress
 
-/// The datagrams that a busy machine has not looked at yet: the ring between its packet thread and
-/// its node, as in the data plane.
+/// The datagrams that a busy machine has not processed yet. Models the data plane's ring between
+/// the packet thread and the node.
 struct SimulatedInbox {
     private typealias Entry = (bytes: [UInt8], source: SocketAddress, arrival: BootInstant)
 
@@ -10,7 +10,7 @@ struct SimulatedInbox {
 
     private var entries = BoundedDeque<Entry>(capacity: SimulatedInbox.capacity)
     private var limit = SojournLimit()
-    /// Whether the machine is at work, and looks here when it is done.
+    /// Whether the machine is busy, and will check the inbox when it is done.
     var isServing = false
 
     mutating func put(_ bytes: [UInt8], from source: SocketAddress, at now: BootInstant) {
@@ -18,7 +18,7 @@ struct SimulatedInbox {
         entries.append((bytes, source, now))
     }
 
-    /// The oldest datagram that is worth to be served.
+    /// Returns the oldest datagram that is not stale.
     mutating func take(at now: BootInstant) -> (bytes: [UInt8], source: SocketAddress)? {
         while let entry = entries.popFirst() {
             guard limit.admits(from: entry.arrival, at: now) else { continue }
@@ -30,7 +30,7 @@ struct SimulatedInbox {
 }
 
 extension Simulation {
-    /// A datagram came to a machine that may have others to look at first.
+    /// Delivers a datagram, or queues it if the simulation models processing time.
     func arrived(_ bytes: [UInt8], at machine: SimulatedMachine, from source: SocketAddress) {
         guard options.serviceTime > .zero else { return deliver(bytes, to: machine, from: source) }
         guard machine.isUp else { return }

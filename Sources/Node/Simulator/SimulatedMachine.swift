@@ -6,7 +6,7 @@ import MeshNode
 import NetAddress
 import WireGuard
 
-/// One machine of a simulation: a node while it is up, and a disk always.
+/// One simulated machine: its disk and, while it is up, its node.
 final class SimulatedMachine {
     let index: Int
     let token: NetworkToken
@@ -15,42 +15,42 @@ final class SimulatedMachine {
     var usesDHT = false
     var address: SocketAddress
     var disk: SimulatedDisk
-    /// The routers in front of it, its own one first.
+    /// The NAT routers in front of the machine, innermost first.
     var routers: [NATBox] = []
     var extraSockets = SimulatedExtraSockets()
     var streams = SimulatedStreams()
     var canOpenSockets = false
     var guessesPorts = false
     private(set) var node: Node?
-    /// Whether there is a node; asked for each datagram, without a look at the node itself.
+    /// Whether the node is running. Stored separately, because it is read for every datagram.
     private(set) var isUp = false
-    /// Counts starts; events of an earlier life are void.
+    /// Incremented on every start. Events from an earlier run are ignored.
     var life = 0
     var clock = SimulatedClock(start: .zero, origin: .zero, rate: 1, wallError: 0)
-    /// In the simulation's time.
+    /// In simulated time.
     var wakeAt: BootInstant?
-    /// How often the node was woken in one second of its life.
+    /// The number of wakeups in the current second.
     var wakes = (second: UInt64(0), count: 0)
-    /// Set when the machine shall crash in the middle of its next actions.
+    /// If set, the machine crashes after this many more actions.
     var actionsUntilCrash: Int?
     var host = SimulatedHost()
     var pongs = 0
     var traffic = SimulatedTraffic()
     var inbox = SimulatedInbox()
-    /// How often a deadline of its lives passed.
+    /// The total number of timer wakeups across all runs.
     var allWakes = 0
-    /// Whether this identity ever held or sought the claim to found.
+    /// Whether this identity ever held or requested the bootstrap claim.
     var ownedClaim = false
-    /// What users of this machine were told is written, by key; `nil` for withdrawn.
+    /// The acknowledged user writes on this machine, by key. `nil` means deleted.
     var written: [String: [UInt8]?] = [:]
-    /// What the node wrote down in each of its lives; see ``SimulationOptions/keepsLogs``.
+    /// The bootstrap log of each run. See ``SimulationOptions/keepsLogs``.
     var foundingLogs: [String] = []
     var keepsLog = false
-    /// What the node is told about its keys at its next start.
+    /// The origin of the node's keys, as reported at its next start.
     var identityOrigin = IdentityOrigin.generated
     /// Counts the snapshots that the node published for packet threads.
     var snapshots = 0
-    /// What packets needed of them, by the sessions' indices.
+    /// A cache of the snapshot's peers, by session index.
     private var routes: [UInt32: (snapshot: Int, route: ForwardingPeer)] = [:]
 
     init(
@@ -65,11 +65,11 @@ final class SimulatedMachine {
         disk = SimulatedDisk(identitySeed: identitySeed)
     }
 
-    /// Where others send to.
+    /// The machine's public address.
     var outerAddress: IPAddress { routers.last?.address ?? address.ip }
 
     var name: String { "n\(index)" }
-    /// The one local network on which all machines are, unless they have their own.
+    /// The LAN that all machines share, unless they have their own.
     static let network = IPPrefix(.v4(0xC0A8_0000), length: 16) ?? IPPrefix(host: .v4(0xC0A8_0000))
     private(set) var network = SimulatedMachine.network
     var fixedIPv4: IPAddress?
@@ -80,7 +80,7 @@ final class SimulatedMachine {
     var exitNode: String?
     var exitFallback = ExitFallback.block
 
-    /// Gives the machine a network of its own, behind a NAT or in public.
+    /// Gives the machine its own network, behind a NAT or with a public address.
     func settle(behind kind: SimulatedNAT?, acceptingInput acceptsInput: Bool) {
         let block = UInt32(index + 1) << 8
         let outside = IPAddress.v4(0x2D12_0002 + block)
@@ -105,7 +105,7 @@ final class SimulatedMachine {
     func start(seed: Bytes32, at now: BootInstant, into actions: inout [NodeAction]) {
         let identity = disk.identity
         let voting: MembershipRoles = [.member, .voter]
-        // Where every holder of the token may vote, the node becomes a voter when it is needed.
+        // If every token holder may vote, the node becomes a voter on demand.
         let mayVote =
             !token.grantsVoters && token.issuer(for: voting, of: identity.signingKey) != nil
         let roles = mayVote && role != .agent && role != .none ? voting : .member
@@ -157,12 +157,13 @@ final class SimulatedMachine {
         host.powerOff()
     }
 
-    /// The node in its place; `nil` while there is none. Even a question to a copy costs many retains.
+    /// Accesses the node in place, because even a read from a copy costs many retains. Returns
+    /// `nil` while the machine is down.
     func withNode<Result>(_ body: (inout Node) throws -> Result?) rethrows -> Result? {
         try node?.apply(body)
     }
 
-    /// What packet threads know of a session from the snapshot that was published last.
+    /// Returns a session's peer from the latest forwarding snapshot.
     private func route(ofSession localIndex: UInt32) -> ForwardingPeer? {
         if let known = routes[localIndex], known.snapshot == snapshots { return known.route }
         let route = withNode { $0.forwarding(ofSession: localIndex) }
@@ -170,7 +171,8 @@ final class SimulatedMachine {
         return route
     }
 
-    /// Does to one transport packet what the data plane does, and says what the node must know.
+    /// Processes one transport packet as the data plane would, and returns the resulting node
+    /// inputs.
     func openPacket(_ bytes: [UInt8], from source: SocketAddress, at now: BootInstant)
         -> [NodeInput]
     {
@@ -191,7 +193,7 @@ final class SimulatedMachine {
         return inputs
     }
 
-    /// Counts one wake-up at `now`; returns how many there were within this second.
+    /// Counts a wakeup at `now`. Returns the number of wakeups in the current second.
     func countWake(at now: BootInstant) -> Int {
         allWakes += 1
         let second = now.nanoseconds / 1_000_000_000
@@ -209,10 +211,10 @@ extension Node {
     }
 }
 
-/// What a machine sent to the network.
+/// The traffic that a machine has sent.
 package struct SimulatedTraffic: Sendable {
     package var datagrams = 0
-    /// Of UDP payload.
+    /// UDP payload bytes.
     package var bytes = 0
     /// By the first byte of the datagram; multicast DNS counts as 0.
     package var bytesByKind: [UInt8: Int] = [:]

@@ -21,7 +21,7 @@ extension Simulation {
         tell("\(machines[index].name) gets a disk image")
     }
 
-    /// Does what the daemon does when its node has conceded.
+    /// Restarts a machine with a new identity, as the daemon does when its node yields to a clone.
     func renewIdentity(of machine: SimulatedMachine, _ twin: Twin) {
         stop(machine)
         let peerCache = PeerCache.adding(twin.address, to: machine.disk.peerCache)

@@ -3,7 +3,7 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
-/// The extra UDP sockets of one machine, and who answered there.
+/// A machine's extra UDP sockets and their flows.
 struct SimulatedExtraSockets {
     struct Flow {
         var port: UInt16
@@ -11,7 +11,7 @@ struct SimulatedExtraSockets {
     }
 
     var ports: [UInt32: UInt16] = [:]
-    /// By their virtual address.
+    /// Keyed by virtual address.
     var flows: [SocketAddress: Flow] = [:]
     private var nextPort: UInt16 = 50_000
     private var nextFlow: UInt16 = 1
@@ -42,7 +42,7 @@ struct SimulatedExtraSockets {
     }
 }
 
-/// What the runtime's socket bridge does on a real machine.
+/// Simulates the runtime's socket bridge.
 extension Simulation {
     func execute(_ command: SocketCommand, of machine: SimulatedMachine) {
         switch command {
@@ -67,7 +67,7 @@ extension Simulation {
         add(.socket(machine: machine.index, life: machine.life, event), after: delay)
     }
 
-    /// A datagram came to an extra socket.
+    /// Handles a datagram that arrived on an extra socket.
     func receive(
         _ bytes: [UInt8], at machine: SimulatedMachine, extraPort port: UInt16,
         from source: SocketAddress

@@ -4,9 +4,9 @@ import MeshBase
 import MeshNode
 import NetAddress
 
-/// Everything that goes wrong, by plan or by chance.
+/// Scripted and random fault injection.
 extension Simulation {
-    /// Ends every fault and brings every machine up: from here on the world must become well.
+    /// Ends all faults and starts every machine. From here on, the simulation must converge.
     package func heal() {
         faultsAreOver = true
         partition = []
@@ -18,20 +18,20 @@ extension Simulation {
         }
     }
 
-    /// Cuts the machines in `side` off from all others until ``heal()`` or ``rejoin()``.
+    /// Partitions the machines in `side` from all others until ``heal()`` or ``rejoin()``.
     package func split(_ side: Set<Int>) {
         partition = side
         tell("network partition isolates \(side.sorted())")
     }
 
-    /// Nothing passes between any two of these machines until ``heal()`` or ``rejoin()``; they reach
-    /// all others.
+    /// Blocks traffic among these machines until ``heal()`` or ``rejoin()``. They still reach all
+    /// others.
     package func separate(_ machines: Set<Int>) {
         separated = machines
         tell("all traffic is blocked between \(machines.sorted())")
     }
 
-    /// The routers in front of a machine start anew, the outermost perhaps with another address.
+    /// Restarts a machine's routers, optionally giving the outermost one a new address.
     package func rebootRouter(of index: Int, renumbering: Bool) {
         guard let outermost = machines[index].routers.indices.last else { return }
         addressesGiven += 1
@@ -44,14 +44,14 @@ extension Simulation {
         tell("the router of \(machines[index].name) restarts")
     }
 
-    /// Changes what a machine reaches without the mesh.
+    /// Sets the networks that a machine reaches outside the mesh.
     package func setOutsideNetworks(_ networks: [OutsideNetwork], of index: Int) {
         machines[index].outsideNetworks = networks
         step(machines[index], .outsideNetworks(networks))
         tell("\(machines[index].name) reaches \(networks) without the mesh")
     }
 
-    /// Changes what Kubernetes has set up for pods on a machine.
+    /// Sets the pod networks and routes that Kubernetes has configured on a machine.
     package func setPods(_ pods: LocalPods, of index: Int) {
         step(machines[index], .pods(pods))
         tell("\(machines[index].name) has pods in \(pods.networks)")
@@ -64,19 +64,19 @@ extension Simulation {
         tell("network partition ends")
     }
 
-    /// Stops a machine at once; it comes back after `downTime`, or with ``heal()``.
+    /// Crashes a machine. It restarts after `downTime`, or on ``heal()``.
     package func crash(_ index: Int, downTime: Duration? = nil) {
         stop(machines[index])
         if let downTime { add(.start(machine: index), after: downTime) }
     }
 
-    /// Stops a machine that says goodbye first.
+    /// Shuts a machine down gracefully.
     package func shutDown(_ index: Int, downTime: Duration? = nil) {
         step(machines[index], .command(.leave))
         crash(index, downTime: downTime)
     }
 
-    /// The machine crashes before it has carried out so many more actions, in whatever list.
+    /// Crashes a machine after `count` more actions, counted across steps.
     package func crash(_ index: Int, afterActions count: Int) {
         machines[index].actionsUntilCrash = count
     }
@@ -103,7 +103,7 @@ extension Simulation {
         step(machine, .interfaces([machine.interface]))
     }
 
-    /// Writes an entry of a user on one machine; `nil` withdraws it.
+    /// Writes a user entry on one machine. `nil` deletes the entry.
     package func write(_ value: [UInt8]?, key: String, on index: Int) {
         let machine = machines[index]
         guard machine.isUp else { return }
@@ -123,13 +123,13 @@ extension Simulation {
             tell("\(machine.name) rejects the write to \(key): \(error)")
             return
         }
-        // Only what was carried out to the end was promised to the user.
+        // The write counts as acknowledged only if all its actions completed.
         machine.written[key] = .none
         if carryOut(actions, of: machine) { machine.written.updateValue(value, forKey: key) }
         noteStep(of: machine)
     }
 
-    /// Has a person ask a machine's node for something.
+    /// Runs an operator request against a machine's node.
     package func perform<Answer>(
         on index: Int, _ request: (inout Node, Now, inout [NodeAction]) throws -> Answer
     ) rethrows -> Answer? {
@@ -142,7 +142,7 @@ extension Simulation {
         return answer
     }
 
-    /// A member says something to another in its tunnel, whatever its own node would say.
+    /// Injects a control frame from one member to another, bypassing the sender's node.
     package func say(_ frame: ControlFrame, as index: Int, to other: Int) {
         guard let key = machines[index].node?.configuration.identity.staticKey.publicKey else {
             return
@@ -150,7 +150,7 @@ extension Simulation {
         step(machines[other], .controlFrame(frame.encode(), from: key))
     }
 
-    /// Packets leave one machine for another in long runs.
+    /// Reports bulk traffic from one machine to another.
     package func sendBulk(from index: Int, to other: Int) {
         guard let key = machines[other].node?.configuration.identity.staticKey.publicKey else {
             return
@@ -180,7 +180,7 @@ extension Simulation {
         add(.start(machine: machine.index), after: downTime)
     }
 
-    // MARK: - Chance
+    // MARK: - Random faults
 
     var faults: FaultPlan { faultsAreOver ? FaultPlan() : options.faults }
 

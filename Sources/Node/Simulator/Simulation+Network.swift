@@ -4,7 +4,7 @@ import MeshNode
 import NetAddress
 import PathDiscovery
 
-/// The virtual network: which datagrams arrive, when, and from which address they seem to come.
+/// The virtual network: loss, delay and address translation.
 extension Simulation {
     func isCut(_ first: Int, _ second: Int) -> Bool {
         partition.contains(first) != partition.contains(second)
@@ -16,8 +16,8 @@ extension Simulation {
     }
 
     /// - Parameters:
-    ///   - extraPort: the port of the extra socket from which it goes.
-    ///   - arrives: otherwise it opens the NAT for what comes back, and dies on the way.
+    ///   - extraPort: The source port, if the datagram is sent from an extra socket.
+    ///   - arrives: If `false`, the datagram opens the sender's NAT mapping and is then dropped.
     func transmit(
         _ bytes: [UInt8], from sender: SimulatedMachine, to target: SocketAddress,
         extraPort: UInt16? = nil, arrives: Bool = true
@@ -32,7 +32,7 @@ extension Simulation {
         }
         sender.traffic.count(bytes, kind: bytes.first ?? 0)
         let source = outside(of: sender, to: target, extraPort: extraPort)
-        // What is lost beyond the routers was let out by the first and never seen by the second.
+        // A lost datagram has passed the sender's NAT, but never reaches the receiver's.
         guard arrives, let place = machine(at: target.ip),
             !isCut(sender.index, place.index), !hasNoUDP(sender.index, place.index),
             !chance(faults.loss),
@@ -59,7 +59,7 @@ extension Simulation {
         return initiationsLost.insert([sender, target]).inserted
     }
 
-    /// The machine to which this address leads.
+    /// Returns the machine with this public address.
     func machine(at ip: IPAddress) -> SimulatedMachine? {
         if let known = places[ip], machines[known].outerAddress == ip { return machines[known] }
         let found = machines.first { $0.outerAddress == ip }
@@ -67,7 +67,7 @@ extension Simulation {
         return found
     }
 
-    /// Where a datagram of the machine is seen to come from.
+    /// Returns a datagram's source address after NAT.
     private func outside(of machine: SimulatedMachine, to target: SocketAddress, extraPort: UInt16?)
         -> SocketAddress
     {
@@ -79,7 +79,7 @@ extension Simulation {
         return source
     }
 
-    /// The machine's own port to which the datagram comes, if it is let in.
+    /// Returns a datagram's destination port after NAT, or `nil` if it is filtered.
     private func innerPort(
         of machine: SimulatedMachine, at target: SocketAddress, from source: SocketAddress
     ) -> UInt16? {

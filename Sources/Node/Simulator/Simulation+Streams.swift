@@ -7,11 +7,11 @@ import PathDiscovery
 struct SimulatedStreams {
     struct Peer {
         var machine: Int
-        /// The virtual address of the stream there.
+        /// The stream's virtual address on the remote machine.
         var virtual: SocketAddress
     }
 
-    /// By the virtual address of the stream here.
+    /// Keyed by the stream's local virtual address.
     private(set) var peers: [SocketAddress: Peer] = [:]
     private var nextPort: UInt16 = 1
 
@@ -25,17 +25,16 @@ struct SimulatedStreams {
     mutating func close(_ virtual: SocketAddress) -> Peer? { peers.removeValue(forKey: virtual) }
 }
 
-/// TCP as the machines use it. Who has a public address listens at the number of its UDP port; nobody
-/// listens on 443. What is sent arrives in order and is never lost by chance, only while the network is
-/// split.
+/// Simulated TCP. A machine with a public address listens on its UDP port number, and no machine
+/// listens on 443. Data arrives in order, and is lost only during a partition.
 extension Simulation {
-    /// The networks of these machines let no UDP in or out, from now on.
+    /// Blocks all UDP to and from these machines.
     package func dropUDP(of machines: Set<Int>) {
         withoutUDP = machines
         tell("UDP is blocked at \(machines.sorted())")
     }
 
-    /// How many streams there are.
+    /// The number of open streams.
     package var openStreams: Int { machines.reduce(0) { $0 + $1.streams.peers.count } / 2 }
 
     func connect(_ machine: SimulatedMachine, to address: SocketAddress, _ kind: StreamKind) {
@@ -65,7 +64,7 @@ extension Simulation {
             .datagram(machine: peer.machine, bytes, source: peer.virtual), after: segmentDelay)
     }
 
-    /// Ends a stream; the other end hears of it.
+    /// Closes a stream and notifies both ends.
     func disconnect(_ virtual: SocketAddress, of machine: SimulatedMachine) {
         guard let peer = machine.streams.close(virtual) else { return }
         report(.ended(virtual), to: machine)
@@ -79,6 +78,6 @@ extension Simulation {
         for virtual in machine.streams.peers.keys.sorted() { disconnect(virtual, of: machine) }
     }
 
-    /// Always the slowest, so that nothing overtakes.
+    /// Always the maximum delay, so that segments are never reordered.
     private var segmentDelay: Duration { options.faults.delay.upperBound }
 }

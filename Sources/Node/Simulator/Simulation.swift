@@ -7,11 +7,11 @@ import NetAddress
 import PathDiscovery
 import WireGuard
 
-/// A deterministic world of real nodes: the same ``Node`` that a machine runs, under a virtual
-/// network, virtual clocks and virtual disks.
+/// A deterministic simulation that runs the production ``Node`` with a virtual network, clocks and
+/// disks.
 ///
-/// One seed and one set of options give one run: the same events in the same order, and the same
-/// ``traceHash``. Nothing here sleeps, and nothing here is random that the seed does not decide.
+/// The same seed and options always give the same events, in the same order, and the same
+/// ``traceHash``. Nothing sleeps, and all randomness derives from the seed.
 package final class Simulation {
     package let options: SimulationOptions
     package private(set) var now = BootInstant(nanoseconds: 1_000_000_000)
@@ -20,34 +20,34 @@ package final class Simulation {
     var random: SeededGenerator
     var machines: [SimulatedMachine] = []
     var datastores = SimulatedDatastores()
-    /// Broken rules, each told once.
+    /// The invariant violations, without duplicates.
     package internal(set) var violations: [String] = []
-    /// The machines of one side while the network is split.
+    /// The machines on one side of the current partition.
     var partition: Set<Int> = []
-    /// Two machines that do not reach each other, though both reach all others.
+    /// Machines that cannot reach each other, but can reach all others.
     var separated: Set<Int> = []
-    /// Whose networks let no UDP in or out.
+    /// The machines whose networks block UDP.
     var withoutUDP: Set<Int> = []
-    /// Whose kernels garble datagrams that leave joined.
+    /// The machines whose kernels corrupt GSO sends.
     package var garblesJoined: Set<Int> = []
     var diskLosses = 0
-    /// From whom to whom the first initiation is lost already.
+    /// The sender and receiver pairs whose first handshake initiation has been dropped.
     var initiationsLost: Set<[Int]> = []
-    /// Who is gone with its disk.
+    /// The identities that were lost with their disks.
     var lostIdentities: Set<NodeID> = []
-    /// A machine lost its disk that held or sought the claim to found.
+    /// Whether a machine that held or requested the bootstrap claim has lost its disk.
     var lostClaim = false
     var faultsAreOver = false
     var addressesGiven: UInt32 = 0
-    /// What the operator signs withdrawals with.
+    /// The admin key, which signs revocations.
     package let rootKey: SigningKey
     /// Keeps a copy of every datagram that arrives, for tests that replay them.
     package var recordsDatagrams = false
     private var recorded: [(machine: Int, bytes: [UInt8], source: SocketAddress)] = []
-    /// Sees every input of every machine before its node does.
+    /// Called with every input before the node receives it.
     package var observer: ((_ machine: Int, NodeInput) -> Void)?
     private var queue = EventQueue<SimulatedEvent>()
-    /// Where machines were found last, by their outer address.
+    /// A cache of machine indexes, by public address.
     var places: [IPAddress: Int] = [:]
     private var trace = Fingerprint()
     private var nextCheck = BootInstant.zero
@@ -103,17 +103,17 @@ package final class Simulation {
         scheduleFaults()
     }
 
-    /// One number for everything that happened; equal for equal seeds.
+    /// A hash of all events. It is equal for equal seeds.
     package var traceHash: UInt64 { trace.value }
 
     // MARK: - Running
 
-    /// How often the state of all nodes is looked at.
+    /// How often the invariants are checked.
     private static let checkInterval = Duration.milliseconds(250)
-    /// No machine has a reason to be woken more often within a second; more means that a deadline
-    /// stays in the past, on which a real machine's control thread would spin.
+    /// The maximum wakeups per second. More means that a deadline is stuck in the past, which would
+    /// make a real control thread spin.
     private static let wakeLimit = 1_000
-    /// Per machine and second; far more than any healthy exchange.
+    /// The maximum steps per machine and second, far above any healthy rate.
     private static let stepLimit = 5_000
 
     /// Runs until `time`, or until `isDone` holds at one of the regular checks.
@@ -210,7 +210,7 @@ package final class Simulation {
         }
     }
 
-    /// Every life of a machine has its own boot clock, and its wall clock may be wrong anew.
+    /// Creates the clock for a new run, with its own boot time, drift and wall clock error.
     private func newClock() -> SimulatedClock {
         let drift = options.faults.clockDrift
         let unit = Double(random.next() >> 11) / 9_007_199_254_740_992
@@ -232,7 +232,7 @@ package final class Simulation {
         if let twin = machine.withNode({ $0.concededTo }) { renewIdentity(of: machine, twin) }
     }
 
-    /// Plans the next wake-up of a node that just did something.
+    /// Schedules a node's next wakeup after a step.
     func noteStep(of machine: SimulatedMachine) {
         if options.hashesEveryStep {
             var fingerprint = Fingerprint()
@@ -248,7 +248,7 @@ package final class Simulation {
         }
     }
 
-    /// Carries out the actions in order; `false` when the machine crashed on the way.
+    /// Executes the actions in order. Returns `false` if the machine crashed before finishing.
     @discardableResult
     func carryOut(_ actions: [NodeAction], of machine: SimulatedMachine) -> Bool {
         var forwardingChanged = false
@@ -261,7 +261,7 @@ package final class Simulation {
                 machine.actionsUntilCrash = left - 1
             }
             switch action {
-            // The virtual network cuts nothing and carries every size.
+            // The virtual network has no MTU.
             case .send(let bytes, let target), .sendUnfragmented(let bytes, let target):
                 transmit(bytes, from: machine, to: target)
             case .sendJoined(let datagrams, let target):
@@ -293,7 +293,7 @@ package final class Simulation {
         return true
     }
 
-    // MARK: - Datagrams that arrive
+    // MARK: - Receiving datagrams
 
     func deliver(_ bytes: [UInt8], to machine: SimulatedMachine, from source: SocketAddress) {
         guard machine.isUp else { return }
@@ -311,7 +311,8 @@ package final class Simulation {
         for input in machine.openPacket(bytes, from: source, at: now) { step(machine, input) }
     }
 
-    /// What has arrived at a machine since ``recordsDatagrams`` was set, oldest first.
+    /// Returns the datagrams that a machine has received since ``recordsDatagrams`` was set, oldest
+    /// first.
     package func recordedDatagrams(to index: Int) -> [([UInt8], SocketAddress)] {
         recorded.filter { $0.machine == index }.map { ($0.bytes, $0.source) }
     }

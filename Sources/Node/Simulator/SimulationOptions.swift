@@ -5,66 +5,70 @@ import MeshBase
 import MeshNode
 import NetAddress
 
-/// What one simulated world is made of.
+/// The configuration of a ``Simulation``.
 package struct SimulationOptions: Sendable {
     package var seed: UInt64
     package var machines: Int
-    /// The founding policy of the token; `nil` for a mesh without one.
+    /// The token's bootstrap policy, or `nil` for a mesh without a cluster.
     package var policy: GenesisPolicy?
-    /// The token names the first machine as the founder, as that of `token new` does; it replaces
-    /// ``policy``.
+    /// Whether the token designates the first machine as the founder, as `token new` does.
+    /// Overrides ``policy``.
     package var namesFounder = false
-    /// The last so many machines are agents by wish: they never vote and never found.
+    /// The number of machines, counted from the end, that are configured as agents. They never vote
+    /// or bootstrap.
     package var agents = 0
-    /// The last so many machines come with what `token grow` prints: they never vote and never found.
+    /// The number of machines, counted from the end, that have a token from `token grow`. They
+    /// never vote or bootstrap.
     package var growth = 0
-    /// The overlay's IPv4 block; a small one makes machines claim the same address.
+    /// The mesh's address range. A small range causes address conflicts.
     package var ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 16)
-    /// Without local discovery every machine is told the address of the first one.
+    /// Without local discovery, every machine is given the address of the first one.
     package var usesLocalDiscovery = true
-    /// Machines look for each other with the DHT among members; all they are told is that the
-    /// first one is a node of it.
+    /// Whether machines discover each other through the private DHT, with the first machine as its
+    /// bootstrap node.
     package var usesDHT = false
-    /// What stands before each machine, by index; with an empty list all are on one network.
-    /// Otherwise each is on a network of its own, and `nil` stands for a public address.
+    /// The NAT in front of each machine, by index; `nil` means a public address. If the list is
+    /// empty, all machines share one LAN. Otherwise each has its own network.
     package var nats: [SimulatedNAT?] = []
-    /// The routers take what comes to themselves, and the machines may open further ports.
+    /// Whether the routers accept unsolicited inbound packets themselves. Also lets machines open
+    /// extra sockets.
     package var routersAcceptInput = false
-    /// The machines may open streams to those with a public address.
+    /// Whether machines may open TCP streams to those with a public address.
     package var usesStreams = false
-    /// The machines may try many ports of each other's NATs, and open as many.
+    /// Whether birthday hole punching is enabled.
     package var guessesPorts = false
-    /// Machines start at random moments of this span.
+    /// Machines start at random times within this period.
     package var startSpread: Duration = .seconds(3)
-    /// Machines that start so much later than the world begins.
+    /// The start delays of machines that start late.
     package var latecomers: [Int: Duration] = [:]
-    /// Overlay addresses that machines insist on.
+    /// Statically configured mesh addresses.
     package var fixedAddresses: [Int: IPAddress] = [:]
-    /// What machines reach without the mesh.
+    /// The networks that each machine reaches outside the mesh.
     package var outsideNetworks: [Int: [OutsideNetwork]] = [:]
-    /// Networks behind machines that they offer to the others.
+    /// The subnet routes that each machine advertises.
     package var offeredNetworks: [Int: [IPPrefix]] = [:]
-    /// In which blocks machines take the networks of others.
+    /// The prefixes within which each machine accepts subnet routes.
     package var acceptedNetworks: [Int: [IPPrefix]] = [:]
     /// Machines that are exit nodes.
     package var exits: Set<Int> = []
-    /// Whom machines name as their exit node.
+    /// The exit node that each machine selects.
     package var exitNodes: [Int: String] = [:]
     package var exitFallback = ExitFallback.block
-    /// How long a machine's processor is at work on one datagram, during which others wait.
+    /// The time to process one datagram, during which others queue.
     package var serviceTime: Duration = .zero
     package var faults = FaultPlan()
-    /// Folds every node's whole state into the trace after each step: slow, and finds the first
-    /// step in which two runs differ.
+    /// Hashes every node's full state into the trace after each step. It is slow, but finds the
+    /// first step at which two runs differ.
     package var hashesEveryStep = false
-    /// Every node checks at each start whether it is a copy, as one with stored keys does.
+    /// Whether every node runs clone detection at each start, as a node with stored keys does.
     package var startsWithStoredKeys = false
-    /// Every node writes its founding log.
+    /// Whether every node writes its bootstrap log.
     package var keepsLogs = false
-    /// At least so long are the grants of the datastore; real ones take several messages.
+    /// The minimum size of datastore grants. Real grants span several messages.
     package var grantBytes = 0
 
-    /// More machines have the founding token than may ever vote: everybody must raise an alarm.
+    /// Whether more machines have the bootstrap token than may vote, so that every node must raise
+    /// an alarm.
     package var expectsAlarm: Bool {
         policy.map { machines - growth - agents > $0.identityLimit } ?? false
     }
@@ -79,7 +83,7 @@ package struct SimulationOptions: Sendable {
 }
 
 extension SimulationOptions {
-    /// A world that the seed alone describes: its size, its policy and everything that goes wrong.
+    /// Generates a size, a policy and faults from a seed.
     package static func hostile(seed: UInt64) -> SimulationOptions {
         var dice = SeededGenerator(seed: seed ^ 0x0DD_D1CE)
         func oneIn(_ count: UInt64) -> Bool { dice.next(upperBound: count) == 0 }
@@ -89,7 +93,7 @@ extension SimulationOptions {
         let servers = machines >= 4 && oneIn(2) ? 3 : oneIn(3) ? 1 : 3
         let policy = GenesisPolicy(voterLimit: machines, servers: servers)
         var options = SimulationOptions(seed: seed, machines: machines, policy: policy)
-        // As many agents as leave a quorum of voters.
+        // Limit the agents so that a quorum of voters remains.
         if oneIn(3) { options.agents = min(number(1...2), machines - policy.quorum) }
         if oneIn(3) { options.ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 28) }
         options.usesLocalDiscovery = !oneIn(4)
@@ -120,7 +124,7 @@ extension SimulationOptions {
     }
 }
 
-/// The token of a simulated mesh, made from the simulation's own randomness.
+/// The token of a simulated mesh, generated from the simulation's random source.
 struct SimulationToken {
     private(set) var token: NetworkToken
     let rootKey: SigningKey
@@ -137,7 +141,7 @@ struct SimulationToken {
         rootKey = made.rootKey
     }
 
-    /// A token that `founder` alone can bootstrap a cluster with.
+    /// Creates a token with which only `founder` can bootstrap a cluster.
     init(options: SimulationOptions, founder: NodeID, random: inout SeededGenerator) {
         var request = TokenRequest()
         request.name = "sim"
@@ -148,7 +152,7 @@ struct SimulationToken {
         (token, rootKey) = made
     }
 
-    /// Gives the mesh root's word that a machine may vote, as mode `voters` asks for.
+    /// Grants a machine the right to vote with the admin key, as mode `voters` requires.
     mutating func name(voter node: NodeID) {
         guard let granted = try? token.granting(voter: node, rootKey: rootKey) else {
             preconditionFailure("a policy's voters find room in its token")

@@ -1,18 +1,18 @@
 import MeshBase
 
-/// One world through a time of faults and a time of healing.
+/// Runs a simulation through a fault phase and a recovery phase.
 package struct Trial {
     package let simulation: Simulation
-    /// What is still wrong at the end; rules that were broken come first.
+    /// The invariant violations, followed by the liveness conditions that are still unmet.
     package let problems: [String]
-    /// How long after healing all was well; `nil` when it never was.
+    /// The time from the end of the faults to convergence, or `nil` if it never converged.
     package let recovery: Duration?
 
-    /// Runs a world.
+    /// Runs a simulation.
     ///
     /// - Parameters:
-    ///   - faultsFor: how long the plan of faults is in force.
-    ///   - limit: how long the world may take to become well afterwards.
+    ///   - faultsFor: How long faults are injected.
+    ///   - limit: How long the simulation may take to converge afterward.
     package init(
         _ options: SimulationOptions, faultsFor: Duration = .seconds(90),
         limit: Duration = .seconds(180)
@@ -33,7 +33,7 @@ package struct Trial {
         problems = simulation.violations + (recovery == nil ? simulation.complaints : [])
     }
 
-    /// What went wrong and how it came to that.
+    /// Returns the problems and the end of the trace, for a failing test.
     package func story(lines: Int = 80) -> String {
         let seed = simulation.options.seed
         return """

@@ -1,9 +1,9 @@
 import CLinux
 import NetAddress
 
-/// The relays' channels that the packet threads serve.
+/// The relay channels that the packet threads handle.
 package struct ForwardingChannels: Sendable {
-    /// A channel that this node carries between two others.
+    /// A channel that this node relays between two peers.
     package struct Carried: Sendable {
         package var channel: UInt32
         package var first: SocketAddress
@@ -16,11 +16,11 @@ package struct ForwardingChannels: Sendable {
         }
     }
 
-    /// A channel at whose end this node is.
+    /// A channel that terminates at this node.
     package struct Ended: Sendable {
         package var channel: UInt32
         package var relay: SocketAddress
-        /// What stands for the peer at the other end, in reports.
+        /// The virtual address that identifies the remote peer in events.
         package var address: SocketAddress
 
         package init(channel: UInt32, relay: SocketAddress, address: SocketAddress) {
@@ -32,7 +32,7 @@ package struct ForwardingChannels: Sendable {
 
     package var carried: [Carried]
     package var ended: [Ended]
-    /// Of everything that is carried; `nil` without a limit.
+    /// The rate limit for all relayed traffic, or `nil` for no limit.
     package var bytesPerSecond: UInt64?
 
     package init(carried: [Carried] = [], ended: [Ended] = [], bytesPerSecond: UInt64? = nil) {
@@ -42,7 +42,7 @@ package struct ForwardingChannels: Sendable {
     }
 }
 
-/// The eight bytes before a relayed datagram: EB 56 01 04 and the channel.
+/// The eight-byte header of a relayed datagram: EB 56 01 04, then the channel number.
 enum RelayHeader {
     static let count = 8
     /// The first four bytes.
@@ -65,19 +65,21 @@ enum RelayHeader {
 }
 
 struct ChannelEntry: BitwiseCopyable {
-    /// 0 marks an empty place.
+    /// 0 marks an empty entry.
     var channel: UInt32 = 0
     var isCarried = false
-    /// Of a carried channel: an end. Of an own one: the relay.
+    /// For a relayed channel, one endpoint. For a terminated channel, the relay.
     var first = clinux_address()
-    /// Of a carried channel: the other end. Of an own one: what stands for the peer.
+    /// For a relayed channel, the other endpoint. For a terminated channel, the peer's virtual
+    /// address.
     var second = clinux_address()
-    /// The peers at the ends of a carried channel, if they are known.
+    /// The peer slots of a relayed channel's endpoints, if known.
     var firstSlot = RouteTable.none
     var secondSlot = RouteTable.none
 }
 
-/// Channels by number: open addressing, at most half full. Relays choose the numbers at random.
+/// A hash table of channels, with open addressing and at most half full. Relays choose channel
+/// numbers at random.
 struct ChannelTable: BitwiseCopyable {
     let entries: UnsafeMutablePointer<ChannelEntry>
     let mask: Int
@@ -117,7 +119,7 @@ struct ChannelTable: BitwiseCopyable {
         entries[position] = entry
     }
 
-    /// Where the channel is, or -1.
+    /// Returns the channel's index, or -1.
     @inline(__always)
     func find(_ channel: UInt32) -> Int {
         var position = Int(channel) & mask
@@ -129,18 +131,18 @@ struct ChannelTable: BitwiseCopyable {
     }
 }
 
-/// Bytes that may pass now; refilled by time, a tenth of a second at most.
+/// A token bucket for relayed bytes. It holds at most 100 ms of traffic.
 struct RelayAllowance: BitwiseCopyable {
     private var bytes: UInt64 = 0
     private var updated: UInt64 = 0
 
-    /// Whether `count` bytes may pass at `now` (nanoseconds).
+    /// Consumes `count` bytes at `now` (nanoseconds). Returns `false` if the bucket has too few.
     mutating func spend(_ count: Int, rate: UInt64, at now: UInt64) -> Bool {
         if rate == .max { return true }
         let elapsed = min(now &- updated, 100_000_000)
         let burst = max(rate / 10, 65_536)
         bytes = min(burst, bytes &+ rate / 1_000 &* (elapsed / 1_000) / 1_000)
-        // What a short span is worth is not lost to rounding.
+        // Let very short intervals accumulate, so that they are not lost to rounding.
         if elapsed >= 1_000 { updated = now }
         guard bytes >= UInt64(count) else { return false }
         bytes &-= UInt64(count)

@@ -1,19 +1,19 @@
 import Cryptography
 
-/// How fast one library does one packet suite on this machine.
+/// The measured speed of one library for one cipher suite on this machine.
 package struct CipherSpeed: Hashable, Sendable {
     package let suite: PacketSuite
     package let library: CipherLibrary
-    /// To seal and to open a packet of ``packetCount`` bytes.
+    /// The time to encrypt, and to decrypt, a packet of ``packetCount`` bytes.
     package var sealing = Duration.seconds(1)
     package var opening = Duration.seconds(1)
-    /// To seal and open one of 64 bytes.
+    /// The time to encrypt and decrypt a 64-byte packet.
     fileprivate var small = Duration.seconds(1)
 
     package static let packetCount = 1_420
 }
 
-/// The library that this machine lacks, where one was asked for by name.
+/// The requested cipher library is not available on this machine.
 package struct MissingCipherLibrary: Error, Hashable {
     package let library: CipherLibrary
 
@@ -22,14 +22,15 @@ package struct MissingCipherLibrary: Error, Hashable {
     }
 }
 
-/// Which library is the fastest depends on the processor: IPsec-MB with AVX-512, BoringSSL with AVX2
-/// and on ARM. So they are measured once, for a few milliseconds.
+/// Selects the cipher libraries with a benchmark that runs once, for a few milliseconds.
+///
+/// The fastest library depends on the CPU: IPsec-MB with AVX-512, BoringSSL with AVX2 and on ARM.
 package enum CipherChoice {
-    /// Decides which library encrypts the packets of this process. Call it before there are
-    /// sessions: their keys are made for one library.
+    /// Selects the library that encrypts this process's packets. Call it before creating sessions,
+    /// because their keys are expanded for one library.
     ///
-    /// - Parameter library: the one to take; `nil` for the fastest of each suite.
-    /// - Returns: what does each suite from now on.
+    /// - Parameter library: The library to use, or `nil` for the fastest one for each suite.
+    /// - Returns: The selected library for each suite.
     @discardableResult
     package static func make(
         _ library: CipherLibrary? = nil
@@ -46,7 +47,7 @@ package enum CipherChoice {
         return chosen
     }
 
-    /// The speed of every suite and library that this machine has and that passes its self-test.
+    /// Measures every available combination of suite and library that passes its self-test.
     package static func measure(
         _ libraries: [CipherLibrary] = CipherLibrary.allCases
     ) -> [CipherSpeed] {
@@ -63,7 +64,7 @@ package enum CipherChoice {
 }
 
 extension CipherSpeed {
-    /// What libraries are compared by: a full packet and a small one.
+    /// The score for comparing libraries: the time for one full-size and one small packet.
     fileprivate var cost: Duration { sealing + opening + small }
 
     fileprivate init(measuring cipher: PacketCipher, suite: PacketSuite, library: CipherLibrary) {
@@ -76,7 +77,7 @@ extension CipherSpeed {
             memory.initialize(repeating: 0)
             let sealed = plain + 2_048
             let full = CipherSpeed.packetCount
-            // Whatever interrupts this thread makes a round longer, never shorter.
+            // Take the minimum, because preemption can only make a round slower.
             for _ in 0..<8 {
                 sealing = min(sealing, time { $0.seal(counter: 1, plain, count: full, to: sealed) })
                 opening = min(

@@ -1,23 +1,23 @@
-/// Explicit Congestion Notification through a tunnel (RFC 6040): the last two bits of IPv4's type of
-/// service and of IPv6's traffic class (RFC 3168 section 5).
+/// Explicit Congestion Notification in a tunnel (RFC 6040). The ECN field is the low two bits of
+/// the IPv4 TOS or the IPv6 traffic class (RFC 3168 section 5).
 package enum CongestionMark {
     package static let notCapable: UInt8 = 0
     package static let experienced: UInt8 = 3
 
-    /// What the IP packet is marked with.
+    /// Returns the ECN field of an IP packet.
     @inline(__always)
     package static func of(_ packet: UnsafePointer<UInt8>) -> UInt8 {
         (packet[0] >> 4 == 6 ? packet[1] >> 4 : packet[1]) & 3
     }
 
-    /// Whether a datagram's mark can change anything about the packet inside.
+    /// Whether the outer ECN field can change the inner packet's field.
     @inline(__always)
     static func matters(_ outer: UInt8) -> Bool { outer & 1 == 1 }
 
-    /// Gives a packet the mark of the datagram that it came in (RFC 6040 section 4.2, figure 4).
+    /// Applies the outer ECN field to the inner packet (RFC 6040 section 4.2, figure 4).
     ///
-    /// - Returns: `false` for a packet to drop: it met congestion, and its sender would not
-    ///   understand a mark.
+    /// - Returns: `false` if the packet must be dropped: the outer field is CE, and the inner
+    ///   packet is not ECN-capable.
     @inline(never)
     package static func decapsulate(
         _ packet: UnsafeMutablePointer<UInt8>, from outer: UInt8
@@ -36,7 +36,7 @@ package enum CongestionMark {
         return true
     }
 
-    /// Of a packet that came in two datagrams (RFC 3168 section 5.3).
+    /// Returns the ECN field of a packet reassembled from two fragments (RFC 3168 section 5.3).
     static func joined(_ first: UInt8, _ second: UInt8) -> UInt8 {
         first == experienced || second == experienced ? experienced : first
     }

@@ -3,7 +3,7 @@ import Glibc
 import MeshBase
 import Synchronization
 
-/// What a packet thread says to control, as plain bytes.
+/// The type of an event from a packet thread to the control thread.
 enum EventKind: UInt8 {
     case datagram
     case controlFrame
@@ -20,7 +20,7 @@ struct EventHeader: BitwiseCopyable {
     var localIndex: UInt32 = 0
     var address = clinux_address()
     var count = 0
-    /// When the entry was put in, in nanoseconds of the boot clock; 0 where it may wait.
+    /// The enqueue time in boot clock nanoseconds, or 0 if the entry never goes stale.
     var arrival: UInt64 = 0
 
     init(
@@ -37,11 +37,11 @@ struct EventHeader: BitwiseCopyable {
     }
 }
 
-/// A bounded queue from one packet thread to the control thread. When it is full, new entries are
-/// refused: the packet thread never waits, and memory never grows.
+/// A bounded queue from one packet thread to the control thread. A full ring rejects new entries,
+/// so the packet thread never blocks and memory never grows.
 final class EventRing: @unchecked Sendable {
-    /// Every entry has this many bytes, header included: enough for a datagram of a 1,500-byte
-    /// path and for control frames.
+    /// The size of an entry, including its header. Fits control frames and any datagram on a path
+    /// with an MTU of 1,500.
     static let stride = 2048
     static let maximumPayload = stride - MemoryLayout<EventHeader>.stride
 
@@ -49,14 +49,15 @@ final class EventRing: @unchecked Sendable {
     private let mask: UInt64
     private let head = Atomic<UInt64>(0)
     private let tail = Atomic<UInt64>(0)
-    /// Belongs to the control thread.
+    /// Used only by the control thread.
     private var limit = SojournLimit()
 
     /// - Parameter capacity: A power of two.
     init(capacity: Int) {
         precondition(
             capacity > 0 && capacity & (capacity - 1) == 0, "the capacity must be a power of two")
-        // Not touched before use: most of it is for floods, and events are not packets.
+        // Not prefaulted: most of the ring is used only during floods, and events are off the fast
+        // path.
         memory = .allocate(byteCount: capacity * EventRing.stride, alignment: 64)
         mask = UInt64(capacity - 1)
     }
@@ -65,7 +66,7 @@ final class EventRing: @unchecked Sendable {
         memory.deallocate()
     }
 
-    /// Appends an entry; `false` when there is no room or the payload is too long.
+    /// Appends an entry. Returns `false` if the ring is full or the payload is too long.
     func push(_ header: EventHeader, _ payload: UnsafePointer<UInt8>?) -> Bool {
         let position = tail.load(ordering: .relaxed)
         if position &- head.load(ordering: .acquiring) > mask { return false }
@@ -79,7 +80,7 @@ final class EventRing: @unchecked Sendable {
         return true
     }
 
-    /// Takes the oldest entry, on the control thread.
+    /// Removes and returns the oldest entry. Call it on the control thread.
     func pop() -> (EventHeader, [UInt8])? {
         let position = head.load(ordering: .relaxed)
         if position == tail.load(ordering: .acquiring) {
@@ -95,8 +96,8 @@ final class EventRing: @unchecked Sendable {
         return (header, bytes)
     }
 
-    /// Whether an entry that says when it came is still worth to be served; asked of each such entry
-    /// in turn, on the control thread.
+    /// Whether a timestamped entry is still fresh enough to handle. The control thread must call it
+    /// for every such entry, in order.
     func admits(_ header: EventHeader, at now: BootInstant) -> Bool {
         limit.admits(from: BootInstant(nanoseconds: header.arrival), at: now)
     }

@@ -1,23 +1,23 @@
-/// Decides whether the kernel lets only a part of the datagrams from unknown sources through, and
-/// which part: about ``aim`` in each window of ``window``.
+/// Detects a flood from unknown sources, and sets the kernel's sampling rate so that about ``aim``
+/// datagrams pass per ``window``.
 package struct FloodGate: BitwiseCopyable {
-    /// One of 2^shift unknown datagrams gets through; 0 is no flood.
+    /// One in 2^shift datagrams from unknown sources passes. 0 means that there is no flood.
     package private(set) var shift = 0
-    /// When ``closeWindow(at:greatest:)`` is wanted next, in nanoseconds; never without a reason.
+    /// When to call ``closeWindow(at:greatest:)`` next, in nanoseconds. `UInt64.max` while idle.
     package private(set) var dueAt = UInt64.max
     private var arrived = 0
     private var refused = 0
 
-    /// Nanoseconds.
+    /// The length of a window in nanoseconds.
     package static let window: UInt64 = 100_000_000
-    /// Datagrams that reach the packet thread in a window.
+    /// The target number of datagrams that reach the packet thread per window.
     static let aim = 100
-    /// So many refusals in a window are a flood.
+    /// The number of rejected datagrams per window that indicates a flood.
     static let alarm = 50
 
     package init() {}
 
-    /// Counts a datagram from an unknown source, which was let on or refused.
+    /// Counts an accepted or rejected datagram from an unknown source.
     @inline(__always)
     package mutating func count(isRefused: Bool, at now: UInt64) {
         arrived &+= 1
@@ -25,10 +25,10 @@ package struct FloodGate: BitwiseCopyable {
         if dueAt == .max { dueAt = now &+ FloodGate.window }
     }
 
-    /// How long a thread may sleep, for poll(2).
+    /// The timeout for poll(2), in milliseconds.
     var pollTimeout: Int32 { dueAt == .max ? -1 : Int32(FloodGate.window / 1_000_000) }
 
-    /// Ends a window; whether ``shift`` is another one now.
+    /// Ends the current window. Returns whether ``shift`` changed.
     package mutating func closeWindow(at now: UInt64, greatest: Int) -> Bool {
         let before = shift
         if shift == 0 {
@@ -41,7 +41,7 @@ package struct FloodGate: BitwiseCopyable {
         shift = min(shift, greatest)
         arrived = 0
         refused = 0
-        // Without a flood nothing needs to be done until somebody unknown sends again.
+        // Without a flood, no timer is needed until an unknown source sends again.
         dueAt = shift > 0 ? now &+ FloodGate.window : .max
         return shift != before
     }

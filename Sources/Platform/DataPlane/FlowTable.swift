@@ -1,35 +1,35 @@
 import Glibc
 
-/// Packets of one TCP connection or UDP flow that continue each other, on their way to the device
-/// as one.
+/// Consecutive packets of one TCP connection or UDP flow, coalesced for a single write to the
+/// interface.
 struct Flow: BitwiseCopyable {
-    /// The first packet, whose headers become those of the whole.
+    /// The first packet, whose headers become those of the coalesced packet.
     var head: UnsafeMutablePointer<UInt8>
     var isIPv6: Bool
     var isTCP: Bool
-    /// Where the TCP or UDP header starts, and where the payload does.
+    /// The offsets of the TCP or UDP header and of the payload.
     var transport: Int
     var headerCount: Int
-    /// Payload of every packet but the last.
+    /// The payload size of every packet but the last.
     var segmentSize: Int
-    /// Of the whole, headers included.
+    /// The size of the coalesced packet, including headers.
     var total: Int
     var nextSequence: UInt32
     var hash: UInt32
-    /// The last packet was short or pushed, or the kernel refuses joined packets: nothing may
-    /// follow.
+    /// No packet may be appended: the last one was short or had PSH set, or the kernel rejects
+    /// coalesced packets.
     var isClosed: Bool
     var hasPush: Bool
-    /// The first packet's checksum was found right.
+    /// The first packet's checksum has been verified.
     var isVerified: Bool
     var vectorCount: Int
 }
 
-/// The flows of one receive batch. 16 are as many as a batch of 4 messages usually mixes.
+/// The flows of one receive batch. A batch of 4 messages rarely mixes more than 16 flows.
 struct FlowTable: ~Copyable {
     static let capacity = 16
-    /// A virtio header, the first packet and up to 63 payloads: kernels refuse more datagrams in one
-    /// (UDP_MAX_SEGMENTS, 64 before Linux 6.9).
+    /// A virtio header, the first packet and up to 63 more payloads. The kernel rejects more
+    /// segments (UDP_MAX_SEGMENTS, 64 before Linux 6.9).
     static let vectorsPerFlow = 65
 
     let flows: UnsafeMutablePointer<Flow>
@@ -61,7 +61,7 @@ struct FlowTable: ~Copyable {
         headers + index &* 16
     }
 
-    /// The flow that `packet` belongs to, or -1.
+    /// Returns the index of the flow that `packet` belongs to, or -1.
     @inline(__always)
     func find(
         _ packet: UnsafePointer<UInt8>, isIPv6: Bool, isTCP: Bool, transport: Int, hash: UInt32
@@ -83,7 +83,7 @@ struct FlowTable: ~Copyable {
         return -1
     }
 
-    /// Adds a flow of one packet; there must be room.
+    /// Adds a flow with one packet. The table must not be full.
     @inline(__always)
     mutating func append(_ flow: Flow) {
         (flows + count).initialize(to: flow)
@@ -94,7 +94,7 @@ struct FlowTable: ~Copyable {
         count &+= 1
     }
 
-    /// Takes a flow out that was written; the last one moves into its place.
+    /// Removes a flow that has been written, and moves the last flow to its index.
     mutating func remove(_ index: Int) {
         count &-= 1
         if index == count { return }

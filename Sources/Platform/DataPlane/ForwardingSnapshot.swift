@@ -3,7 +3,7 @@ import MeshBase
 import NetAddress
 import WireGuard
 
-/// What the packet threads need to know of the peers: the whole of it, each time it changes.
+/// The complete peer state that the packet threads need. It is republished on every change.
 package struct ForwardingSnapshot: Sendable {
     package var peers: [ForwardingPeer]
     package var channels: ForwardingChannels
@@ -16,66 +16,68 @@ package struct ForwardingSnapshot: Sendable {
     }
 }
 
-/// What the packet threads report to control.
+/// An event from the packet threads to the control thread.
 package enum DataPlaneEvent: Hashable, Sendable {
-    /// A datagram that is not a packet of a session: a handshake message, an envelope, KRPC. Its
-    /// source is unproven.
+    /// A datagram outside any session: a handshake message, an envelope or KRPC. Its source is
+    /// unauthenticated.
     case datagram([UInt8], from: SocketAddress)
-    /// The payload of an authentic packet that is not IP, padding included.
+    /// The non-IP payload of an authenticated packet, including padding.
     case controlFrame(peer: StaticPublicKey, [UInt8])
-    /// Packets for the peer wait, and there is no session to send with. Repeated at most once a
-    /// second while more packets come.
+    /// Packets are queued for a peer that has no sending session. Repeated at most once a second
+    /// while packets keep arriving.
     case sessionWanted(peer: StaticPublicKey)
-    /// Datagrams to the peer leave in long runs. Repeated at most once a second while they do.
+    /// Bulk traffic is being sent to the peer. Repeated at most once a second while it lasts.
     case bulkSent(peer: StaticPublicKey)
-    /// An authentic packet came on a session that is newer than the sending one. May be repeated
-    /// until a snapshot sends with it.
+    /// An authenticated packet arrived on a session newer than the sending session. May repeat
+    /// until a snapshot sends on that session.
     case sessionConfirmed(peer: StaticPublicKey, localIndex: UInt32)
-    /// An authentic packet came from a new source, to which the data plane already answers if it
-    /// follows sources. Otherwise it is told again each second.
+    /// An authenticated packet arrived from a new source. With `followsSources`, the data plane has
+    /// already switched to it. Otherwise the event repeats every second.
     case endpointMoved(peer: StaticPublicKey, SocketAddress)
 }
 
-/// Why a packet went no further. Counted, never answered.
+/// Why a packet was dropped. Drops are counted, and the peer is not notified.
 package enum PacketDropReason: Int, Hashable, Sendable, CaseIterable {
-    // From the device.
+    // Outbound, from the interface.
     case malformedFromDevice
     case noRoute
-    /// No session, and no room to wait for one.
+    /// The peer has no session, and the queue is full.
     case waitingQueueFull
-    /// Larger than the path to the peer carries; its sender was told.
+    /// The packet exceeds the path MTU. Its sender got an ICMP error.
     case tooLarge
-    /// The socket stayed full, or the kernel refused the destination.
+    /// The socket buffer stayed full, or the kernel rejected the destination.
     case sendFailed
-    // From the network.
-    /// Neither a packet nor anything that control would read.
+    // Inbound, from the network.
+    /// Neither a transport packet nor a control datagram.
     case unrecognized
-    /// Control does not keep up with datagrams of unproven source, or would not with so many
-    /// handshakes.
+    /// The control thread's ring is full, or a rate limit for unauthenticated datagrams was
+    /// exceeded.
     case controlRingFull
-    /// A datagram of unproven source waited for so long that its sender expects no answer any more.
+    /// An unauthenticated datagram was queued for so long that its sender no longer expects a
+    /// response.
     case stale
     case unknownSession
     case expiredSession
     case notAuthentic
     case replayed
     case malformedPayload
-    /// A piece of a packet whose other piece did not come.
+    /// The second of a packet's two fragments never arrived.
     case pieceWithoutOther
-    /// It met congestion, and its sender does not understand marks (RFC 6040 section 4.2).
+    /// The outer header was marked CE, and the inner packet is not ECN-capable (RFC 6040 section
+    /// 4.2).
     case congested
-    /// More to carry for others than this node allows.
+    /// The rate limit for relayed traffic was exceeded.
     case relayBudgetSpent
-    /// The inner source address is not one of the sender's.
+    /// The inner source address does not belong to the sending peer.
     case wrongSource
     /// A guest sent to a destination that it may not reach.
     case forbiddenDestination
-    /// There is no device, or it refused the packet.
+    /// There is no interface, or it rejected the packet.
     case deviceRefused
 }
 
-/// What has passed between this node and one peer, as WireGuard counts it: whole datagrams
-/// without their IP and UDP headers.
+/// The traffic counters for one peer. As in WireGuard, they count whole datagrams without the IP
+/// and UDP headers.
 package struct PeerTraffic: Hashable, Sendable {
     package var receivedPackets: UInt64 = 0
     package var receivedBytes: UInt64 = 0

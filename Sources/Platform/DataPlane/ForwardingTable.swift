@@ -4,16 +4,16 @@ import LinuxIO
 import NetAddress
 import WireGuard
 
-/// A ``ForwardingSnapshot`` compiled for the packet loops. Never changed once published.
+/// A ``ForwardingSnapshot`` compiled for the packet loops. Immutable once published.
 final class ForwardingTable: @unchecked Sendable {
     let view: ForwardingView
     let epoch: UInt64
-    /// The handles in `view` point into these.
+    /// Retains the sessions that the handles in `view` point to.
     private let sessions: [TransportSession]
 
     /// - Parameters:
-    ///   - slots: For each peer of the snapshot its slot and that slot's generation.
-    ///   - slotCount: More than the greatest slot.
+    ///   - slots: The slot and generation of each peer in the snapshot.
+    ///   - slotCount: Greater than the highest slot index.
     init(
         _ snapshot: ForwardingSnapshot, slots: [PeerSlot], slotCount: Int, epoch: UInt64,
         mtu: Int
@@ -44,7 +44,8 @@ final class ForwardingTable: @unchecked Sendable {
         }
         sessions = retained
         let hasGuests = !guests.isEmpty
-        // The first of equal blocks yields: a network behind a member is more than a part of the Internet.
+        // Of two equal prefixes the later one wins, so subnet routes take precedence over exit
+        // routes.
         let all = exits + routes
         view = ForwardingView(
             routes: RouteTable(all),
@@ -67,24 +68,24 @@ final class ForwardingTable: @unchecked Sendable {
     }
 }
 
-/// A peer's place in the per-peer tables. A slot that is given to another peer gets a new
-/// generation, so that reports about the former one can be told apart.
+/// A peer's index in the per-peer tables. A reused slot gets a new generation, so that events about
+/// the previous peer can be recognized.
 struct PeerSlot: Hashable, Sendable, BitwiseCopyable {
     var index: Int32
     var generation: UInt64
 }
 
-/// What a packet loop holds of a table: pointers.
+/// Unretained pointers into a ``ForwardingTable``, for a packet loop.
 struct ForwardingView: BitwiseCopyable {
     let routes: RouteTable
-    /// What guests may use; `nil` for all of ``routes``.
+    /// The routes that guests may use, or `nil` if they may use all of ``routes``.
     let routesWithoutExit: RouteTable?
     let standbys: StandbyTable?
     let peers: UnsafeMutablePointer<PeerEntry>
     let peerCount: Int
     let sessions: SessionTable
     let channels: ChannelTable
-    /// Whether packets may pass this machine from one peer to another.
+    /// Whether this node may have to forward packets between peers.
     let hasGuests: Bool
     let guestDestinations: GuestDestinationTable?
 }
@@ -93,7 +94,7 @@ struct PeerEntry: BitwiseCopyable {
     /// 0 marks an empty slot.
     var generation: UInt64 = 0
     var endpoint = clinux_address()
-    /// What a packet's source is compared with.
+    /// The expected source address of the peer's packets.
     var address = clinux_address()
     var channel: UInt32 = 0
     var hasEndpoint = false
@@ -101,7 +102,7 @@ struct PeerEntry: BitwiseCopyable {
     var hasSession = false
     /// Meaningful only if `hasSession`.
     var session: SessionHandle?
-    /// The largest inner packet that leaves whole, padding included.
+    /// The largest inner packet that is sent unfragmented, including padding.
     var innerLimit = 0
     var joinsPieces = false
     var usesSegmentation = true
@@ -121,7 +122,7 @@ struct PeerEntry: BitwiseCopyable {
         }
         session = peer.sending?.handle
         hasSession = session != nil
-        // No path of IPv4 carries less than 576 bytes whole and unasked (RFC 1122 section 3.3.3).
+        // Every IPv4 host must accept datagrams of 576 bytes (RFC 1122 section 3.3.3).
         let carried = peer.pathLimit.map { max($0, 548) - SessionHandle.overhead }
         innerLimit = min(carried ?? mtu, mtu)
         joinsPieces = peer.joinsPieces
@@ -134,7 +135,7 @@ struct PeerEntry: BitwiseCopyable {
 struct SessionEntry: BitwiseCopyable {
     var localIndex: UInt32 = 0
     var slot: Int32 = RouteTable.none
-    /// Newer than what its peer's packets are sent with: its first packet is worth a report.
+    /// The session is newer than the peer's sending session, so its first packet is reported.
     var awaitsConfirmation = false
     var session: SessionHandle?
 
@@ -150,8 +151,8 @@ struct SessionEntry: BitwiseCopyable {
     }
 }
 
-/// Sessions by local index: open addressing, at most half full. We choose the indexes at random,
-/// so nobody else can make them collide.
+/// A hash table of sessions by local index, with open addressing and at most half full. This node
+/// chooses the indexes at random, so an attacker cannot cause collisions.
 struct SessionTable: BitwiseCopyable {
     let entries: UnsafeMutablePointer<SessionEntry>
     let mask: Int
@@ -179,7 +180,7 @@ struct SessionTable: BitwiseCopyable {
 
     var capacity: Int { mask + 1 }
 
-    /// Where the session is, or -1.
+    /// Returns the session's position, or -1.
     @inline(__always)
     func find(_ localIndex: UInt32) -> Int {
         var position = SessionTable.hash(localIndex) & mask

@@ -35,7 +35,7 @@ struct GuestDestinationTable: BitwiseCopyable {
 
     /// Whether the guest in `slot` may send to the packet's destination.
     ///
-    /// - Parameter packet: with a whole IP header.
+    /// - Parameter packet: Must have a complete IP header.
     @inline(__always)
     func allows(_ packet: UnsafePointer<UInt8>, from slot: Int32) -> Bool {
         let table = tables[positions[Int(slot)]]

@@ -1,12 +1,13 @@
 import CLinux
 import LinuxIO
 
-/// How many datagrams of unproven source go on to control.
+/// Rate-limits the unauthenticated datagrams that are passed to the control thread.
 ///
-/// A core answers some five thousand handshakes a second; more would only take the CPU from
-/// packets. One network gets a part of that, so that a flood from one leaves room for the others.
+/// One core handles about 5,000 handshakes per second, and more would take CPU time from
+/// forwarding. Each source network gets only a share, so a flood from one network does not starve
+/// the others.
 package struct HandshakeLimiter: ~Copyable {
-    /// Datagrams a second, and how many may come at once.
+    /// A rate in datagrams per second, with a burst size.
     package struct Rate: Sendable {
         let interval: UInt64
         let room: UInt64
@@ -21,32 +22,33 @@ package struct HandshakeLimiter: ~Copyable {
         let perNetwork: Rate
         let total: Rate
 
-        /// A site that restarts brings a few hundred at once.
+        /// A restarting site sends a few hundred handshakes at once.
         package static let handshakes = Limits(
             perNetwork: Rate(perSecond: 1000, burst: 256),
             total: Rate(perSecond: 5000, burst: 512))
-        /// First contact, hole punching and the DHT: two or three where a handshake is one.
+        /// First contact, hole punching and the DHT send two or three datagrams per handshake.
         package static let envelopes = Limits(
             perNetwork: Rate(perSecond: 2000, burst: 512),
             total: Rate(perSecond: 5000, burst: 2048))
-        /// From where no peer is, while a flood lasts: a hundredth of a core.
+        /// For unknown sources during a flood. Costs 1% of a core.
         package static let strangers = Limits(
             perNetwork: Rate(perSecond: 100, burst: 32), total: Rate(perSecond: 500, burst: 64))
-        /// From where peers are, while a flood lasts. Sources can be forged.
+        /// For known peer endpoints during a flood. Limited too, because sources can be spoofed.
         package static let peers = Limits(
             perNetwork: Rate(perSecond: 100, burst: 64), total: Rate(perSecond: 1000, burst: 512))
     }
 
     private let limits: Limits
-    /// Networks that share a place share its rate.
+    /// Networks that hash to the same bucket share its rate.
     private static let places = 1024
 
-    /// When each place, and last the whole, would be empty again: 8 KiB, whoever sends.
+    /// The time at which each bucket will be empty again, followed by the global bucket. Always 8
+    /// KiB.
     private let filled: UnsafeMutablePointer<UInt64>
-    /// Nobody outside can choose who shares a place with whom.
+    /// Secret, so that an attacker cannot choose which networks share a bucket.
     private let multiplier: UInt64
 
-    /// - Parameter seed: Spreads the networks over the places.
+    /// - Parameter seed: Seeds the hash from networks to buckets.
     package init(_ limits: Limits, seed: UInt64) {
         self.limits = limits
         multiplier = seed | 1
@@ -57,11 +59,11 @@ package struct HandshakeLimiter: ~Copyable {
         filled.deallocate()
     }
 
-    /// Whether a datagram from `source` may go on at `now` (nanoseconds).
+    /// Whether a datagram from `source` is within the limits at `now` (nanoseconds).
     package func admits(_ source: clinux_address, at now: UInt64) -> Bool {
         let (high, low) = source.halves
-        // What one subscriber holds: an IPv4 address, or a /64 of IPv6. Each port of a loopback address
-        // stands for another stream or remote flow.
+        // A network is one subscriber's allocation: an IPv4 address or an IPv6 /64. Each port on a
+        // loopback address represents a separate stream or remote flow.
         let isLoopback = high == 0 && low >> 24 & 0xFF == 127
         let network =
             isLoopback ? low ^ UInt64(source.port) << 48 : high == 0 ? low : high

@@ -1,9 +1,9 @@
 import CChecksum
 
-/// The Internet checksum (RFC 1071), summed in native byte order: the sum does not depend on it,
-/// and a folded sum stored natively has its bytes in network order.
+/// The Internet checksum (RFC 1071), summed in native byte order. The sum is independent of byte
+/// order, so a folded sum that is stored natively is in network order.
 package enum InternetChecksum {
-    /// Adds `count` bytes to `sum`. An odd last byte is followed by a zero.
+    /// Adds `count` bytes to `sum`. An odd last byte is padded with a zero.
     @inline(__always)
     package static func add(_ bytes: UnsafePointer<UInt8>, count: Int, to sum: UInt64) -> UInt64 {
         let raw = UnsafeRawPointer(bytes)
@@ -27,7 +27,7 @@ package enum InternetChecksum {
         return total
     }
 
-    /// From here on a call to the wide loop is worth it.
+    /// The smallest length for which calling the vectorized loop pays off.
     private static var wideCount: Int { 64 }
 
     /// The sum in 16 bits with carries folded in; not complemented.
@@ -40,8 +40,8 @@ package enum InternetChecksum {
         return UInt16(truncatingIfNeeded: value)
     }
 
-    /// The sum of the pseudo header: addresses from the IP header at `packet`, protocol, and the
-    /// length of the transport part (RFC 9293 section 3.1, RFC 8200 section 8.1).
+    /// Returns the sum of the pseudo-header: the addresses from the IP header at `packet`, the
+    /// protocol and the transport length (RFC 9293 section 3.1, RFC 8200 section 8.1).
     @inline(__always)
     package static func pseudoHeader(
         _ packet: UnsafePointer<UInt8>, isIPv6: Bool, transport: UInt8, count: Int
@@ -53,7 +53,7 @@ package enum InternetChecksum {
         return addresses &+ fields &+ UInt64(length & 0xFFFF) &+ UInt64(length >> 16)
     }
 
-    /// Corrects the checksum at `field` after a 16-bit word of what it covers was replaced (RFC 1624,
+    /// Updates the checksum at `field` incrementally after a 16-bit word changed (RFC 1624,
     /// equation 3).
     static func replace(_ old: Int, by new: Int, in field: UnsafeMutablePointer<UInt8>) {
         let sum = ~UInt16(truncatingIfNeeded: UnsafePointer(field).network16(0))
@@ -90,7 +90,7 @@ extension UnsafePointer<UInt8> {
         return UInt128(high) << 64 | UInt128(low)
     }
 
-    /// Whether the next `count` bytes are the same; `count` is a multiple of 4.
+    /// Whether the `count` bytes at `offset` are equal. `count` must be a multiple of 4.
     @inline(__always)
     func equals(_ other: UnsafePointer<UInt8>, at offset: Int, count: Int) -> Bool {
         let first = UnsafeRawPointer(self + offset)

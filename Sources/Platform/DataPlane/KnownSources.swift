@@ -1,15 +1,15 @@
 import CLinux
 import LinuxIO
 
-/// Where peers are, as a set of 64-bit digests: 8 KiB, asked only during a flood.
+/// A set of 64-bit hashes of peer endpoints. It takes 8 KiB and is queried only during a flood.
 struct KnownSources: ~Copyable {
-    /// As many as the kernel tells apart; the set is at most half full.
+    /// The same as the kernel filter's capacity. The table is at most half full.
     static let capacity = DatagramSampling.knownCapacity
     private static let places = 2 * capacity
 
     private let digests: UnsafeMutablePointer<UInt64>
     private var count = 0
-    /// Nobody outside can choose an address that counts as another one.
+    /// Secret, so that an attacker cannot choose an address that collides with a peer's.
     private let multiplier: UInt64
 
     init(seed: UInt64) {
@@ -26,7 +26,7 @@ struct KnownSources: ~Copyable {
         count = 0
     }
 
-    /// Ignores what exceeds ``capacity``.
+    /// Does nothing once the set holds ``capacity`` sources.
     mutating func insert(_ source: clinux_address) {
         guard count < KnownSources.capacity, !contains(source) else { return }
         let digest = digest(of: source)
@@ -55,7 +55,7 @@ struct KnownSources: ~Copyable {
         var mixed = (high ^ multiplier) &* 0x9E37_79B9_7F4A_7C15
         mixed = (mixed ^ mixed >> 29 ^ low) &* multiplier
         mixed = (mixed ^ mixed >> 32 ^ UInt64(source.port)) &* 0xBF58_476D_1CE4_E5B9
-        // 0 marks an empty place.
+        // 0 marks an empty entry.
         return (mixed ^ mixed >> 31) | 1
     }
 }

@@ -1,5 +1,5 @@
-/// The kernel's header in front of every packet of a TUN device (virtio 1.2 section 5.1.6.2,
-/// legacy layout, native byte order).
+/// The header that precedes every packet on a TUN interface (virtio 1.2 section 5.1.6.2, legacy
+/// layout, native byte order).
 enum VirtioHeader {
     static let count = 10
 
@@ -8,7 +8,7 @@ enum VirtioHeader {
     static let tcp4: UInt8 = 1
     static let tcp6: UInt8 = 4
     static let udp: UInt8 = 5
-    /// Set beside the type when the first segment carries CWR.
+    /// Set in addition to the type when the first segment carries CWR.
     static let ecn: UInt8 = 0x80
 
     @inline(__always)
@@ -26,7 +26,7 @@ enum VirtioHeader {
         Int(UnsafeRawPointer(header + 8).loadUnaligned(as: UInt16.self))
     }
 
-    /// Writes a header that leaves the last checksum step and the segmentation to the kernel.
+    /// Writes a header that offloads checksum completion and segmentation to the kernel.
     @inline(__always)
     static func write(
         _ header: UnsafeMutablePointer<UInt8>, type: UInt8, headerCount: Int, segmentSize: Int,
@@ -67,16 +67,17 @@ enum TransportProtocol {
     static let acknowledge: UInt8 = 0x10
     static let congestionReduced: UInt8 = 0x80
 
-    /// Whether the kernel's VXLAN devices listen there: the assigned port (RFC 7348 section 5) and
-    /// Linux's own default. Linux 6.2 to 6.8.4 loses joined datagrams that reach such a device.
+    /// Whether `port` is IANA's VXLAN port (RFC 7348 section 5) or Linux's default one. Linux 6.2
+    /// to 6.8.4 drops coalesced datagrams that reach a VXLAN interface.
     @inline(__always)
     static func isVXLAN(port: Int) -> Bool { port == 4789 || port == 8472 }
 }
 
-/// What a datagram that is not a packet of a session may be, by its first bytes and length. It
-/// keeps noise out of the ring; control judges what passes.
+/// Classifies datagrams outside any session by their first bytes and length. This only keeps noise
+/// out of the ring; the control thread validates what passes.
 package enum DatagramFilter {
-    /// The first byte of a handshake's messages; 4 is a packet.
+    /// Whether the first byte is a handshake message type. Type 4, a transport packet, is handled
+    /// earlier.
     @inline(__always)
     static func isHandshake(_ bytes: UnsafePointer<UInt8>) -> Bool { bytes[0] &- 1 < 6 }
 

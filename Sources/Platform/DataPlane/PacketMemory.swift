@@ -1,8 +1,8 @@
 import Glibc
 
-/// Memory for packet loops. It is taken at start and never during traffic.
+/// Memory for the packet loops. It is allocated at startup, never while forwarding.
 enum PacketMemory {
-    /// Zeroed and already present: the first touch of a page costs microseconds.
+    /// Allocates zeroed, prefaulted memory, because a page fault costs microseconds.
     static func touched(_ count: Int) -> UnsafeMutableRawPointer {
         let memory = UnsafeMutableRawPointer.allocate(byteCount: count, alignment: 64)
         memset(memory, 0, count)

@@ -5,24 +5,25 @@ import NetAddress
 import Synchronization
 import WireGuard
 
-/// What a ``PacketPlane`` is made of.
+/// The configuration of a ``PacketPlane``.
 package struct DataPlaneConfiguration: Sendable {
-    /// One queue of the device per worker; empty without a device (`--interface none`).
+    /// One TUN queue per worker. Empty with `--interface none`.
     package var devices: [TunDevice]
     /// One socket per worker, all on one port.
     package var sockets: [UDPSocket]
-    /// Largest inner packet in bytes: the device's MTU.
+    /// The interface's MTU: the largest inner packet, in bytes.
     package var mtu: Int
-    /// Threads are named so, with a number behind if there are several.
+    /// The thread name. A number is appended if there are several workers.
     package var workerName: String
-    /// The CPU each worker stays on; empty leaves it to the scheduler.
+    /// The CPU to pin each worker to. If empty, workers are not pinned.
     package var processors: [Int]
-    /// Entries of 2 KiB in each of the two rings to control, a power of two. A second of
-    /// stalled control is survived at this many handshakes and control frames a second each.
+    /// The number of 2 KiB entries in each of the two event rings, a power of two. At this many
+    /// handshakes and control frames per second, the control thread can stall for one second
+    /// without loss.
     package var ringCapacity: Int
-    /// Peers at once; the per-peer tables are made for as many.
+    /// The maximum number of peers, which sizes the per-peer tables.
     package var peerCapacity: Int
-    /// Whether to answer at once to the source of the latest authentic packet.
+    /// Whether a peer's endpoint roams at once to the source of its latest authenticated packet.
     package var followsSources: Bool
 
     package init(
@@ -40,7 +41,7 @@ package struct DataPlaneConfiguration: Sendable {
         self.followsSources = followsSources
     }
 
-    /// One worker.
+    /// Creates a configuration with one worker.
     package init(
         device: TunDevice?, socket: UDPSocket, mtu: Int = 1420, workerName: String = "packets",
         ringCapacity: Int = 512, peerCapacity: Int = 4096, followsSources: Bool = true
@@ -52,11 +53,11 @@ package struct DataPlaneConfiguration: Sendable {
     }
 }
 
-/// The threads that move packets between a TUN device and a UDP socket.
+/// The threads that move packets between a TUN interface and a UDP socket.
 ///
-/// Control publishes a ``ForwardingSnapshot`` whenever something changed, and takes events when
-/// ``doorbell`` is readable. Neither ever waits for the other. All methods may be called from any
-/// thread, and are meant for one.
+/// The control thread publishes a ``ForwardingSnapshot`` on every change, and drains events when
+/// ``doorbell`` is readable. Neither side blocks on the other. All methods are thread-safe, but are
+/// designed to be called from one thread.
 package final class PacketPlane: Sendable {
     private struct Control: ~Copyable {
         var slots: SlotAssignment
@@ -114,7 +115,7 @@ package final class PacketPlane: Sendable {
 
     package var port: UInt16 { configuration.sockets[0].port }
 
-    /// Starts the workers, once.
+    /// Starts the workers. Call it only once.
     package func start() throws(SystemCallError) {
         control.withLock { $0.isRunning = true }
         for (index, shared) in workers.enumerated() {
@@ -137,14 +138,14 @@ package final class PacketPlane: Sendable {
         }
     }
 
-    /// One worker for a caller that runs its rounds by itself instead of calling ``start()``.
+    /// Creates a worker for a caller that runs the loop itself instead of calling ``start()``.
     package func makeWorker(_ index: Int = 0) -> PacketWorker {
         control.withLock { $0.isRunning = true }
         return PacketWorker(workers[index])
     }
 
-    /// Stops the workers and waits for them. What they hold unsent is lost. A stopped plane cannot
-    /// be started again.
+    /// Stops the workers and waits for them. Unsent packets are lost. The data plane cannot be
+    /// restarted.
     package func stop() {
         for worker in workers { worker.stop() }
         let threads = control.withLock { control in
@@ -155,10 +156,10 @@ package final class PacketPlane: Sendable {
         control.withLock { $0.isRunning = false }
     }
 
-    /// Replaces what the workers know. Sessions that are no longer named are released as soon as
-    /// no worker can be using them.
+    /// Replaces the workers' forwarding state. Sessions that are no longer listed are released as
+    /// soon as no worker can be using them.
     ///
-    /// - Returns: The keys of peers for which there was no room.
+    /// - Returns: The keys of the peers that exceed the peer capacity.
     @discardableResult
     package func publish(_ snapshot: ForwardingSnapshot) -> [StaticPublicKey] {
         control.withLock { control in
@@ -185,9 +186,10 @@ package final class PacketPlane: Sendable {
         }
     }
 
-    /// Hands over what happened since the last call, authenticated reports first; at most
-    /// ``drainLimit`` per ring, so that control's timers and authenticated reports do not wait for
-    /// everything that strangers sent. What came from them too long ago is thrown away.
+    /// Calls `body` for each pending event, authenticated events first, and drops stale datagrams.
+    ///
+    /// Handles at most ``drainLimit`` events per ring, so that a flood of unauthenticated datagrams
+    /// cannot delay timers and authenticated events.
     package func drainEvents(_ body: (DataPlaneEvent) -> Void) {
         bell.answer()
         for worker in workers {
@@ -209,18 +211,17 @@ package final class PacketPlane: Sendable {
 
     private static let drainLimit = 64
 
-    /// Sends a datagram of control's own through the port that packets use; whether the kernel
-    /// took it.
+    /// Sends a control datagram from the data plane's port. Returns whether the kernel accepted it.
     @discardableResult
     package func send(datagram: [UInt8], to destination: SocketAddress) -> Bool {
         configuration.sockets[0].send(datagram, to: destination)
     }
 
-    /// Sends a datagram that no router may cut; whether the kernel took it, which it does not when
-    /// its own link carries less.
+    /// Sends a datagram that must not be fragmented. Returns whether the kernel accepted it, which
+    /// it does not if the datagram exceeds the link MTU.
     ///
-    /// The socket is the packets' own, so the setting holds for whatever they send in the same
-    /// microseconds: at worst a packet that would have been cut is lost.
+    /// The workers share the socket, so the setting also applies to what they send in the same few
+    /// microseconds. At worst, a packet that needed fragmentation is lost.
     @discardableResult
     package func send(unfragmented datagram: [UInt8], to destination: SocketAddress) -> Bool {
         let socket = configuration.sockets[0]
@@ -229,21 +230,21 @@ package final class PacketPlane: Sendable {
         return socket.send(datagram, to: destination)
     }
 
-    /// Sends datagrams of one size as packets leave: in one send that the kernel cuts. One by one, if
-    /// it refuses.
+    /// Sends equal-sized datagrams in one GSO send, as the workers do. Falls back to separate sends
+    /// if the kernel rejects it.
     package func send(joined datagrams: [[UInt8]], to destination: SocketAddress) {
         let socket = configuration.sockets[0]
         guard !socket.send(joined: datagrams, to: destination) else { return }
         for datagram in datagrams { socket.send(datagram, to: destination) }
     }
 
-    /// Sends one datagram of control's that dies after so many hops.
+    /// Sends a control datagram with the given TTL or hop limit.
     @discardableResult
     package func send(datagram: [UInt8], to destination: SocketAddress, hops: UInt8) -> Bool {
         configuration.sockets[0].send(datagram, to: destination, hops: hops)
     }
 
-    /// What has passed with `peer` since it was first published.
+    /// Returns the traffic with `peer` since it was first published.
     package func traffic(with peer: StaticPublicKey) -> PeerTraffic {
         let slot = control.withLock { $0.slots.slot(of: peer) }
         var sum = PeerTraffic()
@@ -252,12 +253,12 @@ package final class PacketPlane: Sendable {
         return sum
     }
 
-    /// How many packets were dropped for `reason` since the start.
+    /// Returns the number of packets dropped for `reason` since startup.
     package func drops(_ reason: PacketDropReason) -> UInt64 {
         workers.reduce(0) { $0 + $1.drops[reason.rawValue].current }
     }
 
-    /// Frees the tables that every worker has left behind.
+    /// Frees the tables that no worker uses anymore.
     private func release(_ control: inout Control) {
         let oldest = workers.map(\.acknowledgedEpoch).min() ?? 0
         let last = control.tables.last?.epoch ?? 0

@@ -1,16 +1,16 @@
 import Glibc
 import LinuxIO
 
-// Network to device, second half: gather runs of one flow, write each as one.
+// Inbound path, second half: coalesce the packets of each flow and write them to the interface.
 extension PacketWorker {
-    /// Takes a checked IP packet of `count` bytes; it is written now or by ``writeFlows()``.
+    /// Accepts a validated IP packet of `count` bytes. It is written now or by ``writeFlows()``.
     @inline(__always)
     package mutating func gather(_ packet: UnsafeMutablePointer<UInt8>, count: Int) {
         let isIPv6 = packet[0] >> 4 == 6
         let transport = isIPv6 ? 40 : 20
         let kind = isIPv6 ? packet[6] : packet[9]
         let isTCP = kind == TransportProtocol.tcp
-        // Options and fragments are rare and stay as they are.
+        // IP options and fragments are rare and are not coalesced.
         let isPlain =
             isIPv6 || (packet[0] == 0x45 && UnsafePointer(packet).network16(6) & 0x3FFF == 0)
         guard isPlain, isTCP ? count >= transport &+ 20 : count >= transport &+ 8,
@@ -51,7 +51,7 @@ extension PacketWorker {
             {
                 return
             }
-            // Order within a flow is kept.
+            // Flush the flow first to preserve packet order.
             writeFlow(index)
             flows.remove(index)
         }
@@ -76,8 +76,7 @@ extension PacketWorker {
                 isVerified: false, vectorCount: 0))
     }
 
-    /// Appends a packet to a flow if it continues it in every respect that the kernel's own
-    /// receive offload asks for.
+    /// Appends a packet to a flow if it meets the same conditions as the kernel's GRO.
     @inline(__always)
     private mutating func join(
         _ index: Int, _ packet: UnsafeMutablePointer<UInt8>, count: Int, header: Int,
@@ -94,7 +93,8 @@ extension PacketWorker {
             hasSameNetworkHeader(head, bytes, isIPv6: flow.pointee.isIPv6)
         else { return false }
         if flow.pointee.isTCP {
-            // Acknowledgement, offset, window and options; sequence and push aside.
+            // The sequence must be contiguous. Acknowledgment, data offset, window and options must
+            // match.
             guard bytes.network32(transport &+ 4) == flow.pointee.nextSequence,
                 head.equals(bytes, at: transport &+ 8, count: 4),
                 head[transport &+ 12] == bytes[transport &+ 12],
@@ -103,7 +103,7 @@ extension PacketWorker {
             else { return false }
         }
         if !flow.pointee.isVerified {
-            // The whole will go out under a checksum that the kernel trusts.
+            // The kernel trusts the checksum of a coalesced packet, so verify every segment here.
             guard
                 hasRightChecksum(
                     head, count: header &+ flow.pointee.segmentSize, isIPv6: flow.pointee.isIPv6,
@@ -126,7 +126,8 @@ extension PacketWorker {
         return true
     }
 
-    /// Type of service or class and flow label, hop limit, and the fragmentation flags.
+    /// Compares the TOS or the traffic class and flow label, the hop limit, and the fragmentation
+    /// flags.
     @inline(__always)
     private func hasSameNetworkHeader(
         _ first: UnsafePointer<UInt8>, _ second: UnsafePointer<UInt8>, isIPv6: Bool
@@ -186,7 +187,7 @@ extension PacketWorker {
         }
     }
 
-    /// Turns the first packet's headers into those of the whole.
+    /// Rewrites the first packet's headers for the coalesced packet.
     @inline(__always)
     private func finish(
         _ flow: UnsafeMutablePointer<Flow>, _ header: UnsafeMutablePointer<UInt8>
@@ -211,7 +212,7 @@ extension PacketWorker {
             checksumOffset: offset)
     }
 
-    /// The lengths in the first packet's headers, for a packet of `total` bytes.
+    /// Sets the length fields in the first packet's headers for a packet of `total` bytes.
     @inline(__always)
     func writeLengths(_ flow: UnsafeMutablePointer<Flow>, total: Int) {
         let head = flow.pointee.head

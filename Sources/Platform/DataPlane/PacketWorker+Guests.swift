@@ -1,11 +1,13 @@
 import WireGuard
 
-// From one peer to another without the kernel: what guests and members send each other.
+// Forwarding between guests and members, without passing through the kernel.
 extension PacketWorker {
-    /// Sends a packet on that came from a guest or is for one; `false` if it is for this machine, or for
-    /// what lies behind it. Its source was checked. Drops a packet that a guest may not send.
+    /// Forwards a packet from or to a guest, or drops it if the guest may not send it. The source
+    /// address must already be validated.
     ///
-    /// Nothing can go round in circles: one of the two peers is a guest, and a guest sends nothing on.
+    /// There can be no routing loop: one of the two peers is a guest, and guests do not forward.
+    ///
+    /// - Returns: `false` if the packet is for this machine or for a network that it routes to.
     @inline(never)
     mutating func passOn(_ packet: UnsafeMutablePointer<UInt8>, count: Int) -> Bool {
         let isFromGuest = view.peers[Int(current.slot)].isGuest
@@ -18,7 +20,8 @@ extension PacketWorker {
         else { return false }
         if let routes = view.routesWithoutExit {
             let (source, target) = slots(of: packet, in: routes)
-            // The exit blocks cover networks that this machine advertises, so the kernel routes these packets.
+            // The exit routes cover subnets that this machine advertises, so the kernel routes
+            // these packets.
             guard target == slot else { return false }
             guard source == current.slot || isFromStandby(packet) else {
                 drop(.wrongSource)
@@ -39,7 +42,7 @@ extension PacketWorker {
             enqueue(packet, count: count, for: slot)
             return true
         }
-        // Behind the packet lies at least the seal that it came with: room to pad.
+        // The packet's original tag follows it in the buffer, which leaves room for padding.
         let bytes = seal(
             packet, count: count, limit: limit, mark: mark(of: packet, to: slot), with: session,
             counter: counter, to: slot)
@@ -47,7 +50,7 @@ extension PacketWorker {
         return true
     }
 
-    /// - Parameter packet: with a whole header.
+    /// - Parameter packet: Must have a complete IP header.
     private func slots(
         of packet: UnsafePointer<UInt8>, in routes: RouteTable
     ) -> (source: Int32, target: Int32) {

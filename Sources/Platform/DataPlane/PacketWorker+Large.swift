@@ -1,11 +1,13 @@
 import Glibc
 import WireGuard
 
-// Packets that the path to a peer does not carry whole. None of this runs on a path that carries
-// the device's MTU.
+// Packets that exceed the path MTU to a peer. None of this runs if the path supports the
+// interface's MTU.
 extension PacketWorker {
-    /// Sends a packet of at most the device's MTU that exceeds the peer's limit: in two pieces, if
-    /// the peer joins them. Otherwise the sender is told, or the network below cuts the datagram.
+    /// Sends a packet that fits the interface's MTU but exceeds the peer's limit.
+    ///
+    /// If the peer supports reassembly, the packet is sent as two fragments. Otherwise the sender
+    /// gets an ICMP error, or the underlay fragments the datagram.
     @inline(never)
     mutating func transmitLarge(
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, to slot: Int32
@@ -21,7 +23,8 @@ extension PacketWorker {
         let told = isIPv6 ? max(entry.innerLimit, 1280) : entry.innerLimit
         let isTellable = mayNotBeCut && count > told
         if entry.joinsPieces {
-            // TCP adapts and is faster whole; everything else may believe in the device's MTU.
+            // TCP adapts and is faster unfragmented. Other protocols may keep using the interface's
+            // MTU.
             if isTellable, packet[isIPv6 ? 6 : 9] == TransportProtocol.tcp {
                 tellTooLarge(packet, count: count, limit: told)
             }
@@ -69,7 +72,8 @@ extension PacketWorker {
         recordSent(session, slot, packets: 2, bytes: UInt64(bytes))
     }
 
-    /// Answers in the place of a router on the path (RFC 1191 section 4, RFC 4443 section 3.2).
+    /// Sends the ICMP error that a router on the path would send (RFC 1191 section 4, RFC 4443
+    /// section 3.2).
     private mutating func tellTooLarge(_ packet: UnsafePointer<UInt8>, count: Int, limit: Int) {
         guard toldTooLargeAt == 0 || now &- toldTooLargeAt >= PacketWorker.tellingInterval else {
             return
@@ -80,12 +84,12 @@ extension PacketWorker {
         writeAlone(scratch, count: length)
     }
 
-    /// Lowers the largest segment that a TCP connection being made may use (RFC 9293 section
-    /// 3.7.1), so that it never sends what the path does not carry.
+    /// Clamps the MSS option of a TCP SYN (RFC 9293 section 3.7.1), so that the connection never
+    /// exceeds the path MTU.
     ///
     /// - Parameters:
-    ///   - limit: The largest packet.
-    ///   - isSummed: Whether the checksum is complete and must stay right.
+    ///   - limit: The maximum packet size.
+    ///   - isSummed: Whether the checksum is complete and must be updated.
     @inline(never)
     func clampSegmentSize(
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, to limit: Int, isSummed: Bool
@@ -101,7 +105,7 @@ extension PacketWorker {
         let end = min(transport &+ Int(packet[transport &+ 12] >> 4) &* 4, count)
         var offset = transport &+ 20
         while offset < end {
-            // End of the list, and no operation: the two options without a length.
+            // End of Option List and No-Operation are the two options without a length.
             if packet[offset] == 0 { return }
             if packet[offset] == 1 {
                 offset &+= 1
@@ -115,7 +119,7 @@ extension PacketWorker {
                 guard asked > largest else { return }
                 packet.storeNetwork(UInt16(truncatingIfNeeded: largest), at: offset &+ 2)
                 if isSummed {
-                    // At an odd offset a number's bytes belong to two words of the sum.
+                    // At an odd offset, the value straddles two 16-bit words of the checksum.
                     let isOdd = (offset &- transport) & 1 == 1
                     InternetChecksum.replace(
                         isOdd ? swapped(asked) : asked, by: isOdd ? swapped(largest) : largest,
@@ -131,16 +135,17 @@ extension PacketWorker {
         Int(UInt16(truncatingIfNeeded: word).byteSwapped)
     }
 
-    /// An inner sender lowers its packets after one answer; a thousand a second suffice for many.
+    /// A sender needs only one ICMP error to adapt, so 1,000 per second are enough for many
+    /// senders.
     private static var tellingInterval: UInt64 { 1_000_000 }
 }
 
-/// "Fragmentation needed" and "packet too big", as packets to the inner sender.
+/// Builds ICMP "fragmentation needed" and ICMPv6 "packet too big" errors for the inner sender.
 enum TooLargeAnswer {
-    /// The longest answer: ICMPv6 quotes what fits the minimum MTU.
+    /// The maximum size of an error. ICMPv6 quotes as much as fits the minimum MTU.
     static let capacity = 1280
 
-    /// - Returns: The answer's bytes, written at `output`; 0 when none may be given.
+    /// - Returns: The number of bytes written to `output`, or 0 if no error may be sent.
     static func write(
         _ output: UnsafeMutablePointer<UInt8>, about packet: UnsafePointer<UInt8>, count: Int,
         limit: Int
@@ -155,11 +160,12 @@ enum TooLargeAnswer {
         limit: Int
     ) -> Int {
         let header = Int(packet[0] & 15) * 4
-        // Never about later fragments, groups, or errors (RFC 1122 section 3.2.2).
+        // Never respond to non-initial fragments, multicast or ICMP errors (RFC 1122 section
+        // 3.2.2).
         guard count >= header + 8, packet.network16(6) & 0x1FFF == 0, packet[16] < 224,
             packet[9] != TransportProtocol.icmp || packet[header] == 8 || packet[header] == 0
         else { return 0 }
-        // As much as makes 576 bytes (RFC 1812 section 4.3.2.3).
+        // Quote as much as fits in 576 bytes (RFC 1812 section 4.3.2.3).
         let quoted = min(count, 576 - 28)
         let total = 28 + quoted
         memset(output, 0, 28)
@@ -167,8 +173,8 @@ enum TooLargeAnswer {
         output.storeNetwork(UInt16(total), at: 2)
         output[8] = 64
         output[9] = TransportProtocol.icmp
-        // From the address that the packet was for, which only the tunnel reaches: an address of
-        // this machine would not be taken from outside.
+        // Use the packet's destination, which is routed through the tunnel, as the source. The
+        // kernel would drop an inbound packet with a local source address.
         memcpy(output + 12, packet + 16, 4)
         memcpy(output + 16, packet + 12, 4)
         InternetChecksum.writeIPv4Header(output, count: 20)
@@ -186,7 +192,7 @@ enum TooLargeAnswer {
         _ output: UnsafeMutablePointer<UInt8>, about packet: UnsafePointer<UInt8>, count: Int,
         limit: Int
     ) -> Int {
-        // Never about errors (RFC 4443 section 2.4); a group may be told.
+        // Never respond to ICMPv6 errors. Multicast is allowed (RFC 4443 section 2.4).
         guard count >= 48, packet[6] != TransportProtocol.icmp6 || packet[40] >= 128 else {
             return 0
         }

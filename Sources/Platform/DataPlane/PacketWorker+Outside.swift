@@ -2,7 +2,7 @@ import CLinux
 import LinuxIO
 import WireGuard
 
-// Datagrams that no session vouches for: to control, as many as it can bear.
+// Unauthenticated datagrams, which are rate-limited and passed to the control thread.
 extension PacketWorker {
     @inline(never)
     mutating func receiveOther(
@@ -41,7 +41,8 @@ extension PacketWorker {
         return isAdmitted
     }
 
-    /// Ends a window of the gate. While a flood lasts, the kernel is told anew where peers are.
+    /// Ends a flood detection window. During a flood, reloads the kernel filter with the current
+    /// peer endpoints.
     @inline(never)
     mutating func updateFloodFilter() {
         let hasChanged = gate.closeWindow(at: now, greatest: DatagramSampling.greatestShift)
@@ -55,7 +56,7 @@ extension PacketWorker {
             sources.insert(endpoints[index])
             sampling.know(endpoints[index])
         }
-        // Without the filter the limits hold, at a higher price.
+        // If attaching fails, the rate limits still apply, at a higher CPU cost.
         _ = sampling.attach(
             to: socket, shift: gate.shift, wanted: (SessionHandle.typeWord, RelayHeader.magic))
     }

@@ -2,9 +2,9 @@ import CLinux
 import LinuxIO
 import WireGuard
 
-// Network to device, first half: receive, classify, open, refuse, check the source.
+// Inbound path, first half: receive, classify, decrypt, reject replays and validate the source.
 extension PacketWorker {
-    /// Whether anything arrived.
+    /// Receives one batch. Returns whether anything arrived.
     @inline(never)
     mutating func receive() -> Bool {
         let count = socket.receive(incoming, count: PacketWorker.receivedPerRound)
@@ -20,7 +20,7 @@ extension PacketWorker {
         return true
     }
 
-    /// Takes apart one message of equal datagrams, the last perhaps shorter.
+    /// Splits one GRO message into its datagrams, which have equal sizes except for the last.
     @inline(__always)
     private mutating func receiveMessage(_ index: Int) {
         let message = incoming + index
@@ -47,7 +47,7 @@ extension PacketWorker {
             }
             offset &+= count
         }
-        // The next message may come from elsewhere.
+        // The next message may have a different source.
         endRun()
     }
 
@@ -70,7 +70,7 @@ extension PacketWorker {
             drop(.replayed)
             return
         }
-        // From here on the packet is the peer's, new, and counts.
+        // The packet is now authenticated and not a replay, so count it.
         let length = count &- SessionHandle.overhead
         current.packets &+= 1
         current.bytes &+= UInt64(truncatingIfNeeded: count)
@@ -83,8 +83,8 @@ extension PacketWorker {
     }
 
     /// - Parameters:
-    ///   - counter: Of the datagram that the packet came in.
-    ///   - mark: The congestion mark of that datagram.
+    ///   - counter: The nonce counter of the outer datagram.
+    ///   - mark: The ECN field of the outer datagram.
     @inline(__always)
     private mutating func deliver(
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, counter: UInt64, mark: UInt8
@@ -127,13 +127,13 @@ extension PacketWorker {
         gather(packet, count: length)
     }
 
-    /// Whether the sender is another router of the network that the packet comes from.
+    /// Whether the sender is a standby router for the packet's source subnet.
     @inline(never)
     func isFromStandby(_ packet: UnsafePointer<UInt8>) -> Bool {
         view.standbys?.admits(packet, from: current.slot) ?? false
     }
 
-    /// Takes what is not IP: control's own, or a piece of a packet.
+    /// Handles a non-IP payload: a control frame or a fragment.
     @inline(never)
     private mutating func deliverOther(
         _ payload: UnsafeMutablePointer<UInt8>, count: Int, counter: UInt64, mark: UInt8
@@ -142,7 +142,7 @@ extension PacketWorker {
             deliverControl(payload, count: count)
             return
         }
-        // What waits in a flow may lie where the joined packet goes.
+        // A pending flow may still point into the next reassembly buffer.
         if pieces.nextIsInUse { writeFlows() }
         let outcome = pieces.take(
             payload, count: count, session: current.localIndex, counter: counter, mark: mark)
@@ -154,7 +154,7 @@ extension PacketWorker {
         }
     }
 
-    /// A joined packet cannot be a piece again.
+    /// Delivers a reassembled packet, which must not itself be a fragment.
     @inline(never)
     private mutating func deliverJoined(
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, mark: UInt8
@@ -175,7 +175,7 @@ extension PacketWorker {
         }
     }
 
-    /// Looks up the session of the packets that follow; `false` when there is none to use.
+    /// Looks up the session for the following packets. Returns `false` if it is unknown or expired.
     @inline(never)
     private mutating func beginRun(_ localIndex: UInt32) -> Bool {
         endRun()
@@ -194,7 +194,7 @@ extension PacketWorker {
         return true
     }
 
-    /// Records the run and forgets it.
+    /// Adds the current run to the counters and resets it.
     @inline(__always)
     private mutating func endRun() {
         if let session = current.session, current.packets > 0 {
@@ -206,7 +206,8 @@ extension PacketWorker {
         current = ReceiveRun()
     }
 
-    /// The first authentic packet of a run: where it came from, and whether its session is new.
+    /// Handles the first authenticated packet of a run: reports a new session or a new source
+    /// address.
     @inline(never)
     private mutating func noteSource(_ message: UnsafePointer<clinux_incoming>) {
         current.isSourceKnown = true
@@ -224,7 +225,8 @@ extension PacketWorker {
                 state.pointee.confirmedAt = now
             }
         }
-        // Who marks what it sends reads marks, too; other implementations do neither.
+        // A peer that sets the outer ECN field also decapsulates it. Other implementations do
+        // neither.
         if message.pointee.ecn != CongestionMark.notCapable { state.pointee.sendsMarks = true }
         let source = message.pointee.from
         if state.pointee.hasEndpoint, sameAddress(state.pointee.address, source) { return }
@@ -246,7 +248,7 @@ extension PacketWorker {
         }
     }
 
-    /// Control answers a confirmation with a new table; if it lost it, it is told again.
+    /// How often an event is repeated if the control thread has not reacted with a new table.
     private static var sourceInterval: UInt64 { 1_000_000_000 }
     private static var confirmationInterval: UInt64 { 100_000_000 }
 }

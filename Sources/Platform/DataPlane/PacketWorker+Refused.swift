@@ -1,11 +1,11 @@
 import Glibc
 
-// Kernels that do not take joined packets.
+// The fallback for kernels that reject coalesced packets.
 extension PacketWorker {
-    /// Writes the packets of a flow one by one, since the kernel refused them as one (EINVAL), and
-    /// joins none on this queue from now on.
+    /// Writes a flow's packets one by one after the kernel rejected the coalesced packet (EINVAL),
+    /// and disables coalescing on this queue.
     ///
-    /// Linux 6.1.103, 6.6.44 and 6.10.3 refuse joined packets whose last one is short.
+    /// Linux 6.1.103, 6.6.44 and 6.10.3 reject coalesced packets whose last segment is short.
     @inline(never)
     mutating func writeRefused(_ index: Int) {
         refusesJoined = true
@@ -13,7 +13,7 @@ extension PacketWorker {
         restoreHead(flow)
         let header = flow.pointee.headerCount
         writeAlone(flow.pointee.head, count: header &+ flow.pointee.segmentSize)
-        // The others still lie behind their own headers, where they were opened.
+        // The other packets were decrypted in place, so their headers still precede their payloads.
         let vectors = flows.vectors(index)
         var position = 2
         while position < flow.pointee.vectorCount {
@@ -25,7 +25,8 @@ extension PacketWorker {
         }
     }
 
-    /// Gives the first packet its own headers back. Only the last packet of a flow may be pushed.
+    /// Restores the first packet's original headers. Only the last packet of a flow can have PSH
+    /// set.
     private func restoreHead(_ flow: UnsafeMutablePointer<Flow>) {
         let head = flow.pointee.head
         let transport = flow.pointee.transport
@@ -41,7 +42,7 @@ extension PacketWorker {
             count: count &- transport)
         let sum = ~InternetChecksum.fold(
             InternetChecksum.add(head + transport, count: count &- transport, to: pseudo))
-        // In UDP a zero would say that there is no checksum (RFC 768).
+        // In UDP, zero means that there is no checksum (RFC 768).
         UnsafeMutableRawPointer(head + field).storeBytes(
             of: sum == 0 && !isTCP ? 0xFFFF : sum, as: UInt16.self)
     }

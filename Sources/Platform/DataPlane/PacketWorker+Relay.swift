@@ -3,10 +3,10 @@ import Glibc
 import LinuxIO
 import WireGuard
 
-// Relayed datagrams: on to the other end, or out of their envelope.
+// Relayed datagrams, which are either forwarded or decapsulated.
 extension PacketWorker {
-    /// Takes a whole message of relayed datagrams on one channel that this node carries, and sends
-    /// it on from where it lies; `false` if it is something else.
+    /// Forwards a GRO message without copying it, if all its datagrams belong to one channel that
+    /// this node relays. Returns `false` otherwise.
     @inline(never)
     mutating func forward(_ message: UnsafeMutablePointer<clinux_incoming>) -> Bool {
         guard let base = UnsafePointer(message.pointee.bytes) else { return false }
@@ -32,7 +32,7 @@ extension PacketWorker {
             outgoing.to = ends.pointee.first
             slot = ends.pointee.firstSlot
         } else {
-            // An end that moved, or somebody else: control knows.
+            // An endpoint has moved, or the source is unknown. The control thread decides.
             return false
         }
         guard allowance.spend(total, rate: view.channels.bytesPerSecond, at: now) else {
@@ -50,7 +50,8 @@ extension PacketWorker {
         return true
     }
 
-    /// One relayed datagram for this node; `false` if no channel of ours brings it.
+    /// Decapsulates a relayed datagram for this node. Returns `false` if it matches no terminated
+    /// channel.
     @inline(never)
     mutating func decapsulate(
         _ datagram: UnsafeMutablePointer<UInt8>, count: Int,

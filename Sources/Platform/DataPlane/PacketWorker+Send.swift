@@ -2,14 +2,13 @@ import CLinux
 import Glibc
 import LinuxIO
 
-// From the batch to the socket: many datagrams in one send, unless the kernel refuses that or they do
-// not arrive.
+// Sends the transmit batch with GSO, unless the kernel rejects it or the path drops such sends.
 extension PacketWorker {
     @inline(never)
     mutating func flushOutgoing() {
         var position = 0
         while position < outgoing.messageCount {
-            // Up to the next message that leaves as single datagrams, all go in one call.
+            // Send everything up to the next message that cannot use GSO in one call.
             var end = position
             while end < outgoing.messageCount,
                 !leavesSingly(outgoing.messages + end, to: outgoing.slots[end])
@@ -26,9 +25,10 @@ extension PacketWorker {
         outgoing.clear()
     }
 
-    /// Whether the kernel shall not cut the message. Tells control of long ones.
+    /// Whether the message must be sent without GSO. Also reports bulk traffic to the control
+    /// thread.
     ///
-    /// - Parameter slot: The peer that it goes to, or ``RouteTable/none``.
+    /// - Parameter slot: The destination peer, or ``RouteTable/none``.
     @inline(__always)
     mutating func leavesSingly(
         _ message: UnsafePointer<clinux_outgoing>, to slot: Int32
@@ -50,10 +50,10 @@ extension PacketWorker {
         if report(EventHeader(.bulkSent, peer: peer)) { state.pointee.bulkAt = now }
     }
 
-    /// Sends messages in as few calls as possible. The kernel's refusal of one does not hold up the
+    /// Sends messages in as few system calls as possible. A rejected message does not block the
     /// others.
     ///
-    /// - Parameter waits: How often a full socket gets 2 ms to empty.
+    /// - Parameter waits: How many times to wait 2 ms for a full socket buffer to drain.
     func sendMessages(
         _ messages: UnsafePointer<clinux_outgoing>, count: Int, waits: Int = 3
     ) {
@@ -69,14 +69,15 @@ extension PacketWorker {
             switch Int32(truncatingIfNeeded: -sent) {
             case EINTR: continue
             case EAGAIN where waits > 0, ENOBUFS where waits > 0:
-                // A full socket empties at the speed of the link; longer than this it is stuck.
+                // A full buffer drains at link speed. If it takes longer than this, the link is
+                // stalled.
                 waits &-= 1
                 socket.waitUntilWritable(milliseconds: 2)
             case EIO where message.pointee.segment != 0,
                 EINVAL where message.pointee.segment != 0,
                 EMSGSIZE where message.pointee.segment != 0:
-                // This route cannot cut messages, or a datagram exceeds its MTU; one by one, the
-                // kernel may fragment them.
+                // The route does not support GSO, or a datagram exceeds its MTU. The kernel can
+                // fragment datagrams that are sent separately.
                 sendSingly(message, waits: waits)
                 position &+= 1
             default:
@@ -86,7 +87,7 @@ extension PacketWorker {
         }
     }
 
-    /// Sends the datagrams of a message one by one, though many in a call.
+    /// Sends each datagram as a separate message, still batching the system calls.
     @inline(never)
     func sendSingly(_ message: UnsafePointer<clinux_outgoing>, waits: Int = 3) {
         let total = message.pointee.count
@@ -107,7 +108,8 @@ extension PacketWorker {
         }
     }
 
-    /// As many datagrams to one peer at once are bulk traffic, and worth a look at how they arrive.
+    /// This many datagrams in one message count as bulk traffic, which triggers a GSO probe of the
+    /// path.
     private static var bulk: UInt32 { 4 }
     private static var bulkInterval: UInt64 { 1_000_000_000 }
 }

@@ -3,16 +3,16 @@ import Glibc
 import LinuxIO
 import WireGuard
 
-// Device to network: read, route, cut, seal, gather, send.
+// Outbound path: read, route, segment, encrypt, batch and send.
 extension PacketWorker {
-    /// Whether there was anything to read.
+    /// Reads and sends packets from the interface. Returns whether there were any.
     @inline(never)
     mutating func drainDevice() -> Bool {
         var reads = 0
         while reads < PacketWorker.readsPerRound {
             let count = queue.read(into: readBuffer, capacity: PacketWorker.readCapacity)
             if count <= 0 {
-                // The device was deleted under us: stop polling it, keep serving control.
+                // The interface was deleted. Stop polling it, but keep handling control traffic.
                 if count == Int(-EBADFD) { hasDevice = false }
                 break
             }
@@ -23,7 +23,7 @@ extension PacketWorker {
         return reads > 0
     }
 
-    /// Routes what is in the read buffer: `count` bytes of virtio header and packet.
+    /// Routes the contents of the read buffer: `count` bytes of virtio header and packet.
     @inline(__always)
     private mutating func transmit(_ count: Int) {
         let packet = readBuffer + VirtioHeader.count
@@ -121,7 +121,7 @@ extension PacketWorker {
         recordSent(session, slot, packets: UInt64(packets), bytes: UInt64(bytes))
     }
 
-    /// The checksum that the kernel left to the device: the pseudo header is in it already.
+    /// Completes an offloaded checksum. The field already holds the pseudo-header sum.
     @inline(__always)
     private func completeChecksum(_ packet: UnsafeMutablePointer<UInt8>, count: Int) -> Bool {
         let start = VirtioHeader.checksumStart(readBuffer)
@@ -134,7 +134,7 @@ extension PacketWorker {
         return true
     }
 
-    /// The session to send with, if there is one and an address to send to.
+    /// Returns the sending session, if the peer has both a usable session and an endpoint.
     @inline(__always)
     func sendingSession(_ slot: Int32) -> SessionHandle? {
         let index = Int(slot)
@@ -153,8 +153,8 @@ extension PacketWorker {
         counters[Int(slot)].sentBytes.add(bytes)
     }
 
-    /// The congestion mark of the datagram that will carry a packet (RFC 6040 section 4.1): the
-    /// packet's own where it comes out at the other end, none where it would be lost there.
+    /// Returns the outer ECN field for a packet (RFC 6040 section 4.1): a copy of the inner field
+    /// if the peer propagates it, otherwise Not-ECT.
     @inline(__always)
     func mark(of packet: UnsafePointer<UInt8>, to slot: Int32) -> UInt8 {
         let index = Int(slot)
@@ -164,14 +164,14 @@ extension PacketWorker {
         return CongestionMark.of(packet)
     }
 
-    /// Seals into the batch; the bytes of the datagram. The 15 bytes behind the packet are lent
-    /// for padding and come back unchanged.
+    /// Encrypts a packet into the batch and returns the datagram's size. Borrows the 15 bytes after
+    /// the packet for padding, and restores them.
     @inline(__always)
     mutating func seal(
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, limit: Int, mark: UInt8,
         with session: SessionHandle, counter: UInt64, to slot: Int32
     ) -> Int {
-        // To a multiple of 16, but not beyond the MTU ("WireGuard" section 5.4.6).
+        // Pad to a multiple of 16, but not beyond the MTU ("WireGuard" section 5.4.6).
         let padded = max(count, min((count &+ 15) & ~15, limit))
         let total = padded &+ SessionHandle.overhead
         let address = endpoints + Int(slot)
@@ -222,8 +222,8 @@ extension PacketWorker {
         if report(EventHeader(.sessionWanted, peer: peer)) { state.pointee.wantedAt = now }
     }
 
-    /// Gives the room of the peer that has waited longest to one that came later, so that peers
-    /// who never answer cannot take it all.
+    /// Drops the queue of the peer that has waited longest, so that unreachable peers cannot fill
+    /// the pool.
     private mutating func evictStalest() {
         var stalest: Int32 = -1
         var since = UInt64.max
@@ -241,7 +241,7 @@ extension PacketWorker {
         waiting.removeAll(of: queue, slot: stalest)
     }
 
-    /// Sends what waited for peers that have a session now.
+    /// Sends the queued packets of peers that now have a session.
     mutating func sendWaiting() {
         var position = 0
         while position < waiting.waitingCount {
@@ -270,8 +270,8 @@ extension PacketWorker {
         flushOutgoing()
     }
 
-    /// REKEY_ATTEMPT_TIME: after 90 s without a session, what waited is no longer wanted.
+    /// REKEY_ATTEMPT_TIME: queued packets are dropped after 90 s without a session.
     private static var queueTimeout: UInt64 { 90_000_000_000 }
-    /// A lost report is repeated when the next packet comes, a second later.
+    /// In case the event is lost, the first packet after one second repeats it.
     private static var reminder: UInt64 { 1_000_000_000 }
 }

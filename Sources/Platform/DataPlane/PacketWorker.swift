@@ -4,17 +4,17 @@ import Glibc
 import LinuxIO
 import WireGuard
 
-/// One packet thread, from start to stop.
+/// The state and main loop of one packet thread.
 ///
-/// 1. Adopt the table that control published last.
-/// 2. Read the device until it is dry or 16 times: route, cut, seal, gather into messages, send.
-/// 3. Receive once from the socket: open, refuse repetition, check the inner source, gather runs
-///    of one flow, write to the device.
-/// 4. Wait only if neither had anything.
+/// 1. Adopt the latest table from the control thread.
+/// 2. Read the interface until it is empty, at most 16 times: route, segment, encrypt, batch, send.
+/// 3. Receive once from the socket: decrypt, reject replays, validate the inner source, coalesce
+///    flows, write to the interface.
+/// 4. Block only if both were idle.
 ///
-/// All its memory is taken at start. It holds no reference that it would have to count.
+/// All memory is allocated at startup, and the loop does no reference counting.
 package struct PacketWorker: ~Copyable {
-    /// Keeps alive what the pointers and handles below belong to.
+    /// Retains the owners of the pointers and handles below.
     let shared: WorkerShared
 
     let queue: TunQueue
@@ -28,14 +28,14 @@ package struct PacketWorker: ~Copyable {
 
     var view: ForwardingView
     private var tableAddress: UInt
-    /// What this thread knows of each peer beyond the table.
+    /// This thread's per-peer state, in addition to the table.
     let peers: UnsafeMutablePointer<PeerState>
-    /// Where each peer is, if its state says that this is known.
+    /// Each peer's endpoint. Valid only if its state has `hasEndpoint` set.
     let endpoints: UnsafeMutablePointer<clinux_address>
     let queues: UnsafeMutablePointer<WaitingPool.Queue>
     let peerCapacity: Int
-    /// The slots of the three that were ever used. The others are not touched: most nodes have few
-    /// peers, and peers come with a table, not with a packet.
+    /// The number of initialized slots in the three arrays above. The rest is not prefaulted: most
+    /// nodes have few peers, and slots are initialized when a table is adopted, off the fast path.
     private var knownSlots = 0
 
     /// Boot clock, read once per round.
@@ -49,11 +49,11 @@ package struct PacketWorker: ~Copyable {
     var waiting: WaitingPool
 
     let incoming: UnsafeMutablePointer<clinux_incoming>
-    /// What arrived. A packet is opened where it lies.
+    /// The receive buffer. Packets are decrypted in place.
     let received: UnsafeMutablePointer<UInt8>
     var current = ReceiveRun()
     var flows = FlowTable()
-    /// Joined packets are refused on this queue of the device; ``writeRefused(_:)``.
+    /// This TUN queue rejects coalesced packets. See ``writeRefused(_:)``.
     var refusesJoined: Bool
     var pieces: PieceTable
     let handshakes = HandshakeLimiter(.handshakes, seed: .random(in: 0...UInt64.max))
@@ -63,12 +63,12 @@ package struct PacketWorker: ~Copyable {
     package internal(set) var gate = FloodGate()
     var sources = KnownSources(seed: .random(in: 0...UInt64.max))
     var sampling = DatagramSampling()
-    /// One packet that is made here: a piece, or an answer to the inner sender.
+    /// The buffer for a locally generated packet: a fragment or an ICMP error.
     let scratch: UnsafeMutablePointer<UInt8>
-    /// When an inner sender was last told that its packet is too large.
+    /// When the last ICMP "packet too big" error was sent.
     var toldTooLargeAt: UInt64 = 0
 
-    /// Reads of the device per round: bounds how long arriving packets wait.
+    /// Interface reads per round. Bounds the delay of inbound packets.
     static let readsPerRound = 16
     /// Messages received per round, 64 KiB each.
     static let receivedPerRound = 4
@@ -81,7 +81,7 @@ package struct PacketWorker: ~Copyable {
         adoptTable()
     }
 
-    // Swift 6.2 lets no mutating method be called here.
+    // Swift 6.2 does not allow calling a mutating method here.
     private init(allocatingFor shared: WorkerShared) {
         self.shared = shared
         queue = shared.device?.queue ?? .absent
@@ -127,14 +127,14 @@ package struct PacketWorker: ~Copyable {
         incoming.deallocate()
     }
 
-    /// Works until control stops it.
+    /// Runs until the control thread stops the worker.
     mutating func run() {
         while !shared.isStopping {
             if !round() { wait() }
         }
     }
 
-    /// Steps 1 to 3; whether there was anything to move.
+    /// Runs steps 1 to 3. Returns whether there were any packets.
     package mutating func round() -> Bool {
         now = SystemClock.bootNanoseconds()
         if shared.publishedTable != tableAddress {
@@ -151,7 +151,7 @@ package struct PacketWorker: ~Copyable {
         return hasSent || hasReceived
     }
 
-    /// Sleeps until the device, the socket or control has something.
+    /// Blocks until the interface or the socket is readable, or the control thread signals.
     private func wait() {
         var entries = (
             pollfd(fd: shared.bell.descriptor, events: Int16(POLLIN), revents: 0),
@@ -179,8 +179,8 @@ package struct PacketWorker: ~Copyable {
         return table._withUnsafeGuaranteedRef { $0.view }
     }
 
-    /// Takes over a published table: endpoints that control changed, peers that came and went,
-    /// packets that may leave now.
+    /// Switches to the published table: applies changed endpoints and peers, and sends queued
+    /// packets.
     private mutating func adoptTable() {
         view = PacketWorker.view(at: tableAddress)
         guard let table = PacketWorker.table(at: tableAddress) else { return }
@@ -204,7 +204,7 @@ package struct PacketWorker: ~Copyable {
                 endpoints[index] = entry.pointee.endpoint
             }
         }
-        // After this line the table before may go.
+        // After this line, the previous table may be freed.
         shared.acknowledge(table._withUnsafeGuaranteedRef { $0.epoch })
         sendWaiting()
     }
@@ -214,7 +214,7 @@ package struct PacketWorker: ~Copyable {
         drops[reason.rawValue].add(count)
     }
 
-    /// Reports something that an authentic peer caused; `false` when control is behind.
+    /// Queues an event caused by an authenticated peer. Returns `false` if the ring is full.
     mutating func report(_ header: EventHeader, _ payload: UnsafePointer<UInt8>? = nil) -> Bool {
         guard shared.inside.push(header, payload) else { return false }
         hasEvents = true
@@ -222,33 +222,33 @@ package struct PacketWorker: ~Copyable {
     }
 }
 
-/// What one worker knows of a peer beyond the published table.
+/// One worker's state for one peer, in addition to the published table.
 struct PeerState: BitwiseCopyable {
     var generation: UInt64 = 0
     var hasEndpoint = false
-    /// The relay's channel to send on; 0 sends to the peer itself.
+    /// The relay channel to send on, or 0 for a direct path.
     var channel: UInt32 = 0
-    /// Where the peer's packets are expected from.
+    /// The expected source address of the peer's packets.
     var address = clinux_address()
-    /// The source that control was last told of, and when.
+    /// The source address that was last reported to the control thread, and when.
     var reported = clinux_address()
     var reportedAt: UInt64 = 0
     private var published = clinux_address()
     private var publishedAddress = clinux_address()
     private var publishedSerial: UInt32 = 0
     private var hasPublished = false
-    /// When control was last told that packets wait; 0 for never.
+    /// When `sessionWanted` was last reported, or 0 for never.
     var wantedAt: UInt64 = 0
-    /// When control was last told of bulk traffic; 0 for never.
+    /// When `bulkSent` was last reported, or 0 for never.
     var bulkAt: UInt64 = 0
-    /// Its datagrams were seen with congestion marks, so it takes them out of ours as well.
+    /// The peer's datagrams have carried ECN bits, so it also decapsulates ours.
     var sendsMarks = false
     var confirmedIndex: UInt32 = 0
     var confirmedAt: UInt64 = 0
 
     init() {}
 
-    /// Whether control has changed the endpoint since the table before; remembers it if so.
+    /// Adopts the entry's endpoint if it changed since the previous table. Returns whether it did.
     mutating func takesEndpoint(of entry: PeerEntry) -> Bool {
         guard entry.hasEndpoint else { return false }
         let isSame =
@@ -267,7 +267,7 @@ struct PeerState: BitwiseCopyable {
     }
 }
 
-/// Whether two addresses name the same address, port and scope.
+/// Whether two socket addresses have the same IP address, port and scope.
 @inline(__always)
 func sameAddress(_ first: clinux_address, _ second: clinux_address) -> Bool {
     let (high1, low1) = first.rawHalves

@@ -1,14 +1,16 @@
 import Glibc
 
-/// The four bytes in front of each piece of a packet that was too large for the path. A piece is an
-/// ordinary packet of the session whose payload begins so; the counters of the two are neighbours.
+/// The four-byte header of each fragment of a packet that exceeded the path MTU. A fragment is a
+/// normal transport packet whose payload starts with this header. The two fragments have
+/// consecutive counters.
 enum PieceHeader {
     static let count = 4
-    /// Neither IP (4, 6) nor a control frame (1); the lowest bit tells the second piece.
+    /// Distinct from IP (4, 6) and from control frames (1). The lowest bit marks the second
+    /// fragment.
     static let marker: UInt8 = 0xF0
     static let mask: UInt8 = 0xF0
 
-    /// Writes the header of a piece of `length` bytes.
+    /// Writes the header of a fragment of `length` bytes.
     static func write(_ start: UnsafeMutablePointer<UInt8>, isSecond: Bool, length: Int) {
         start[0] = marker | (isSecond ? 1 : 0)
         start[1] = 0
@@ -16,34 +18,36 @@ enum PieceHeader {
     }
 }
 
-/// Pieces whose other piece has not come yet. Both passed the session's seal and replay window, so
-/// nobody but the peer can fill this.
+/// Fragments that await reassembly. They have passed authentication and the replay check, so only
+/// peers can fill this table.
 struct PieceTable: ~Copyable {
     private struct Entry: BitwiseCopyable {
         var session: UInt32 = 0
-        /// Of the first piece.
+        /// The counter of the first fragment.
         var counter: UInt64 = 0
-        /// Length of each piece; 0 until it came.
+        /// The length of each fragment, or 0 until it arrives.
         var first = 0
         var second = 0
-        /// The congestion mark of the piece that came first.
+        /// The ECN field of the fragment that arrived first.
         var mark: UInt8 = 0
-        /// The batch in which the packet was joined: it may be referred to until that ends.
+        /// The batch in which the packet was reassembled. The buffer is in use until that batch
+        /// ends.
         var joinedIn: UInt64 = 0
     }
 
     enum Outcome {
         case joined(UnsafeMutablePointer<UInt8>, Int, mark: UInt8)
-        /// The other piece is awaited; whether another packet's piece was given up for it.
+        /// The other fragment is still missing. `hasReplaced` is set if an incomplete packet was
+        /// evicted.
         case waits(hasReplaced: Bool)
         case malformed
     }
 
-    /// Pieces follow each other closely; this much reordering is taken.
+    /// Fragments arrive close together. This bounds the reordering that is tolerated.
     private static let capacity = 32
     private let entries: UnsafeMutablePointer<Entry>
-    /// For each entry room for a packet and, behind it, for a second piece that came first. Not
-    /// touched before use: on most paths no packet is ever sent in pieces.
+    /// For each entry, a packet buffer followed by a buffer for the second fragment. Not
+    /// prefaulted, because most paths never need fragmentation.
     private let storage: UnsafeMutablePointer<UInt8>
     private let stride: Int
     private let mtu: Int
@@ -63,10 +67,11 @@ struct PieceTable: ~Copyable {
         storage.deallocate()
     }
 
-    /// Whether a packet of this batch lies where the next new piece goes.
+    /// Whether the next entry to be reused holds a packet of the current batch.
     var nextIsInUse: Bool { entries[next].joinedIn == batch && batch != 0 }
 
-    /// Takes a piece; the packet if it is whole now, valid until the batch ends.
+    /// Adds a fragment. If it completes a packet, returns that packet, which is valid until the
+    /// batch ends.
     mutating func take(
         _ piece: UnsafePointer<UInt8>, count: Int, session: UInt32, counter: UInt64, mark: UInt8
     ) -> Outcome {

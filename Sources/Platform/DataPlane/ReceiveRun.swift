@@ -8,6 +8,6 @@ struct ReceiveRun: BitwiseCopyable {
     var packets: UInt64 = 0
     var bytes: UInt64 = 0
     var hasData = false
-    /// Where the run's packets came from was compared already.
+    /// The run's source address has already been checked.
     var isSourceKnown = false
 }

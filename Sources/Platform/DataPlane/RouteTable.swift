@@ -1,9 +1,9 @@
 import NetAddress
 
-/// Longest-prefix match, compiled into sorted disjoint ranges: a lookup is one binary search,
-/// whatever the prefixes are. 10,000 prefixes make at most 20,001 ranges.
+/// A longest-prefix match table, compiled into sorted disjoint ranges so that every lookup is one
+/// binary search. 10,000 prefixes produce at most 20,001 ranges.
 package struct RouteTable: BitwiseCopyable {
-    /// First address of each range, ascending, the first one 0.
+    /// The first address of each range, in ascending order and starting at 0.
     let starts4: UnsafeMutablePointer<UInt32>
     let slots4: UnsafeMutablePointer<Int32>
     let count4: Int
@@ -72,8 +72,8 @@ package struct RouteTable: BitwiseCopyable {
         var slot: Int32
     }
 
-    /// Nested prefixes to disjoint ranges: prefixes either nest or are apart, so a stack of the
-    /// open ones suffices.
+    /// Flattens prefixes into disjoint ranges. Prefixes are either nested or disjoint, so a stack
+    /// of the open ones is enough.
     private static func disjoint(_ routes: [(prefix: IPPrefix, slot: Int32)]) -> [Range] {
         let sorted = routes.enumerated().sorted { first, second in
             if first.element.prefix != second.element.prefix {

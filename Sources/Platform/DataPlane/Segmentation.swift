@@ -1,25 +1,26 @@
 import Glibc
 
-/// Cuts a super-packet of the kernel into packets, inside its own buffer.
+/// Splits a GSO super-packet into segments, in place.
 ///
-/// Each packet's header is written in front of its payload, over the end of the packet before it,
-/// which must have been encrypted by then. Nothing is moved but headers.
+/// Each segment's header is written in front of its payload, over the end of the previous segment,
+/// which must already be encrypted. Only headers are copied.
 package struct Segmentation: BitwiseCopyable {
     private let packet: UnsafeMutablePointer<UInt8>
     private let template: UnsafeMutablePointer<UInt8>
     private let isIPv6: Bool
     private let isTCP: Bool
-    /// Where the TCP or UDP header starts.
+    /// The offset of the TCP or UDP header.
     private let transport: Int
     private let headerCount: Int
     private let segmentSize: Int
     private let payloadCount: Int
     private let identification: UInt16
     private let sequence: UInt32
-    /// Packets that come out; at least one.
+    /// The number of segments, at least 1.
     package let count: Int
 
-    /// The largest header taken: IPv4 with options 60, IPv6 with extensions, TCP 60.
+    /// The maximum total header size. Covers IPv4 with options (60 bytes) or IPv6 with extensions,
+    /// plus TCP (60 bytes).
     package static let templateCapacity = 256
 
     /// - Parameters:
@@ -53,7 +54,8 @@ package struct Segmentation: BitwiseCopyable {
         memcpy(template, packet, headerCount)
     }
 
-    /// Finishes packet `index`, in ascending order from 0; where it starts and its bytes.
+    /// Writes the headers of segment `index`, and returns its start and length. Call it in
+    /// ascending order from 0.
     @inline(__always)
     package func write(_ index: Int) -> (UnsafeMutablePointer<UInt8>, Int) {
         let offset = index &* segmentSize

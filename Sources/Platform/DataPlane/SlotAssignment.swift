@@ -1,6 +1,6 @@
 import Cryptography
 
-/// Which peer has which place in the per-peer tables. A peer keeps its slot as long as it stays.
+/// Assigns each peer a slot in the per-peer tables. A peer keeps its slot until it is removed.
 struct SlotAssignment {
     private var slots: [StaticPublicKey: PeerSlot] = [:]
     private var keys: [StaticPublicKey?] = []
@@ -13,12 +13,12 @@ struct SlotAssignment {
         self.capacity = capacity
     }
 
-    /// More than the greatest slot in use.
+    /// Greater than the highest slot index in use.
     var count: Int { keys.count }
 
     func slot(of key: StaticPublicKey) -> PeerSlot? { slots[key] }
 
-    /// The peer that the slot belonged to when it had this generation, if it still does.
+    /// Returns the peer in the slot, or `nil` if the slot has since been freed or reassigned.
     func key(at slot: PeerSlot) -> StaticPublicKey? {
         let index = Int(slot.index)
         guard keys.indices.contains(index), generations[index] == slot.generation else {
@@ -27,7 +27,7 @@ struct SlotAssignment {
         return keys[index]
     }
 
-    /// The peer's slot, new or old; `nil` when all are taken.
+    /// Returns the peer's slot, allocating one if needed, or `nil` if all slots are in use.
     mutating func assign(_ key: StaticPublicKey) -> PeerSlot? {
         if let slot = slots[key] { return slot }
         let index: Int32

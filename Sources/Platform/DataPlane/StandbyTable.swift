@@ -1,17 +1,18 @@
 import NetAddress
 
-/// Which peers may send from a network besides the one that its packets are sent to. The hosts of a
-/// network with several routers choose theirs without asking us (RFC 3704 section 2.3).
+/// The standby routers of each subnet, which may send from it although traffic to it goes to
+/// another peer. Hosts in a subnet with several routers choose their gateway independently (RFC
+/// 3704 section 2.3).
 struct StandbyTable: BitwiseCopyable {
-    /// The row of the network that an address is in; none where a longer prefix has the address.
+    /// Maps an address to its subnet's row. There is no row if a longer prefix matches.
     private let rows: RouteTable
-    /// In each row a bit for each peer slot.
+    /// Each row has one bit per peer slot.
     private let bits: UnsafeMutablePointer<UInt64>
     private let wordsPerRow: Int
 
-    /// `nil` where nobody stands by.
+    /// Returns `nil` if there are no standby routers.
     ///
-    /// - Parameter routed: every prefix that packets are sent to.
+    /// - Parameter routed: Every prefix that is routed to a peer.
     init?(_ standbys: [(prefix: IPPrefix, slot: Int32)], routed: [IPPrefix], slotCount: Int) {
         guard !standbys.isEmpty else { return nil }
         let networks = Dictionary(grouping: standbys, by: \.prefix)
@@ -31,9 +32,9 @@ struct StandbyTable: BitwiseCopyable {
         bits.deallocate()
     }
 
-    /// Whether the peer stands by for the network of the packet's source.
+    /// Whether the peer is a standby router for the packet's source subnet.
     ///
-    /// - Parameter packet: with a whole IP header.
+    /// - Parameter packet: Must have a complete IP header.
     @inline(__always)
     func admits(_ packet: UnsafePointer<UInt8>, from slot: Int32) -> Bool {
         let row =

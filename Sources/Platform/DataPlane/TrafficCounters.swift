@@ -1,10 +1,10 @@
 import Synchronization
 
-/// A number that one thread raises and any thread reads.
+/// A counter that one thread increments and any thread can read.
 struct Counter: ~Copyable {
     private let value = Atomic<UInt64>(0)
 
-    /// For the owning thread only: no locked instruction.
+    /// Only the owning thread may call this, because it avoids an atomic read-modify-write.
     @inline(__always)
     func add(_ amount: UInt64) {
         value.store(value.load(ordering: .relaxed) &+ amount, ordering: .relaxed)
@@ -18,7 +18,7 @@ struct Counter: ~Copyable {
     var current: UInt64 { value.load(ordering: .relaxed) }
 }
 
-/// One worker's counters of one peer.
+/// One worker's counters for one peer.
 struct PeerCounters: ~Copyable {
     let receivedPackets = Counter()
     let receivedBytes = Counter()

@@ -1,27 +1,29 @@
 import CLinux
 
-/// Sealed datagrams that leave in one system call: runs to one destination of equal size (the
-/// last of a run may be shorter) and one congestion mark, each a message that the kernel cuts (UDP_SEGMENT).
+/// Encrypted datagrams that are sent in one system call.
+///
+/// Consecutive datagrams with the same destination, ECN field and size (the last may be shorter)
+/// form one GSO message (UDP_SEGMENT).
 struct TransmitBatch: ~Copyable {
     let arena: UnsafeMutablePointer<UInt8>
     let messages: UnsafeMutablePointer<clinux_outgoing>
-    /// For each message the peer that it goes to.
+    /// The destination peer of each message.
     let slots: UnsafeMutablePointer<Int32>
-    /// Room for a message's datagrams as messages of their own.
+    /// Scratch space for sending a message's datagrams without GSO.
     let singles: UnsafeMutablePointer<clinux_outgoing>
     private(set) var messageCount = 0
     private var used = 0
-    /// Whether the last message takes more datagrams, and for which peer.
+    /// Whether datagrams can be appended to the last message, and for which peer.
     private var isOpen = false
     private var openSlot = RouteTable.none
     private var openDatagrams = 0
-    /// Two whole messages.
+    /// Room for two full messages.
     static let capacity = 2 * maximumMessage
     static let maximumMessages = Int(CLINUX_SEND_LIMIT)
-    /// What every kernel with UDP_SEGMENT takes (UDP_MAX_SEGMENTS).
+    /// The limit that every kernel with UDP_SEGMENT supports (UDP_MAX_SEGMENTS).
     static let maximumDatagrams = 64
-    /// A message and the headers of Ethernet, IPv6 and UDP must stay below 64 KiB: devices cut
-    /// larger ones in software. 45 packets of the usual MTU fit.
+    /// A message plus its Ethernet, IPv6 and UDP headers must stay below 64 KiB, or it is segmented
+    /// in software. This fits 45 packets of the default MTU.
     static let maximumMessage = 65_400
 
     init() {
@@ -39,7 +41,7 @@ struct TransmitBatch: ~Copyable {
         singles.deallocate()
     }
 
-    /// Room for one datagram of `count` bytes; `nil` when the batch must be sent first.
+    /// Reserves `count` bytes for a datagram. Returns `nil` if the batch must be flushed first.
     @inline(__always)
     mutating func append(
         _ count: Int, mark: UInt8, to slot: Int32, at endpoint: UnsafePointer<clinux_address>
@@ -60,7 +62,8 @@ struct TransmitBatch: ~Copyable {
                 return output
             }
         }
-        // A message that cannot grow to its full size would cost as much as one that can.
+        // Start a message only if it can grow to full size, because a short one costs just as much
+        // to send.
         if messageCount == TransmitBatch.maximumMessages
             || used > TransmitBatch.capacity &- TransmitBatch.maximumMessage
         {

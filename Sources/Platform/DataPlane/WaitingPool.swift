@@ -1,28 +1,28 @@
 import Glibc
 
-/// Packets that wait for a session, a short queue per peer, in memory taken at start.
+/// Short per-peer queues of packets that wait for a session, in a pool allocated at startup.
 struct WaitingPool: ~Copyable {
     struct Queue: BitwiseCopyable {
         var head: Int32 = -1
         var tail: Int32 = -1
         var count: Int32 = 0
-        /// When the first of them came, boot clock nanoseconds.
+        /// When the first packet was queued, in boot clock nanoseconds.
         var since: UInt64 = 0
     }
 
-    /// Not touched before use: packets seldom wait, and what was used last is used first.
+    /// Not prefaulted: packets are rarely queued, and buffers are reused in LIFO order.
     private let storage: UnsafeMutablePointer<UInt8>
     private let stride: Int
     private let next: UnsafeMutablePointer<Int32>
     private let counts: UnsafeMutablePointer<Int32>
     private var free: Int32
-    /// Slots of the peers whose queues are not empty, in no order.
+    /// The slots of the peers with nonempty queues, unordered.
     let waiting: UnsafeMutablePointer<Int32>
     private(set) var waitingCount = 0
 
-    /// A whole super-packet of the device fits one queue.
+    /// Large enough for all segments of one GSO super-packet.
     static let perPeer: Int32 = 64
-    /// Packets of all peers: under 1 MiB at common MTUs.
+    /// The number of packets across all peers. Takes less than 1 MiB at common MTUs.
     let capacity: Int
 
     init(mtu: Int) {
@@ -43,10 +43,10 @@ struct WaitingPool: ~Copyable {
         waiting.deallocate()
     }
 
-    /// Whether another packet of any peer fits.
+    /// Whether the pool has no free buffer.
     var isFull: Bool { free < 0 }
 
-    /// Copies a packet behind the queue; `false` when the queue or the pool is full.
+    /// Copies a packet to the end of the queue. Returns `false` if the queue or the pool is full.
     mutating func append(
         _ packet: UnsafePointer<UInt8>, count: Int, to queue: UnsafeMutablePointer<Queue>,
         of slot: Int32, at now: UInt64
@@ -72,7 +72,8 @@ struct WaitingPool: ~Copyable {
         return true
     }
 
-    /// Takes the oldest packet. Its bytes, and 15 to pad with, stay valid until the next append.
+    /// Removes the oldest packet. Its bytes, plus 15 bytes for padding, stay valid until the next
+    /// append.
     mutating func popFirst(
         of queue: UnsafeMutablePointer<Queue>, slot: Int32
     ) -> (UnsafeMutablePointer<UInt8>, Int)? {

@@ -1,21 +1,21 @@
 import LinuxIO
 import Synchronization
 
-/// What one packet thread and control both touch.
+/// The state shared by one packet thread and the control thread.
 final class WorkerShared: @unchecked Sendable {
     let device: TunDevice?
     let socket: UDPSocket
-    /// Largest inner packet, bytes.
+    /// The largest inner packet, in bytes.
     let mtu: Int
     let followsSources: Bool
     let peerCapacity: Int
-    /// Rung by control: a new table, or stop.
+    /// Signaled by the control thread when it publishes a table or stops the worker.
     let bell: Doorbell
-    /// Rung by the worker: there are events.
+    /// Signaled by the worker when there are events.
     let eventBell: Doorbell
-    /// Reports that authentic peers cause.
+    /// Events caused by authenticated peers.
     let inside: EventRing
-    /// Datagrams of unproven source. A flood fills this ring and leaves the other alone.
+    /// Unauthenticated datagrams. A flood fills only this ring.
     let outside: EventRing
     let counters: UnsafeMutablePointer<PeerCounters>
     let drops: UnsafeMutablePointer<Counter>
@@ -53,7 +53,7 @@ final class WorkerShared: @unchecked Sendable {
         drops.deallocate()
     }
 
-    /// Control: the table to use from now on. The caller keeps it alive until a later one is
+    /// Publishes a table from the control thread. The caller must retain it until a later table is
     /// acknowledged.
     func publish(_ next: ForwardingTable) {
         table.store(
@@ -61,11 +61,11 @@ final class WorkerShared: @unchecked Sendable {
         bell.ring()
     }
 
-    /// Worker: the published table, by address.
+    /// The address of the published table, for the worker.
     @inline(__always)
     var publishedTable: UInt { table.load(ordering: .acquiring) }
 
-    /// Worker: tables before `epoch` are no longer in use here.
+    /// Called by the worker once it no longer uses tables older than `epoch`.
     func acknowledge(_ epoch: UInt64) {
         acknowledged.store(epoch, ordering: .releasing)
     }

@@ -1,16 +1,16 @@
 import Glibc
 import NetAddress
 
-/// Sees the IPv4 packets from one address that get through the machine's firewall, whether or not a
-/// program waits for them: the kernel copies them behind the input chains (raw(7)).
+/// Captures the IPv4 packets from one address that pass the machine's firewall, even if no process
+/// is listening. A raw socket receives its copy after the input chains (raw(7)).
 package final class AcceptedPackets: Sendable {
     private let descriptor: Int32
 
     /// - Parameters:
-    ///   - transport: the number of the transport protocol.
-    ///   - address: of this machine.
-    ///   - source: of the only sender that counts.
-    /// - Throws: without CAP_NET_RAW.
+    ///   - transport: The IP protocol number.
+    ///   - address: The local address.
+    ///   - source: The only source address to capture.
+    /// - Throws: If the process lacks CAP_NET_RAW.
     package init(
         of transport: UInt8, to address: IPAddress, from source: IPAddress
     ) throws(SystemCallError) {
@@ -34,7 +34,8 @@ package final class AcceptedPackets: Sendable {
         close(descriptor)
     }
 
-    /// The next packet with its IP header, cut behind 128 bytes; `nil` when none has come.
+    /// Returns the first 128 bytes of the next packet, including its IP header, or `nil` if there
+    /// is none.
     package func next() -> [UInt8]? {
         var length = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: 128) { buffer, count in

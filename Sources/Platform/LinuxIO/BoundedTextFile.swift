@@ -1,13 +1,13 @@
 import Glibc
 
-/// A file of its owner's that grows by whole texts up to a bound. What an earlier process left
-/// under the name is kept once, with `.1` behind it.
+/// An append-only text file with a size limit, readable only by its owner. An existing file is
+/// rotated to the suffix `.1`.
 package final class BoundedTextFile {
     package let path: String
     private let descriptor: Int32
     private var room: Int
 
-    /// - Parameter limit: bytes; the last text that fits is the last one.
+    /// - Parameter limit: The maximum size in bytes. Text is never truncated to fit.
     package init(_ path: String, limit: Int) throws(SystemCallError) {
         self.path = path
         guard rename(path, "\(path).1") == 0 || errno == ENOENT else {
@@ -20,7 +20,7 @@ package final class BoundedTextFile {
 
     deinit { close(descriptor) }
 
-    /// Whether `text` was within the bound.
+    /// Appends `text`. Returns `false` if it would exceed the limit.
     package func append(_ text: String) throws(SystemCallError) -> Bool {
         var bytes = Array(text.utf8)[...]
         guard bytes.count <= room else { return false }

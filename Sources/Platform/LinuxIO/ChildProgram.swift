@@ -1,23 +1,23 @@
 import CLinux
 import Glibc
 
-/// Short programs of the system, and one child that outlives this process by a moment.
+/// Runs short-lived system commands, and the cleanup process that briefly outlives this one.
 package enum ChildProgram {
-    /// Where programs are looked for.
+    /// The directories to search for executables.
     private static let searchPath = [
         "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin",
     ]
 
-    /// The program called `name`; `nil` when the machine has none.
+    /// Returns the path of the executable `name`, or `nil` if it is not installed.
     package static func find(_ name: String) -> String? {
         searchPath.map { "\($0)/\(name)" }.first { access($0, X_OK) == 0 }
     }
 
-    /// Runs `arguments` with `input` to its end; the exit code, or 128 and more for a signal.
+    /// Runs a command to completion with `input` as its standard input. It blocks, so call it on a
+    /// background thread.
     ///
-    /// It blocks: for threads that nobody waits for.
-    ///
-    /// - Parameter output: where it writes, errors as well; `nil` for nowhere.
+    /// - Parameter output: The descriptor for standard output and error, or `nil` to discard both.
+    /// - Returns: The exit status, or 128 plus the signal number.
     package static func run(
         _ arguments: [String], input: String = "", output: Int32? = nil
     ) throws(SystemCallError) -> Int32 {
@@ -26,12 +26,11 @@ package enum ChildProgram {
         return wait(process)
     }
 
-    /// Runs `arguments` to their end, and gives what they printed, without their errors.
+    /// Runs a command to completion and returns its standard output. It blocks, like
+    /// ``run(_:input:output:)``.
     ///
-    /// It blocks, as ``run(_:input:output:)`` does.
-    ///
-    /// - Parameter limit: in bytes; what comes well behind is passed over.
-    /// - Returns: `nil` unless the program succeeded.
+    /// - Parameter limit: The approximate number of bytes to keep. The rest is discarded.
+    /// - Returns: `nil` if the command failed.
     package static func output(of arguments: [String], limit: Int) -> String? {
         let result = capture(arguments, input: "", limit: limit, includesErrors: false)
         return result?.code == 0 ? result?.text : nil
@@ -71,7 +70,7 @@ package enum ChildProgram {
 
     private static func send(_ input: String, to pipe: Int32) {
         let bytes = Array(input.utf8)
-        // A reader that went away is told by the exit code.
+        // If the child has already exited, its exit status reports the failure.
         _ = bytes.isEmpty ? 0 : write(pipe, bytes, bytes.count)
         close(pipe)
     }
@@ -84,8 +83,8 @@ package enum ChildProgram {
         return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
     }
 
-    /// Starts `arguments` with a pipe as its input and a fixed environment, and `kept` under the
-    /// same number.
+    /// Spawns a command with a pipe as its standard input and a fixed environment. The child
+    /// inherits `kept` under the same number.
     static func start(
         _ arguments: [String], keeping kept: Int32? = nil, output: Int32? = nil,
         printsErrors: Bool = true
@@ -110,18 +109,19 @@ package enum ChildProgram {
     }
 }
 
-/// A child that waits for this process to end, however it ends, and then cleans up.
+/// A child process that waits for this process to exit, for any reason, and then cleans up.
 ///
-/// The kernel closes the pipe between both when this process is gone; a lock file stays locked as
-/// long as either of them lives.
+/// The kernel closes the pipe between the two when this process exits. A lock file stays locked
+/// while either process is running.
 package final class EndGuard: Sendable {
     private let process: pid_t
     private let pipe: Int32
     private let lock: Int32
 
     /// - Parameters:
-    ///   - arguments: the program that calls ``awaitEnd()`` and then cleans up.
-    ///   - lockPath: waited for at most `timeout` seconds, while an earlier guard cleans up.
+    ///   - arguments: The command that calls ``awaitEnd()`` and then cleans up.
+    ///   - lockPath: The lock file. Waits up to `timeout` seconds for a previous guard to release
+    ///     it.
     package init(_ arguments: [String], lockPath: String, timeout: Int = 5)
         throws(SystemCallError)
     {
@@ -135,7 +135,7 @@ package final class EndGuard: Sendable {
         lock = opened
     }
 
-    /// Waits at most `timeout` seconds while the guard of an earlier process cleans up.
+    /// Waits up to `timeout` seconds for the guard of a previous process to finish its cleanup.
     package static func awaitEarlier(lockPath: String, timeout: Int = 5)
         throws(SystemCallError)
     {
@@ -158,9 +158,9 @@ package final class EndGuard: Sendable {
         return opened
     }
 
-    /// Lets the guard clean up, and waits until it has.
+    /// Triggers the cleanup and waits for it.
     ///
-    /// - Returns: whether it succeeded.
+    /// - Returns: Whether the cleanup succeeded.
     package func release() -> Bool {
         close(pipe)
         let code = ChildProgram.wait(process)
@@ -168,8 +168,8 @@ package final class EndGuard: Sendable {
         return code == 0
     }
 
-    /// In the guard: returns when the other process has ended. Signals that a terminal or a service
-    /// manager sends to both mean the other one.
+    /// Called in the guard; returns when the parent has exited. Ignores the signals that a terminal
+    /// or a service manager sends to both processes.
     package static func awaitEnd() {
         for signal in [SIGTERM, SIGINT, SIGHUP, SIGQUIT] { Glibc.signal(signal, SIG_IGN) }
         var byte: UInt8 = 0

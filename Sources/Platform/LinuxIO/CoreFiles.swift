@@ -1,8 +1,8 @@
 import CLinux
 
-/// Memory that holds secrets must not end up in files when a program crashes.
+/// Keeps secrets in memory from being written to a core dump.
 package enum CoreFiles {
-    /// For the rest of this process' life; what it starts is not affected.
+    /// Disables core dumps for this process. Child processes are not affected.
     package static func forbid() {
         clinux_forbid_core()
     }

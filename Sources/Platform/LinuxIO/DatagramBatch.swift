@@ -1,19 +1,19 @@
 import CLinux
 import NetAddress
 
-/// Room for datagrams that one system call brings and for their replies, which another one sends:
-/// for a server whose clients are many. Used by one thread.
+/// Buffers for receiving a batch of datagrams in one system call and sending their replies in
+/// another, for a busy server. Not thread-safe.
 package final class DatagramBatch {
     private let room: UnsafeMutablePointer<UInt8>
     private let arrived: UnsafeMutablePointer<clinux_incoming>
     private let replies: UnsafeMutablePointer<clinux_outgoing>
     private var replyCount = 0
 
-    /// Datagrams of one receive call.
+    /// The maximum number of datagrams per receive call.
     package static let capacity = CLINUX_RECEIVE_LIMIT
-    /// Longer datagrams are cut: no DNS query has a reason to be.
+    /// Longer datagrams are truncated. No legitimate DNS query is that long.
     private static let datagramSize = 4096
-    /// Longer replies are not taken.
+    /// Longer replies are rejected.
     private static let replySize = 1280
 
     package init() {
@@ -41,8 +41,8 @@ package final class DatagramBatch {
         room.deallocate()
     }
 
-    /// Takes what has arrived at `socket`, without waiting; how many datagrams. What was taken
-    /// before is gone.
+    /// Receives pending datagrams without blocking, replacing the previous batch. Returns their
+    /// number.
     package func receive(from socket: DatagramSocket) -> Int {
         max(
             0,
@@ -52,7 +52,7 @@ package final class DatagramBatch {
         )
     }
 
-    /// Replaces `bytes` with the datagram at `index`, in the memory that they have.
+    /// Copies the datagram at `index` into `bytes`, reusing the array's storage.
     package func copy(_ index: Int, into bytes: inout [UInt8]) {
         precondition(index < DatagramBatch.capacity)
         bytes.removeAll(keepingCapacity: true)
@@ -66,7 +66,7 @@ package final class DatagramBatch {
         return arrived[index].from.socketAddress
     }
 
-    /// Keeps a reply for ``send(by:)``; false when it is too long or there is no more room.
+    /// Queues a reply for ``send(by:)``. Returns `false` if it is too long or the batch is full.
     package func append(_ bytes: [UInt8], to destination: SocketAddress) -> Bool {
         guard replyCount < DatagramBatch.capacity, bytes.count <= DatagramBatch.replySize else {
             return false
@@ -82,7 +82,7 @@ package final class DatagramBatch {
         return true
     }
 
-    /// Sends the replies. What the kernel does not take is lost, as datagrams may be.
+    /// Sends the queued replies. Replies that the kernel rejects are dropped.
     package func send(by socket: DatagramSocket) {
         let family = socket.localAddress.family
         var next = 0
@@ -90,7 +90,7 @@ package final class DatagramBatch {
             let sent = clinux_udp_send(
                 socket.descriptor, family, replies + next,
                 Int32(truncatingIfNeeded: replyCount - next))
-            // An error concerns the first of them.
+            // An error applies to the first message, so skip it.
             next += max(1, Int(sent))
         }
         replyCount = 0

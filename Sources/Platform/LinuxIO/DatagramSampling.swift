@@ -1,15 +1,15 @@
 import CLinux
 import Glibc
 
-/// A filter that the kernel applies to a UDP socket (SO_ATTACH_FILTER, socket(7)) while a flood lasts:
-/// of the datagrams that are neither of a wanted kind nor from a known source, only a random part
-/// gets through. What is refused costs no room in the socket's buffer and wakes nobody.
+/// A BPF filter for a UDP socket during a flood (SO_ATTACH_FILTER, socket(7)).
 ///
-/// The memory is taken at the beginning.
+/// It accepts datagrams of a wanted type or from a known source, and a random sample of the rest.
+/// Dropped datagrams use no socket buffer space and wake no thread. All memory is allocated up
+/// front.
 package struct DatagramSampling: ~Copyable {
-    /// Sources that can be told apart; each costs the kernel one comparison.
+    /// The maximum number of known sources. Each costs the kernel one comparison.
     package static let knownCapacity = 512
-    /// At least one in 4,096 gets through.
+    /// At least one datagram in 4,096 is accepted.
     package static let greatestShift = 12
 
     private let known: UnsafeMutablePointer<UInt32>
@@ -34,24 +34,23 @@ package struct DatagramSampling: ~Copyable {
         knownCount = 0
     }
 
-    /// Datagrams from this address and port will get through. Further ones than
-    /// ``knownCapacity`` are ignored. Two sources may count as one, so this is no proof of origin.
+    /// Always accepts datagrams from this address and port. Sources beyond ``knownCapacity`` are
+    /// ignored. Hashes can collide, so this does not authenticate the source.
     package mutating func know(_ source: clinux_address) {
         guard knownCount < DatagramSampling.knownCapacity else { return }
         known[knownCount] = DatagramSampling.digest(of: source)
         knownCount += 1
     }
 
-    /// From now on one of 2^`shift` unknown datagrams gets through.
+    /// Attaches the filter, which accepts one in 2^`shift` unknown datagrams.
     ///
-    /// - Parameter wanted: The first four bytes of datagrams that always get through, as numbers
-    ///   in network order.
-    /// - Returns: Whether the kernel took it.
+    /// - Parameter wanted: The first four bytes, in network order, of datagrams to always accept.
+    /// - Returns: Whether the kernel accepted the filter.
     package mutating func attach(
         to socket: UDPEndpoint, shift: Int, wanted: (UInt32, UInt32)
     ) -> Bool {
         length = 0
-        // The kernel runs it from the UDP header on, which has 8 bytes.
+        // Offsets start at the 8-byte UDP header.
         emit(.loadWord, 8)
         emit(.jumpIfEqual, wanted.0, ifTrue: 1)
         emit(.jumpIfEqual, wanted.1, ifFalse: 1)
@@ -59,7 +58,7 @@ package struct DatagramSampling: ~Copyable {
         emitDigest()
         var start = 0
         while start < knownCount {
-            // A conditional jump reaches 255 instructions.
+            // A conditional jump can skip at most 255 instructions.
             let end = min(start + 250, knownCount)
             for index in start..<end {
                 emit(.jumpIfEqual, known[index], ifTrue: UInt8(end - index))
@@ -79,7 +78,7 @@ package struct DatagramSampling: ~Copyable {
             socklen_t(MemoryLayout<sock_fprog>.size)) == 0
     }
 
-    /// Everything gets through again.
+    /// Removes the filter.
     package static func detach(from socket: UDPEndpoint) {
         var unused: Int32 = 0
         setsockopt(
@@ -87,9 +86,9 @@ package struct DatagramSampling: ~Copyable {
             socklen_t(MemoryLayout<Int32>.size))
     }
 
-    // MARK: - The program (<linux/filter.h>)
+    // MARK: - BPF program (<linux/filter.h>)
 
-    /// Instructions of BSD's packet filter.
+    /// Classic BPF opcodes.
     private enum Code: UInt16 {
         case loadByte = 0x30
         case loadHalf = 0x28
@@ -103,11 +102,12 @@ package struct DatagramSampling: ~Copyable {
         case accept = 0x06
         case refuse = 0x106
 
-        /// Both ends of the program are one instruction, with the number of bytes to keep.
+        /// `accept` and `refuse` are the same return instruction, whose operand is the number of
+        /// bytes to keep.
         var bits: UInt16 { rawValue & 0xFF }
     }
 
-    /// Where the IP header is, and where the kernel's own figures are: negative offsets.
+    /// The negative base offsets of the IP header and of the kernel's ancillary data.
     private static let network = UInt32(bitPattern: SKF_NET_OFF)
     private static let ancillary = UInt32(bitPattern: SKF_AD_OFF)
 
@@ -119,7 +119,7 @@ package struct DatagramSampling: ~Copyable {
         length += 1
     }
 
-    /// Leaves the source's digest in the accumulator.
+    /// Emits code that leaves the hash of the source in the accumulator.
     private mutating func emitDigest() {
         emit(.loadByte, DatagramSampling.network)
         emit(.and, 0xF0)
@@ -138,8 +138,7 @@ package struct DatagramSampling: ~Copyable {
         emit(.xorIndex)
     }
 
-    /// An IPv4 address itself, or the four words of an IPv6 address added without carry, and the
-    /// port on top.
+    /// Hashes a source: the IPv4 address, or the XOR of the four IPv6 words, mixed with the port.
     private static func digest(of source: clinux_address) -> UInt32 {
         let (high, low) = source.halves
         let isIPv4 = high == 0 && low >> 32 == 0xFFFF

@@ -1,7 +1,7 @@
 import Glibc
 import NetAddress
 
-/// A socket address in the kernel's form.
+/// A socket address as a `sockaddr_storage`.
 struct KernelAddress {
     private(set) var storage = sockaddr_storage()
     private(set) var length: socklen_t
@@ -29,12 +29,12 @@ struct KernelAddress {
         }
     }
 
-    /// Room for an address that the kernel fills in.
+    /// Creates empty storage for the kernel to fill in.
     init() {
         length = socklen_t(MemoryLayout<sockaddr_storage>.size)
     }
 
-    /// `nil` for another family than IPv4 and IPv6.
+    /// `nil` for families other than IPv4 and IPv6.
     var socketAddress: SocketAddress? {
         withUnsafeBytes(of: storage) { bytes in
             switch Int32(bytes.loadUnaligned(as: sa_family_t.self)) {
@@ -82,7 +82,7 @@ func setMark(_ firewallMark: UInt32, of descriptor: Int32) {
     _ = setOption(descriptor, SOL_SOCKET, SO_MARK, Int32(bitPattern: firewallMark))
 }
 
-/// Where a socket is bound.
+/// Returns the local address of a socket.
 func boundAddress(_ descriptor: Int32) -> SocketAddress? {
     var address = KernelAddress()
     guard address.withPointer({ getsockname(descriptor, $0, $1) }) == 0 else { return nil }
@@ -91,11 +91,11 @@ func boundAddress(_ descriptor: Int32) -> SocketAddress? {
 
 /// Opens a non-blocking socket and binds it to `address`.
 ///
-/// IPv6 sockets take IPv6 alone, so that one service can have both families on one port. The
-/// address need not be there yet (IP_FREEBIND): an interface that is made later, or anew, serves.
+/// IPv6 sockets are IPv6-only, so one service can use the same port for both families. The address
+/// need not exist yet (IP_FREEBIND), so the interface can be created or recreated later.
 ///
-/// - Parameter device: takes only what arrives by it; `nil` for all. Two sockets with different
-///   devices may have one address and port.
+/// - Parameter device: The only interface to receive on, or `nil` for all. Sockets on different
+///   interfaces may share an address and port.
 func openBound(
     _ kind: __socket_type, to address: SocketAddress, device: String? = nil, sharesPort: Bool,
     operation: String

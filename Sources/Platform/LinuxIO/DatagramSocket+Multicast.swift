@@ -2,8 +2,8 @@ import Glibc
 import NetAddress
 
 extension DatagramSocket {
-    /// Prepares the socket for a link-local group: hop limit 255 in all it sends (RFC 6762 section
-    /// 11), a copy for other programs of this machine, and no groups that others joined.
+    /// Configures the socket for link-local multicast: a hop limit of 255 (RFC 6762 section 11),
+    /// loopback to other local processes, and no traffic from groups that other sockets joined.
     package func configureForMulticast() {
         let (ip, ip6) = (Int32(IPPROTO_IP), Int32(IPPROTO_IPV6))
         if localAddress.ip.isIPv4 {
@@ -19,7 +19,7 @@ extension DatagramSocket {
         }
     }
 
-    /// Receives what is sent to `group` on `interface`. A membership that exists is no error.
+    /// Joins `group` on `interface`. An existing membership is not an error.
     package func join(_ group: IPAddress, on interface: UInt32) throws(SystemCallError) {
         let name =
             group.isIPv4 ? SocketOption.addMembership : SocketOption.v6AddMembership
@@ -28,7 +28,7 @@ extension DatagramSocket {
         }
     }
 
-    /// The reverse of ``join(_:on:)``; nothing happens when the interface is gone.
+    /// Reverses ``join(_:on:)``. Does nothing if the interface no longer exists.
     package func leave(_ group: IPAddress, on interface: UInt32) {
         let name =
             group.isIPv4 ? SocketOption.dropMembership : SocketOption.v6DropMembership

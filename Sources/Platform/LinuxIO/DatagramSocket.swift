@@ -1,7 +1,7 @@
 import Glibc
 import NetAddress
 
-/// One datagram as it arrived.
+/// A received datagram and its addresses.
 package struct ReceivedDatagram: Sendable {
     package var bytes: [UInt8]
     package var source: SocketAddress
@@ -11,18 +11,21 @@ package struct ReceivedDatagram: Sendable {
     package var interface: UInt32
 }
 
-/// A plain non-blocking UDP socket of one family, which knows where each datagram came in and can
-/// say where one shall go out (IP_PKTINFO, RFC 3542 section 6). For names, not for packets: one
-/// system call per datagram, unless a ``DatagramBatch`` takes and sends several.
+/// A non-blocking, single-family UDP socket that reports each datagram's local address and
+/// interface, and can set them when sending (IP_PKTINFO, RFC 3542 section 6).
+///
+/// It is meant for DNS, not for the data plane: each datagram costs one system call, unless you use
+/// a ``DatagramBatch``.
 package final class DatagramSocket: Sendable {
     package let descriptor: Int32
     package let localAddress: SocketAddress
 
     /// - Parameters:
-    ///   - address: Where to bind; port 0 lets the kernel draw one at random.
-    ///   - device: takes only what arrives by it; `nil` for all.
-    ///   - sharesPort: SO_REUSEADDR and SO_REUSEPORT, to live beside another multicast responder.
-    ///   - firewallMark: SO_MARK of every packet; 0 for none.
+    ///   - address: The local address. Port 0 selects a random port.
+    ///   - device: The only interface to receive on, or `nil` for all.
+    ///   - sharesPort: Sets SO_REUSEADDR and SO_REUSEPORT, to coexist with another multicast
+    ///     responder.
+    ///   - firewallMark: The SO_MARK of every packet, or 0 for none.
     package init(
         boundTo address: SocketAddress, device: String? = nil, sharesPort: Bool = false,
         firewallMark: UInt32 = 0
@@ -44,7 +47,7 @@ package final class DatagramSocket: Sendable {
         close(descriptor)
     }
 
-    /// Makes `peer` the only source and destination; the kernel then also reports its refusals.
+    /// Connects the socket to `peer`. The kernel then also reports ICMP errors.
     package func connect(to peer: SocketAddress) throws(SystemCallError) {
         var target = KernelAddress(peer)
         guard target.withPointer({ Glibc.connect(descriptor, $0, $1.pointee) }) == 0 else {
@@ -52,15 +55,15 @@ package final class DatagramSocket: Sendable {
         }
     }
 
-    /// What a receive attempt found.
+    /// The result of a receive call.
     package enum Outcome: Sendable {
         case datagram(ReceivedDatagram)
         case nothing
-        /// The error number: on a connected socket, that the peer cannot be reached.
+        /// An errno value. On a connected socket, it means that the peer is unreachable.
         case failed(Int32)
     }
 
-    /// Takes one datagram of at most `limit` bytes without waiting; longer ones are cut.
+    /// Receives one datagram without blocking, truncated to `limit` bytes.
     package func receive(limit: Int = 4096) -> Outcome {
         var source = KernelAddress()
         var truth = PacketInfo()
@@ -96,12 +99,12 @@ package final class DatagramSocket: Sendable {
                 interface: truth.interface))
     }
 
-    /// Sends one datagram; whether the kernel took it.
+    /// Sends one datagram. Returns whether the kernel accepted it.
     ///
     /// - Parameters:
     ///   - destination: `nil` on a connected socket.
-    ///   - source: the local address to send from; `nil` leaves it to the kernel.
-    ///   - interface: the index of the interface to send by; 0 leaves it to the routes.
+    ///   - source: The local address, or `nil` to let the kernel choose.
+    ///   - interface: The index of the outgoing interface, or 0 to use the routing table.
     @discardableResult
     package func send(
         _ bytes: [UInt8], to destination: SocketAddress?, from source: IPAddress? = nil,
@@ -190,7 +193,7 @@ private struct PacketInfo {
         }
     }
 
-    /// Lends the message to a system call, and reads what the kernel put there.
+    /// Passes the control buffer to a system call, then parses what the kernel wrote.
     mutating func withControl(
         _ body: (UnsafeMutableRawPointer?, inout Int) -> Int
     ) -> Int {

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// What tells two states of a file apart without reading it.
+/// File metadata for detecting a change without reading the file.
 package struct FileStamp: Hashable, Sendable {
     private let device: UInt64
     private let inode: UInt64
@@ -9,7 +9,7 @@ package struct FileStamp: Hashable, Sendable {
     private let seconds: Int
     private let nanoseconds: Int
 
-    /// Of the file behind all symbolic links; `nil` when there is none.
+    /// Follows symbolic links. Returns `nil` if the file does not exist.
     package init?(_ path: String) {
         var status = stat()
         guard stat(path, &status) == 0 else { return nil }
@@ -21,9 +21,9 @@ package struct FileStamp: Hashable, Sendable {
     }
 }
 
-/// Small text files of the system, and files that lie over others for a while.
+/// Reads, writes and bind-mounts small system files.
 package enum SystemFile {
-    /// The first 64 KiB; `nil` when it cannot be read.
+    /// Returns the first 64 KiB of a file, or `nil` if it cannot be read.
     package static func text(_ path: String) -> String? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
@@ -40,7 +40,7 @@ package enum SystemFile {
         return String(decoding: bytes[..<filled], as: UTF8.self)
     }
 
-    /// Replaces the file at `path`, readable by everybody.
+    /// Overwrites the file at `path`. A new file is world-readable.
     package static func write(_ text: String, to path: String) throws(SystemCallError) {
         let operation = "write \(path)"
         let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
@@ -52,14 +52,14 @@ package enum SystemFile {
         }
     }
 
-    /// The path behind all symbolic links; `nil` when it leads nowhere.
+    /// Resolves all symbolic links. Returns `nil` if the target does not exist.
     package static func realPath(_ path: String) -> String? {
         guard let real = realpath(path, nil) else { return nil }
         defer { free(real) }
         return String(cString: real)
     }
 
-    /// Where a symbolic link points, unresolved; for the links of /proc.
+    /// Returns the unresolved target of a symbolic link, for the links in /proc.
     package static func linkTarget(_ path: String) -> String? {
         var bytes = [CChar](repeating: 0, count: 4096)
         let count = readlink(path, &bytes, bytes.count)
@@ -67,7 +67,7 @@ package enum SystemFile {
         return String(decoding: bytes[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    /// What a directory holds; nothing when it cannot be read.
+    /// Lists a directory. The result is empty if the directory cannot be read.
     package static func names(in path: String) -> [String] {
         guard let directory = opendir(path) else { return [] }
         defer { closedir(directory) }
@@ -81,21 +81,21 @@ package enum SystemFile {
         return names
     }
 
-    /// Makes a directory unless it is there.
+    /// Creates a directory unless it exists.
     package static func makeDirectory(_ path: String) throws(SystemCallError) {
         guard mkdir(path, 0o755) == 0 || errno == EEXIST else {
             throw SystemCallError("create \(path)")
         }
     }
 
-    /// Lays `file` over `path` until ``uncover(_:)`` or the next start of the machine: what lies
-    /// below is not touched (mount(2), MS_BIND).
+    /// Bind-mounts `file` over `path` until ``uncover(_:)`` or a reboot. The original file is not
+    /// modified (mount(2), MS_BIND).
     package static func cover(_ path: String, with file: String) throws(SystemCallError) {
         let result = clinux_bind_mount(file, path)
         guard result == 0 else { throw SystemCallError("mount \(file) over \(path)", code: result) }
     }
 
-    /// Takes the uppermost file off `path`.
+    /// Removes the topmost mount from `path`.
     package static func uncover(_ path: String) throws(SystemCallError) {
         let result = clinux_unmount(path)
         guard result == 0 else { throw SystemCallError("unmount \(path)", code: result) }

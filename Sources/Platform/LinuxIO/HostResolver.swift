@@ -3,15 +3,14 @@ import Glibc
 import MeshBase
 import NetAddress
 
-/// Turns host names into addresses with the machine's own resolver (getaddrinfo(3)).
+/// Resolves hostnames with the system resolver (getaddrinfo(3)).
 package enum HostResolver {
-    /// Call it before the first thread starts. A self-contained program takes names from /etc/hosts
-    /// and DNS alone: the machine's other services (nsswitch.conf(5)) are libraries for another C
-    /// library than the one inside.
+    /// Call it before starting threads. Restricts a static binary to /etc/hosts and DNS, because
+    /// the machine's other NSS modules (nsswitch.conf(5)) are built for a different C library.
     package static func prepareProcess() { clinux_prepare_names() }
 
-    /// Every address of `host`, in the order of preference of the machine; empty when the name
-    /// does not resolve now. Literal addresses need no resolver. May block for seconds.
+    /// Returns the addresses of `host` in the system's order of preference, or none if it does not
+    /// resolve. IP literals bypass the resolver. May block for seconds.
     package static func addresses(of host: String, port: UInt16) -> [SocketAddress] {
         if let literal = IPAddress(host) { return [SocketAddress(ip: literal, port: port)] }
         var hints = addrinfo()

@@ -1,24 +1,23 @@
 import Glibc
 
-/// A device without a network interface: packet threads have one end, and something in this process has the
-/// other. It needs no root and no /dev/net/tun.
+/// A socket pair that replaces a TUN interface, without root or /dev/net/tun. The packet threads
+/// use one end, and another part of this process uses the other.
 ///
-/// Each end passes whole packets behind a header of ``TunDevice/headerCount`` bytes that is zero. What one
-/// end has not read yet is bounded; beyond it writing fails with EAGAIN, and the packet is lost as on a full
-/// device.
+/// Each packet is preceded by ``TunDevice/headerCount`` zero bytes. The buffers are bounded: when
+/// one is full, a write fails with EAGAIN and the packet is dropped, as on a full interface queue.
 package struct InProcessDevice: Sendable {
-    /// For the packet threads.
+    /// The end that the packet threads use.
     package let device: TunDevice
     package let otherEnd: OwnedDescriptor
 
-    /// Bytes of packets that wait for the reader of an end. The kernel gives ordinary users less where
-    /// net.core.wmem_max says so.
+    /// The buffer size of each end, in bytes. For unprivileged users, net.core.wmem_max may lower
+    /// it.
     package static let waitingBytes = 1 << 20
 
     package init(name: String) throws(SystemCallError) {
         var pair: [Int32] = [-1, -1]
         let flags = Int32(SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
-        // Packets keep their bounds, and their number is not limited as with SOCK_DGRAM.
+        // Preserves packet boundaries without SOCK_DGRAM's limit on the queue length.
         let type = Int32(SOCK_SEQPACKET.rawValue) | flags
         guard socketpair(AF_UNIX, type, 0, &pair) == 0 else {
             throw SystemCallError("create an in-process interface")

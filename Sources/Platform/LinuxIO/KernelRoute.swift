@@ -21,9 +21,9 @@ package struct KernelRoute: Hashable, Sendable {
         package static let dhcp: Origin = Origin(number: 16)
         /// Added by the reconciler. No program in iproute2's list uses 117 to 119.
         package static let node: Origin = Origin(number: 117)
-        /// Leads to another machine's pods, and stays while the node restarts.
+        /// A route to another machine's pods. It persists while the node restarts.
         package static let pods: Origin = Origin(number: 118)
-        /// Leads to Kubernetes Services on a machine without a default route.
+        /// A route to Kubernetes Services on a machine without a default route.
         package static let services: Origin = Origin(number: 119)
 
         package init(number: UInt8) {
@@ -33,7 +33,7 @@ package struct KernelRoute: Hashable, Sendable {
 
     package struct Hop: Hashable, Sendable {
         package var interface: UInt32
-        /// `nil` for destinations on the link itself.
+        /// `nil` for on-link destinations.
         package var gateway: IPAddress?
 
         package init(interface: UInt32, gateway: IPAddress? = nil) {
@@ -86,9 +86,9 @@ package struct DefaultRoute: Hashable, Sendable {
 }
 
 extension [KernelRoute] {
-    /// The main table's default route with the lowest metric for each family, IPv4 first.
+    /// Returns the main table's default route with the lowest metric for each family, IPv4 first.
     ///
-    /// - Parameter excluded: interfaces whose routes do not count.
+    /// - Parameter excluded: The interfaces whose routes to ignore.
     package func defaultRoutes(except excluded: Set<UInt32> = []) -> [DefaultRoute] {
         let candidates = filter { route in
             route.table == KernelRoute.mainTable && route.destination.length == 0

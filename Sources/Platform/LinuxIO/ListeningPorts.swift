@@ -1,9 +1,9 @@
-/// The ports at which programs of this machine take what comes from the machine itself, as
-/// /proc/net tells it (proc_pid_net(5)).
+/// Lists the ports that are listening on loopback or on all addresses, from /proc/net
+/// (proc_pid_net(5)).
 package enum ListeningPorts {
-    /// States in the column `st`: TCP_LISTEN, and TCP_CLOSE of a UDP socket without a peer.
+    /// Values of the `st` column: TCP_LISTEN, and TCP_CLOSE for an unconnected UDP socket.
     private static let states = ["tcp": "0A", "udp": "07"]
-    /// As the kernel of a little-endian machine writes them: any address, and the loopback's.
+    /// The wildcard and loopback addresses, as a little-endian kernel prints them.
     private static let addresses: Set<Substring> = [
         "00000000", "0100007F", "00000000000000000000000000000000",
         "00000000000000000000000001000000",
@@ -17,7 +17,7 @@ package enum ListeningPorts {
         }
     }
 
-    /// The ports in one of the kernel's tables.
+    /// Parses the ports from one /proc/net table.
     package static func read(_ table: String, state: String) -> Set<UInt16> {
         Set(
             table.split(separator: "\n").dropFirst().compactMap { line in

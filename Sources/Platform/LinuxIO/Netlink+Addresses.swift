@@ -2,20 +2,20 @@ import CNetlink
 import Glibc
 import NetAddress
 
-/// An address of a local interface, with the length of the block that is on its link.
+/// An address of a local interface, with its prefix length.
 package struct InterfaceAddress: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var ip: IPAddress
     /// 0...32 for IPv4, 0...128 for IPv6.
     package var prefixLength: Int
 
-    /// `nil` when the length does not fit the family.
+    /// Returns `nil` if the length is invalid for the address family.
     package init?(_ ip: IPAddress, prefixLength: Int) {
         guard (0...ip.bitWidth).contains(prefixLength) else { return nil }
         self.ip = ip
         self.prefixLength = prefixLength
     }
 
-    /// The block that the address lies in.
+    /// The subnet that contains the address.
     package var prefix: IPPrefix { IPPrefix(ip, length: prefixLength) ?? IPPrefix(host: ip) }
 
     package var description: String { "\(ip)/\(prefixLength)" }
@@ -26,9 +26,10 @@ package struct InterfaceAddress: Hashable, Comparable, Sendable, CustomStringCon
 }
 
 extension Netlink {
-    /// Gives the interface an address; the same address again is not an error. An IPv6 address is
-    /// usable at once: no duplicate address detection (RFC 4862 section 5.4), which cannot succeed
-    /// on a point-to-point device and would delay every bind by seconds.
+    /// Adds an address to the interface. An existing address is not an error.
+    ///
+    /// IPv6 addresses skip duplicate address detection (RFC 4862 section 5.4), which is useless on
+    /// a point-to-point interface and would delay binding by seconds.
     package func addAddress(_ address: InterfaceAddress, to index: UInt32) throws(NetlinkError) {
         let operation = "add address \(address) to interface \(index)"
         try withAddress(address, index, operation) { object throws(NetlinkError) in
@@ -37,7 +38,7 @@ extension Netlink {
         }
     }
 
-    /// Takes an address from the interface. One that is gone already is not an error.
+    /// Removes an address from the interface. A missing address is not an error.
     package func removeAddress(_ address: InterfaceAddress, from index: UInt32)
         throws(NetlinkError)
     {
@@ -93,7 +94,7 @@ extension Netlink {
 }
 
 extension IPAddress {
-    /// A libnl address that the caller puts back with `nl_addr_put`.
+    /// Creates a libnl address. The caller must release it with `nl_addr_put`.
     func makeNetlinkAddress() -> OpaquePointer? {
         nl_addr_build(isIPv4 ? AF_INET : AF_INET6, bytes, bytes.count)
     }
@@ -104,7 +105,7 @@ extension IPAddress {
         guard family == AF_INET || family == AF_INET6 else { return nil }
         let count = Int(nl_addr_get_len(address))
         let bytes = UnsafeRawBufferPointer(start: raw, count: count)
-        // The kernel leaves out the zero bytes of a default route.
+        // The kernel omits the zero bytes of a default route.
         let width = family == AF_INET ? 4 : 16
         guard count <= width else { return nil }
         self.init(bytes: Array(bytes) + [UInt8](repeating: 0, count: width - count))

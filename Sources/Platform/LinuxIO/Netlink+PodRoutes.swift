@@ -29,8 +29,8 @@ extension Netlink {
         if let firstError { throw firstError }
     }
 
-    /// Removes the routes of the main table that lead into `networks` through a gateway on an
-    /// interface, whichever program added them.
+    /// Removes the main table's routes to `networks` via a gateway on the interface, whichever
+    /// process added them.
     package func removeGatewayRoutes(into networks: [IPPrefix], on index: UInt32)
         throws(NetlinkError)
     {

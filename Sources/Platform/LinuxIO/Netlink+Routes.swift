@@ -3,10 +3,10 @@ import Glibc
 import NetAddress
 
 extension Netlink {
-    /// The routes of all tables, except the table of this machine's own addresses.
+    /// Returns the routes of all tables except the local table.
     ///
-    /// libnl's cache is of no use here: it keeps only one of several routes that differ in nothing
-    /// but their interface.
+    /// This bypasses libnl's cache, which keeps only one of several routes that differ only in
+    /// their interface.
     package func routes() throws(NetlinkError) -> [KernelRoute] {
         var routes: [KernelRoute] = []
         let header = [UInt8](repeating: 0, count: MemoryLayout<rtmsg>.size)
@@ -95,7 +95,7 @@ extension KernelRoute {
                 address ?? (family == AF_INET ? .v4(0) : .v6(0, 0)), length: Int(header.rtm_dst_len)
             )
         else { return nil }
-        // IPv6 reports the loopback as the hop of routes that lead nowhere.
+        // IPv6 reports the loopback interface as the next hop of non-unicast routes.
         self.init(
             prefix, hops: kind == .unicast ? Self.hops(attributes) : [], kind: kind, table: table,
             metric: attributes[RTA_PRIORITY.rawValue]?.hostNumber(at: 0, UInt32.self) ?? 0,

@@ -2,13 +2,13 @@ import CNetlink
 import Glibc
 import NetAddress
 
-/// The kernel refused a change to, or a question about, the machine's network.
+/// A failed netlink request.
 package struct NetlinkError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// What was tried, with the address, route or interface it was tried on.
+    /// The failed operation, including the address, route or interface.
     package let operation: String
     /// libnl's error number, positive (`NLE_*`).
     package let code: Int32
-    /// The reason in words.
+    /// A human-readable reason.
     package let reason: String
 
     init(_ operation: String, _ code: Int32) {
@@ -30,10 +30,10 @@ package struct NetlinkError: Error, Hashable, Sendable, CustomStringConvertible 
     package var isDuplicate: Bool { code == NLE_EXIST }
 }
 
-/// A conversation with the kernel about links, addresses and routes (rtnetlink(7), by libnl-3)
-/// in the network namespace of the thread that opened it.
+/// An rtnetlink(7) client for links, addresses and routes, using libnl-3. It operates in the
+/// network namespace of the thread that created it.
 ///
-/// One owner at a time; every call is synchronous.
+/// It is not thread-safe, and every call is synchronous.
 package final class Netlink {
     let socket: OpaquePointer
 
@@ -57,27 +57,26 @@ package final class Netlink {
 // MARK: - Links
 
 extension Netlink {
-    /// The interface's index; `nil` if there is none of that name.
+    /// Returns the interface's index, or `nil` if it does not exist.
     package func index(of name: String) -> UInt32? {
         let index = if_nametoindex(name)
         return index == 0 ? nil : index
     }
 
-    /// The interface's name; `nil` if there is none with that index.
+    /// Returns the interface's name, or `nil` if it does not exist.
     package func name(of index: UInt32) -> String? {
         var buffer = [CChar](repeating: 0, count: Int(IF_NAMESIZE))
         guard if_indextoname(index, &buffer) != nil else { return nil }
         return String(decoding: buffer.prefix { $0 != 0 }.map { UInt8($0) }, as: UTF8.self)
     }
 
-    /// Takes the interface up.
     package func bringUp(_ index: UInt32) throws(NetlinkError) {
         try changeLink(index, "bring interface \(index) up") { change in
             rtnl_link_set_flags(change, UInt32(IFF_UP))
         }
     }
 
-    /// Takes the interface down, which takes its routes away.
+    /// Brings the interface down, which also removes its routes.
     package func bringDown(_ index: UInt32) throws(NetlinkError) {
         try changeLink(index, "bring interface \(index) down") { change in
             rtnl_link_unset_flags(change, UInt32(IFF_UP))
@@ -91,28 +90,27 @@ extension Netlink {
         }
     }
 
-    /// Writes something on the interface that `ip link` shows; at most 255 bytes.
+    /// Sets the alias that `ip link` shows, at most 255 bytes.
     package func setAlias(_ alias: String, of index: UInt32) throws(NetlinkError) {
         try changeLink(index, "mark interface \(index)") { change in
             rtnl_link_set_ifalias(change, alias)
         }
     }
 
-    /// Sets the interface's largest packet, in bytes.
     package func setMTU(_ mtu: Int, of index: UInt32) throws(NetlinkError) {
         try changeLink(index, "set the MTU of interface \(index) to \(mtu)") { change in
             rtnl_link_set_mtu(change, UInt32(clamping: mtu))
         }
     }
 
-    /// Sets how many packets may wait for the interface's reader.
+    /// Sets the transmit queue length, in packets.
     package func setQueueLength(_ length: Int, of index: UInt32) throws(NetlinkError) {
         try changeLink(index, "set the queue length of interface \(index)") { change in
             rtnl_link_set_txqlen(change, UInt32(clamping: length))
         }
     }
 
-    /// Removes an interface that software made.
+    /// Deletes a virtual interface.
     package func removeLink(_ index: UInt32) throws(NetlinkError) {
         let operation = "remove interface \(index)"
         guard let link = rtnl_link_alloc() else {

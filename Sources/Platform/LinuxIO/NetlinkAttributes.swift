@@ -13,11 +13,11 @@ package struct NetlinkAttributes: Sequence, IteratorProtocol {
         else { return nil }
         let value = rest.dropFirst(4).prefix(length - 4)
         rest = rest.dropFirst((length + 3) / 4 * 4)
-        // The two highest bits say how the value is made.
+        // The top two bits are the nested and byte order flags.
         return (type & 0x3FFF, value)
     }
 
-    /// One attribute with its padding.
+    /// Encodes one attribute, including its padding.
     static func encode(_ type: UInt16, _ value: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = []
         withUnsafeBytes(of: UInt16(truncatingIfNeeded: value.count + 4)) { bytes += $0 }
@@ -27,7 +27,7 @@ package struct NetlinkAttributes: Sequence, IteratorProtocol {
 }
 
 extension ArraySlice<UInt8> {
-    /// The number in host order `offset` bytes from the start; `nil` beyond the end.
+    /// Reads a host-order integer at `offset`. Returns `nil` if it is out of bounds.
     func hostNumber<Number: FixedWidthInteger>(at offset: Int, _: Number.Type) -> Number? {
         guard count >= offset + MemoryLayout<Number>.size else { return nil }
         return withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: Number.self) }

@@ -1,7 +1,7 @@
 import CNetlink
 import Glibc
 
-/// What changed in the namespace since the last look.
+/// The kinds of network state that changed since the last read.
 package struct NetworkChanges: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 
@@ -16,10 +16,10 @@ package struct NetworkChanges: OptionSet, Hashable, Sendable {
     package static let other: NetworkChanges = NetworkChanges(rawValue: 8)
 }
 
-/// The kernel's announcements of changed links, addresses and routes, as a descriptor to poll.
+/// A pollable subscription to the kernel's link, address and route notifications.
 ///
-/// It says that something changed, never what it is now: the reader asks ``Netlink`` again, so a
-/// lost announcement costs nothing.
+/// It reports only that something changed. The caller reads the current state from ``Netlink``, so
+/// a lost notification does no harm.
 package final class NetlinkEvents {
     private let socket: OpaquePointer
 
@@ -73,7 +73,8 @@ package final class NetlinkEvents {
     /// Readable when something changed.
     package var descriptor: Int32 { nl_socket_get_fd(socket) }
 
-    /// Reads what is waiting, without blocking. After an overrun everything counts as changed.
+    /// Reads pending notifications without blocking. After an overrun, reports everything as
+    /// changed.
     package func drain() -> NetworkChanges {
         var changes: NetworkChanges = []
         let isComplete = receive { type, _ in
@@ -105,7 +106,7 @@ package final class NetlinkEvents {
     /// Returns `false` if messages were lost.
     private func receive(_ body: (_ type: UInt16, _ payload: ArraySlice<UInt8>) -> Void) -> Bool {
         var buffer = [UInt8](repeating: 0, count: 32_768)
-        // A bound on the work of one call; what is left keeps the descriptor readable.
+        // Bounds the work per call. Unread messages keep the descriptor readable.
         for _ in 0..<64 {
             let count = recv(descriptor, &buffer, buffer.count, Int32(MSG_DONTWAIT))
             guard count > 0 else { return count == 0 || errno != ENOBUFS }

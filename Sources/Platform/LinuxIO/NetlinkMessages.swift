@@ -48,7 +48,7 @@ struct NetlinkRequest {
         let bytes = withUnsafeBytes(of: header) { Array($0) } + payload
         guard Glibc.send(socket, bytes, bytes.count, 0) == bytes.count else { return errno }
         var buffer = [UInt8](repeating: 0, count: 32_768)
-        // The description of a WireGuard device contains its private key.
+        // A WireGuard device dump contains the private key.
         defer { explicit_bzero(&buffer, buffer.count) }
         for _ in 0..<Self.datagramLimit {
             let count = recv(socket, &buffer, buffer.count, 0)

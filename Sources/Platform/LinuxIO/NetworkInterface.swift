@@ -6,7 +6,7 @@ import NetAddress
 package struct NetworkInterface: Hashable, Sendable {
     package var index: UInt32
     package var name: String
-    /// Bytes; 0 if the kernel names none.
+    /// In bytes, or 0 if the kernel reports none.
     package var mtu: Int
     package var isUp: Bool
     package var isLoopback: Bool
@@ -14,17 +14,17 @@ package struct NetworkInterface: Hashable, Sendable {
     package var isPointToPoint: Bool
     /// Sorted.
     package var addresses: [InterfaceAddress]
-    /// What the kernel calls this sort of software device (`IFLA_INFO_KIND`); empty for hardware.
+    /// The type of a virtual interface (`IFLA_INFO_KIND`). Empty for hardware.
     package var kind = ""
-    /// The device below, or the other end of a virtual cable, if it is in this namespace.
+    /// The parent interface or veth peer, if it is in this namespace.
     package var lower: UInt32?
-    /// The bridge or bond that it is a port of.
+    /// The bridge or bond that this interface is a port of.
     package var master: UInt32?
-    /// Both ends of a tunnel between two addresses.
+    /// The local and remote endpoints of a point-to-point tunnel.
     package var tunnelEnds: [IPAddress] = []
-    /// What its maker wrote on it (`IFLA_IFALIAS`).
+    /// The interface alias (`IFLA_IFALIAS`).
     package var alias: String?
-    /// For a device of a program: whether one has it open.
+    /// For a TUN or TAP interface, whether a process has it open.
     package var hasCarrier = false
 
     package init(
@@ -73,8 +73,8 @@ extension Netlink {
         return found.sorted { $0.index < $1.index }
     }
 
-    /// The interfaces on which multicast DNS makes sense: up, not loopback, not a point-to-point
-    /// device such as a tunnel, with multicast and an address (RFC 6762 section 14).
+    /// Returns the interfaces suitable for mDNS: up, multicast-capable, with an address, and
+    /// neither loopback nor point-to-point (RFC 6762 section 14).
     package func multicastInterfaces() throws(NetlinkError) -> [NetworkInterface] {
         try interfaces().filter { link in
             link.isUp && !link.isLoopback && !link.isPointToPoint && link.canMulticast
@@ -84,13 +84,13 @@ extension Netlink {
 }
 
 extension NetworkInterface {
-    /// Reads what the device is and what it rests on.
+    /// Reads the interface's type and its relation to other interfaces.
     fileprivate mutating func describe(_ link: OpaquePointer) {
         kind = rtnl_link_get_type(link).map { String(cString: $0) } ?? ""
         alias = rtnl_link_get_ifalias(link).map { String(cString: $0) }
         hasCarrier = rtnl_link_get_carrier(link) != 0
         var below = UInt32(bitPattern: rtnl_link_get_link(link))
-        // VXLAN says it in a field of its own.
+        // VXLAN reports its parent in a separate attribute.
         if rtnl_link_is_vxlan(link) != 0 { rtnl_link_vxlan_get_link(link, &below) }
         var namespace: Int32 = 0
         let isHere = rtnl_link_get_link_netnsid(link, &namespace) != 0
@@ -103,8 +103,8 @@ extension NetworkInterface {
     private static func tunnelEnds(of link: OpaquePointer) -> [IPAddress] {
         var ends: [IPAddress?] = []
         switch rtnl_link_get_arptype(link) {
-        // ARPHRD_TUNNEL, _TUNNEL6, _SIT, _IPGRE and _IP6GRE (<linux/if_arp.h>): the hardware
-        // addresses of IP tunnels are their ends.
+        // ARPHRD_TUNNEL, _TUNNEL6, _SIT, _IPGRE and _IP6GRE (<linux/if_arp.h>). The link-layer
+        // addresses of an IP tunnel are its endpoints.
         case 768, 769, 776, 778, 823:
             for address in [rtnl_link_get_addr(link), rtnl_link_get_broadcast(link)] {
                 guard let address, let raw = nl_addr_get_binary_addr(address) else { continue }

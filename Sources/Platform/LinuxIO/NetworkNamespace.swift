@@ -1,7 +1,7 @@
 import CNetlink
 import Glibc
 
-/// A network namespace of the machine (network_namespaces(7)), by an open descriptor.
+/// An open descriptor for a network namespace (network_namespaces(7)).
 package struct NetworkNamespace: ~Copyable {
     private let descriptor: Int32
 
@@ -10,7 +10,7 @@ package struct NetworkNamespace: ~Copyable {
         try NetworkNamespace(path: "/proc/thread-self/ns/net")
     }
 
-    /// One that `ip netns add` made.
+    /// Opens a namespace created by `ip netns add`.
     package init(named name: String) throws(NetlinkError) {
         try self.init(path: "/run/netns/\(name)")
     }
@@ -24,16 +24,15 @@ package struct NetworkNamespace: ~Copyable {
         close(descriptor)
     }
 
-    /// Moves the calling thread, and only it, into the namespace. Sockets stay where they were
-    /// opened.
+    /// Moves only the calling thread into the namespace. Existing sockets stay in their namespaces.
     package func enter() throws(NetlinkError) {
         guard setns(descriptor, Int32(CLONE_NEWNET_FLAG)) == 0 else {
             throw NetworkNamespace.failure("enter a network namespace")
         }
     }
 
-    /// Moves the calling thread into a new namespace that nobody else has and that goes with the
-    /// last thread or descriptor in it.
+    /// Moves the calling thread into a new anonymous namespace, which is destroyed with its last
+    /// thread or descriptor.
     package static func enterNew() throws(NetlinkError) {
         guard unshare(Int32(CLONE_NEWNET_FLAG)) == 0 else {
             throw failure("create a network namespace")

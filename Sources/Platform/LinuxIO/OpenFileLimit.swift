@@ -1,14 +1,13 @@
 import CLinux
 
-/// How many files this process may have open. The usual limit of 1,024 is for programs that call
-/// select(2); a relay with many guests needs more.
+/// Raises the open file limit. The default of 1,024 exists for select(2), and a relay with many
+/// guests needs more.
 package enum OpenFileLimit {
-    /// 256 streams with two sockets each, the sockets of remote flows, and one for each question to a
-    /// name server leave much of it.
+    /// Ample for 256 streams with two sockets each, the sockets of remote flows, and one socket per
+    /// upstream DNS query.
     private static let wanted: UInt32 = 16_384
 
-    /// For the rest of this process' life; programs that it starts get the limit that it had.
-    /// Called before there are threads.
+    /// Call it before starting threads. Child processes keep the original limit.
     package static func raise() {
         clinux_raise_files(wanted)
     }

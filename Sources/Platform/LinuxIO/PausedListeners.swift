@@ -1,13 +1,13 @@
 import MeshBase
 
-/// Listeners that nobody watches for a moment, since there are no descriptors for what waits there:
-/// it would wake their thread again and again.
+/// Listeners that are not polled for a short time because accept(2) ran out of descriptors. Their
+/// pending connections would otherwise cause a busy loop.
 package struct PausedListeners {
     private var listeners: [(listener: StreamListener, token: UInt64)] = []
-    /// When they are watched again; `nil` when there are none.
+    /// When polling resumes, or `nil` if no listener is paused.
     package private(set) var deadline: BootInstant?
 
-    /// Long enough to cost nothing, short enough that no client has given up.
+    /// Long enough to use no CPU time, and short enough that clients do not time out.
     private static let pause = Duration.seconds(1)
 
     package init() {}
@@ -21,13 +21,13 @@ package struct PausedListeners {
         deadline = deadline ?? now + Self.pause
     }
 
-    /// For a listener that is closed.
+    /// Removes a listener that has been closed.
     package mutating func remove(token: UInt64) {
         listeners.removeAll { $0.token == token }
         if listeners.isEmpty { deadline = nil }
     }
 
-    /// Watches them again when it is time.
+    /// Resumes polling if the deadline has passed.
     package mutating func resume(with poller: borrowing ReadinessPoller, at now: BootInstant) {
         guard let due = deadline, due <= now else { return }
         for (listener, token) in listeners {

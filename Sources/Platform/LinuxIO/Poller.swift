@@ -2,8 +2,7 @@ import CLinux
 import Glibc
 import MeshBase
 
-/// Wakes a thread that waits on a descriptor: an eventfd. Ringing it from any thread is safe, and
-/// rings that nobody has answered yet are one ring.
+/// An eventfd that wakes a polling thread. Any thread may signal it, and pending signals coalesce.
 package final class Doorbell: Sendable {
     package let descriptor: Int32
 
@@ -21,7 +20,7 @@ package final class Doorbell: Sendable {
         _ = write(descriptor, &one, 8)
     }
 
-    /// Takes all rings so far; whether there was one.
+    /// Clears the pending signals. Returns whether there were any.
     @discardableResult
     package func answer() -> Bool {
         var count: UInt64 = 0
@@ -29,11 +28,11 @@ package final class Doorbell: Sendable {
     }
 }
 
-/// Waits for descriptors to become readable or for a point of the boot clock.
+/// Waits until a descriptor is readable or a boot clock deadline passes.
 package struct Poller: ~Copyable {
     private let descriptor: Int32
     private let timer: Int32
-    /// What the timer's own readiness is reported as, and never returned.
+    /// The internal token of the timer. It is never returned.
     private static let timerToken = UInt64.max
 
     package init() throws(SystemCallError) {
@@ -58,7 +57,7 @@ package struct Poller: ~Copyable {
         close(descriptor)
     }
 
-    /// Watches `watched` for input; `token` names it in what ``wait(until:)`` returns.
+    /// Polls `watched` for input. ``wait(until:)`` identifies it by `token`.
     package func add(_ watched: Int32, token: UInt64) throws(SystemCallError) {
         var event = epoll_event()
         event.events = EPOLLIN.rawValue

@@ -1,25 +1,25 @@
 import Glibc
 
-/// Tells the service manager that started this process how it is doing (sd_notify(3)): one
-/// datagram to the unix socket that NOTIFY_SOCKET names. Without a manager it does nothing.
+/// Reports this process's state to the service manager (sd_notify(3)), with one datagram to the
+/// Unix socket in NOTIFY_SOCKET.
 package struct ServiceNotification: Sendable {
     private let path: String
 
-    /// - Parameter socket: the value of NOTIFY_SOCKET; `nil` when nobody asked.
+    /// - Parameter socket: The value of NOTIFY_SOCKET, or `nil` if it is not set.
     package init?(socket: String?) {
         guard let socket, socket.hasPrefix("/") || socket.hasPrefix("@"), socket.utf8.count < 108
         else { return nil }
         path = socket
     }
 
-    /// The node works.
+    /// Reports that startup is complete.
     package func ready() { send("READY=1") }
 
-    /// The node still works; due within the time of ``watchdogPause(_:)``.
+    /// Sends a watchdog keepalive. Call it at the interval from ``watchdogPause(_:)``.
     package func alive() { send("WATCHDOG=1") }
 
-    /// How long to wait between two signs of life, which is half of what the manager allows
-    /// (sd_watchdog_enabled(3)); `nil` when it does not watch this process.
+    /// Returns the keepalive interval, which is half the watchdog timeout (sd_watchdog_enabled(3)),
+    /// or `nil` if the watchdog is not enabled for this process.
     package static func watchdogPause(_ environment: [String: String]) -> Duration? {
         if let process = environment["WATCHDOG_PID"], process != "\(getpid())" { return nil }
         guard let limit = environment["WATCHDOG_USEC"].flatMap(Int64.init), limit > 0 else {
@@ -28,7 +28,7 @@ package struct ServiceNotification: Sendable {
         return .microseconds(max(1, limit / 2))
     }
 
-    /// The node says goodbye.
+    /// Reports that the node is shutting down.
     package func stopping() { send("STOPPING=1") }
 
     private func send(_ state: String) {
@@ -39,7 +39,7 @@ package struct ServiceNotification: Sendable {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         var bytes = Array(path.utf8)
-        // A leading @ stands for the zero byte of the abstract name space.
+        // A leading @ represents the zero byte of the abstract namespace.
         if bytes[0] == UInt8(ascii: "@") { bytes[0] = 0 }
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: bytes) }
         let length = MemoryLayout<sa_family_t>.size + bytes.count

@@ -1,11 +1,11 @@
 import Glibc
 
-/// Gives back what only the start needed.
+/// Releases the code pages that only startup needed.
 ///
-/// Starting runs through most of the program and its libraries once, and the kernel maps code in
-/// blocks of 64 KiB around each page that runs: 18 MiB of it stay resident in a process that needs a
-/// tenth. Code is never written, so its pages can be dropped at any time; what runs again comes back
-/// from the page cache, a microsecond per block.
+/// Startup runs most of the binary and its libraries once, and the kernel maps 64 KiB around each
+/// page fault. That leaves 18 MiB resident, of which a tenth is needed. Code pages are read-only,
+/// so they can be dropped at any time. They fault back in from the page cache at about a
+/// microsecond per block.
 package enum StartupMemory {
     package static func release() {
         for (start, end) in codeMappings() {
@@ -13,7 +13,7 @@ package enum StartupMemory {
         }
     }
 
-    /// The mappings of files that are executed and cannot be written (proc_pid_maps(5)).
+    /// Returns the read-only executable file mappings (proc_pid_maps(5)).
     private static func codeMappings() -> [(UInt, UInt)] {
         guard let file = fopen("/proc/self/maps", "re") else { return [] }
         defer { fclose(file) }

@@ -1,13 +1,13 @@
 import Glibc
 
-/// How a connection ends.
+/// Shutdown, reset and keepalive.
 extension StreamSocket {
-    /// Tells the peer that no more bytes will come; it may go on sending.
+    /// Half-closes the connection with a FIN. The peer may keep sending.
     package func endSending() {
         _ = shutdown(descriptor, Int32(SHUT_WR))
     }
 
-    /// Makes closing tell the peer that the connection broke (RST) instead of that it ended.
+    /// Makes closing the socket send an RST instead of a FIN.
     package func breakWhenClosed() {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(
@@ -21,7 +21,7 @@ extension StreamSocket {
             descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
 
-    /// Has the kernel find out when the peer is gone, in its usual time of some two hours (tcp(7)).
+    /// Enables TCP keepalive with the kernel's default of about two hours (tcp(7)).
     package func keepAlive() {
         _ = setOption(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
     }

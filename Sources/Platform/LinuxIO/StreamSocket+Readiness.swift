@@ -1,8 +1,8 @@
 import CLinux
 import Glibc
 
-/// Waits until descriptors can be read or written: for servers with many connections, whose
-/// interest changes. Times are whole milliseconds, enough for timeouts of sockets.
+/// An epoll wrapper for servers with many connections and changing interest sets. Timeouts have
+/// millisecond resolution, which is enough for sockets.
 package struct ReadinessPoller: ~Copyable {
     private let descriptor: Int32
 
@@ -21,7 +21,7 @@ package struct ReadinessPoller: ~Copyable {
         package let token: UInt64
         package let canRead: Bool
         package let canWrite: Bool
-        /// An error or a hang-up is pending; reading tells which.
+        /// An error or a hangup is pending. A read reveals which.
         package let hasFailed: Bool
     }
 
@@ -34,7 +34,7 @@ package struct ReadinessPoller: ~Copyable {
         close(descriptor)
     }
 
-    /// Watches `watched`; closing it ends the watch.
+    /// Starts polling `watched`. Closing the descriptor removes it.
     package func add(
         _ watched: Int32, _ interest: Interest, token: UInt64
     ) throws(SystemCallError) {
@@ -47,8 +47,8 @@ package struct ReadinessPoller: ~Copyable {
         try control(Int32(EPOLL_CTL_MOD), watched, interest, token)
     }
 
-    /// Ends the watch of a descriptor that stays open. Otherwise one that was hung up on is reported
-    /// again and again.
+    /// Stops polling a descriptor that stays open. Otherwise a hangup would be reported on every
+    /// wait.
     package func remove(_ watched: Int32) {
         epoll_ctl(descriptor, EPOLL_CTL_DEL, watched, nil)
     }

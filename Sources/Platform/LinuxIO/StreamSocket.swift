@@ -8,8 +8,8 @@ package final class StreamListener: Sendable {
     package let localAddress: SocketAddress
 
     /// - Parameters:
-    ///   - device: takes only what arrives by it; `nil` for all.
-    ///   - firewallMark: SO_MARK of every packet of its connections; 0 for none.
+    ///   - device: The only interface to accept connections on, or `nil` for all.
+    ///   - firewallMark: The SO_MARK of every packet of its connections, or 0 for none.
     package init(
         boundTo address: SocketAddress, device: String? = nil, backlog: Int32 = 64,
         firewallMark: UInt32 = 0
@@ -31,10 +31,10 @@ package final class StreamListener: Sendable {
         close(descriptor)
     }
 
-    /// Takes one waiting connection; `nil` when there is none.
+    /// Accepts one pending connection. Returns `nil` if there is none.
     ///
-    /// - Throws: when this process or the machine has no descriptor or memory for it. The connection
-    ///   goes on waiting, so the listener stays readable: see ``PausedListeners``.
+    /// - Throws: If the process or the machine is out of descriptors or memory. The connection
+    ///   stays pending, so the listener stays readable. See ``PausedListeners``.
     package func accept() throws(SystemCallError) -> (
         connection: StreamSocket, peer: SocketAddress
     )? {
@@ -87,10 +87,10 @@ package final class StreamSocket: Sendable {
     }
 
     package enum Outcome: Hashable, Sendable {
-        /// So many bytes went through.
+        /// The number of bytes transferred.
         case moved(Int)
         case wouldBlock
-        /// The peer will send no more.
+        /// End of stream.
         case ended
         case failed(Int32)
     }
@@ -108,7 +108,7 @@ package final class StreamSocket: Sendable {
         return outcome
     }
 
-    /// Sends as much of `bytes` as the kernel takes now.
+    /// Sends as much of `bytes` as the kernel accepts without blocking.
     package func send(_ bytes: ArraySlice<UInt8>) -> Outcome {
         bytes.withUnsafeBytes { buffer in
             let flags = Int32(MSG_DONTWAIT | MSG_NOSIGNAL)
@@ -117,14 +117,14 @@ package final class StreamSocket: Sendable {
         }
     }
 
-    /// Fills `room` with bytes that have arrived.
+    /// Reads available bytes into `room`.
     package func receive(into room: UnsafeMutableBufferPointer<UInt8>) -> Outcome {
         guard !room.isEmpty else { return .wouldBlock }
         let got = recv(descriptor, room.baseAddress, room.count, Int32(MSG_DONTWAIT))
         return got == 0 ? .ended : StreamSocket.outcome(of: got)
     }
 
-    /// Sends as much of `bytes` as the kernel takes now.
+    /// Sends as much of `bytes` as the kernel accepts without blocking.
     package func send(_ bytes: UnsafeBufferPointer<UInt8>) -> Outcome {
         let flags = Int32(MSG_DONTWAIT | MSG_NOSIGNAL)
         return StreamSocket.outcome(
@@ -139,7 +139,7 @@ package final class StreamSocket: Sendable {
 }
 
 extension StreamSocket {
-    /// Why connecting failed, once; 0 when it did not (SO_ERROR).
+    /// Reads and clears the socket's error (SO_ERROR). 0 if there is none.
     package var pendingError: Int32 {
         var code: Int32 = 0
         var length = socklen_t(MemoryLayout<Int32>.size)

@@ -1,24 +1,23 @@
 import Glibc
 
-/// A client of the system's message bus: calls methods and waits for their answers (the D-Bus
-/// specification, "Message Protocol" and "Authentication Protocol"). It blocks for at most two
-/// seconds a call.
+/// A synchronous client for the D-Bus system bus (D-Bus specification, "Message Protocol" and
+/// "Authentication Protocol"). A call blocks for at most two seconds.
 package final class SystemBus {
     private let descriptor: Int32
     private var serial: UInt32 = 0
     private var input: [UInt8] = []
 
-    /// Why a call has no answer.
+    /// Why a call failed.
     package enum Failure: Error, Hashable, Sendable {
         case system(SystemCallError)
-        /// The other side is no bus, or speaks otherwise.
+        /// The other side does not follow the D-Bus protocol.
         case protocolViolation
-        /// The name and text of the error that came back.
+        /// The name and message of an error reply.
         case refused(String, String)
     }
 
     private static let answerTimeout = 2
-    /// Answers that this program wants are short.
+    /// All expected replies are far smaller.
     private static let maximumMessage = 1 << 20
 
     /// Connects to the bus at `path` as the process's user.
@@ -63,7 +62,7 @@ package final class SystemBus {
         try send(Array("BEGIN\r\n".utf8))
     }
 
-    /// Calls a method and gives the body of its answer.
+    /// Calls a method and returns the body of the reply.
     package func call(
         _ destination: String, _ path: String, interface: String? = nil, member: String,
         signature: String = "", body: BusBody = BusBody()
@@ -120,8 +119,8 @@ package final class SystemBus {
         let fields = try take((fieldSize + 7) / 8 * 8)
         var answer = Answer(type: head[1])
         answer.body = try take(bodySize)
-        // Each field: code, the variant's signature, padding, the value. Only those are read whose
-        // types are known; they are the ones in front of anything else that buses send.
+        // Each field is a code, the variant's signature, padding and the value. Parsing stops at
+        // the first unknown type, because buses send the known fields first.
         var offset = 0
         while offset + 8 <= fieldSize {
             let (code, type) = (fields[offset], fields[offset + 2])
@@ -167,7 +166,7 @@ package final class SystemBus {
     }
 }
 
-/// Values in the bus's marshalling: little endian, each aligned to its size.
+/// Marshals D-Bus values: little-endian, each aligned to its size.
 package struct BusBody: Sendable {
     package private(set) var bytes: [UInt8] = []
 

@@ -1,6 +1,6 @@
 import Glibc
 
-/// The reasons that a caller treats differently.
+/// The error classes that callers distinguish.
 extension SystemCallError {
     package var isMissing: Bool { code == ENOENT || code == ENODEV || code == ENXIO }
     package var isForbidden: Bool { code == EPERM || code == EACCES }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// A system call failed: what was being done, and the kernel's error number.
+/// A failed system call: the operation and its errno.
 package struct SystemCallError: Error, Hashable, Sendable, CustomStringConvertible {
     package let operation: String
     /// A positive `errno` value.

@@ -8,7 +8,7 @@ package enum SystemRandom {
         [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
             while filled < count {
                 let got = clinux_random(buffer.baseAddress.map { $0 + filled }, count - filled)
-                // A signal may interrupt the wait for a booting machine's first entropy.
+                // A signal can interrupt the wait for initial entropy during boot.
                 precondition(got >= 0 || got == -EINTR, "getrandom failed")
                 filled += Int(max(got, 0))
             }
@@ -20,7 +20,7 @@ package enum SystemRandom {
         return value
     }
 
-    /// A generator for one core, seeded from the kernel.
+    /// Returns a generator for one state machine, seeded from the kernel.
     package static func generator() -> SeededGenerator {
         SeededGenerator(seed: bytes32())
     }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Tells threads of this process apart.
+/// Identifies a thread of this process.
 package struct ThreadIdentity: Equatable, Sendable {
     private let thread: pthread_t
 

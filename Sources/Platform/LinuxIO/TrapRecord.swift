@@ -2,12 +2,12 @@ import CLinux
 import Glibc
 import MeshBase
 
-/// What a process was handling when it trapped. A signal handler writes it into a file that is open
-/// already, and the next start reads it.
+/// A crash record of what a process was handling when it trapped. A signal handler writes it to an
+/// already open file, and the next run reads it.
 package struct TrapRecord: Hashable, Sendable {
-    /// Whether the process had not begun to handle what comes from outside.
+    /// Whether the process trapped during startup, before it handled external input.
     package var isStart: Bool
-    /// SHA-256 of the ledger entries whose effects had not settled.
+    /// The SHA-256 hashes of the ledger entries that were still being processed.
     package var entries: [Bytes32]
 
     package init(isStart: Bool, entries: [Bytes32]) {
@@ -15,17 +15,17 @@ package struct TrapRecord: Hashable, Sendable {
         self.entries = entries
     }
 
-    /// Takes the record of the last process from the file at `path`, and has the end of this one written
-    /// there.
+    /// Reads and clears the previous run's record at `path`, and installs the handlers that write
+    /// this run's record there.
     ///
-    /// - Returns: `nil` when the last process did not trap.
+    /// - Returns: `nil` if the previous run did not trap.
     package static func exchange(at path: String) throws(SystemCallError) -> TrapRecord? {
         let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
         guard file >= 0 else { throw SystemCallError("open \(path)") }
         var found = clinux_trap()
         let size = MemoryLayout<clinux_trap>.size
         let isWhole = pread(file, &found, size, 0) == size
-        // The room is there before it is needed: the disk may be full then.
+        // Allocate the space now, because the disk may be full at the time of a crash.
         var empty = clinux_trap()
         guard pwrite(file, &empty, size, 0) == size else {
             let problem = SystemCallError("write \(path)")
@@ -44,13 +44,13 @@ package struct TrapRecord: Hashable, Sendable {
         entries = (0..<count).compactMap { Bytes32(bytes.dropFirst(6 + 32 * $0).prefix(32)) }
     }
 
-    /// The calling thread handles what comes from outside, from now on.
+    /// Marks the calling thread as the one that handles external input.
     package static func handleHere() {
         clinux_handle_here()
     }
 
-    /// The effects of a ledger entry begin, or with `nil` have all settled. For the thread that handles
-    /// what comes from outside.
+    /// Records that a ledger entry is being processed. Pass `nil` when all entries are done. Call
+    /// it on the thread that handles external input.
     package static func note(entry digest: Bytes32?) {
         if let digest { clinux_note_entry(digest.bytes) } else { clinux_forget_entries() }
     }

@@ -1,30 +1,30 @@
 import CLinux
 import Glibc
 
-/// One queue of a TUN device: IP packets in and out of the kernel, each behind a
-/// `virtio_net_hdr`, with segmentation left to us (<linux/if_tun.h>, virtio 1.2 section 5.1.6).
+/// One queue of a TUN interface, with segmentation offload enabled. Each IP packet is preceded by a
+/// `virtio_net_hdr` (<linux/if_tun.h>, virtio 1.2 section 5.1.6).
 package final class TunDevice: Sendable {
     package let descriptor: Int32
     /// The interface name that the kernel chose or accepted.
     package let name: String
-    /// Whether the kernel hands over and takes whole runs of UDP datagrams (Linux 6.2).
+    /// Whether the kernel supports UDP segmentation offload on the interface (Linux 6.2).
     package let offloadsUDP: Bool
-    /// Whether it takes packets of one flow joined into one, whose checksum is left to it.
+    /// Whether the interface accepts coalesced packets with an offloaded checksum.
     package let takesJoinedPackets: Bool
 
-    /// Packets that may wait for the reader. The kernel's 500 overflow within a sender's time slice
-    /// of a few milliseconds at small packets; senders of large ones are held back by their own
-    /// socket buffers long before.
+    /// The transmit queue length, in packets. With small packets, the kernel's default of 500
+    /// overflows within a sender's time slice of a few milliseconds. With large packets, the
+    /// sender's socket buffer fills first.
     package static let queueLength = 2000
 
-    /// The `virtio_net_hdr` in front of every packet.
+    /// The size of the `virtio_net_hdr` that precedes every packet.
     package static let headerCount = 10
 
-    /// Creates the device, or attaches another queue to one that this process made.
+    /// Creates the interface, or attaches another queue to one that this process created.
     ///
     /// - Parameters:
-    ///   - name: At most 15 bytes; the kernel fills in a number for `%d`.
-    ///   - multiQueue: All queues of a device must say the same.
+    ///   - name: At most 15 bytes. The kernel replaces `%d` with a number.
+    ///   - multiQueue: Must be the same for all queues of an interface.
     package init(name: String, multiQueue: Bool = false) throws(SystemCallError) {
         let operation = "create interface \(name)"
         guard name.utf8.count < Int(IFNAMSIZ), !name.isEmpty else {
@@ -54,8 +54,8 @@ package final class TunDevice: Sendable {
         self.name = String(decoding: spelled, as: UTF8.self)
     }
 
-    /// The queues of a new device, one for each packet thread. The kernel sends the packets of a
-    /// flow to the queue that wrote the flow's answers last.
+    /// Creates an interface with one queue per packet thread. The kernel steers a flow to the queue
+    /// that last wrote a packet of that flow.
     ///
     /// - Parameter count: At least 1.
     package static func queues(
@@ -68,7 +68,7 @@ package final class TunDevice: Sendable {
         return queues
     }
 
-    /// Whether the device stays when nobody has it open.
+    /// Sets whether the interface persists after its last descriptor is closed.
     package func setPersistent(_ isPersistent: Bool) throws(SystemCallError) {
         let status = clinux_tun_set_persistent(descriptor, isPersistent ? 1 : 0)
         guard status == 0 else {
@@ -76,8 +76,8 @@ package final class TunDevice: Sendable {
         }
     }
 
-    /// Takes over a descriptor that behaves like a device's: whole packets behind virtio headers.
-    /// Another process may have opened it.
+    /// Takes ownership of a descriptor that carries whole packets with virtio headers, like a TUN
+    /// queue. Another process may have opened it.
     package init(
         adopting descriptor: Int32, name: String, offloadsUDP: Bool, takesJoinedPackets: Bool = true
     ) {
@@ -91,29 +91,29 @@ package final class TunDevice: Sendable {
         close(descriptor)
     }
 
-    /// For a packet loop, whose owner keeps this object alive.
+    /// An unretained handle for a packet loop. The caller must keep this object alive.
     package var queue: TunQueue { TunQueue(descriptor: descriptor) }
 }
 
-/// The reading and writing of a ``TunDevice``, without a reference count.
+/// Reads and writes a ``TunDevice`` without reference counting.
 package struct TunQueue: Sendable, BitwiseCopyable {
     package let descriptor: Int32
 
-    /// A queue without a device, for a loop that must not read.
+    /// A placeholder for a packet loop that has no interface.
     package static let absent = TunQueue(descriptor: -1)
 
     fileprivate init(descriptor: Int32) {
         self.descriptor = descriptor
     }
 
-    /// Reads one header and packet; the byte count, or a negative error number (`-EAGAIN` when
-    /// nothing waits).
+    /// Reads one header and packet. Returns the byte count or a negative errno (`-EAGAIN` if the
+    /// queue is empty).
     package func read(into buffer: UnsafeMutablePointer<UInt8>, capacity: Int) -> Int {
         let count = Glibc.read(descriptor, buffer, capacity)
         return count >= 0 ? count : Int(-errno)
     }
 
-    /// Writes one header and packet, gathered; the byte count, or a negative error number.
+    /// Writes one header and packet with writev(2). Returns the byte count or a negative errno.
     package func write(_ vectors: UnsafePointer<iovec>, count: Int) -> Int {
         let written = writev(descriptor, vectors, Int32(truncatingIfNeeded: count))
         return written >= 0 ? written : Int(-errno)

@@ -2,7 +2,7 @@ import CLinux
 import NetAddress
 
 extension UDPSocket {
-    /// Sends one datagram that routers drop after so many hops (IP_TTL, IPV6_HOPLIMIT).
+    /// Sends one datagram with the given hop limit (IP_TTL, IPV6_HOPLIMIT).
     @discardableResult
     package func send(_ datagram: [UInt8], to destination: SocketAddress, hops: UInt8) -> Bool {
         datagram.withUnsafeBufferPointer { bytes in

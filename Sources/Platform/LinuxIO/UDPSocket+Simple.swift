@@ -2,7 +2,7 @@ import CLinux
 import NetAddress
 
 extension UDPSocket {
-    /// Takes what has arrived, at most `limit` messages, and hands it over datagram by datagram.
+    /// Receives at most `limit` messages, and calls `body` for each datagram in them.
     package func receiveDatagrams(limit: Int, _ body: ([UInt8], SocketAddress) -> Void) {
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 65_536) { room in
             for _ in 0..<limit {

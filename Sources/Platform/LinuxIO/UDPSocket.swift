@@ -2,8 +2,8 @@ import CLinux
 import Glibc
 import NetAddress
 
-/// A non-blocking UDP socket for IPv6 and IPv4 at once, that sends and receives runs of equal
-/// datagrams in one call (UDP_SEGMENT, UDP_GRO; udp(7)), with their congestion mark (ECN).
+/// A non-blocking dual-stack UDP socket with GSO, GRO and ECN support (UDP_SEGMENT, UDP_GRO;
+/// udp(7)).
 package final class UDPSocket: Sendable {
     package let descriptor: Int32
     package let port: UInt16
@@ -12,9 +12,9 @@ package final class UDPSocket: Sendable {
 
     /// - Parameters:
     ///   - port: 0 lets the kernel choose.
-    ///   - firewallMark: SO_MARK of every packet; 0 for none. Needs CAP_NET_ADMIN.
-    ///   - sharesPort: SO_REUSEPORT, for several sockets that each serve a part of the flows.
-    ///   - bufferBytes: Asked for in both directions; the kernel may grant less.
+    ///   - firewallMark: The SO_MARK of every packet, or 0 for none. Needs CAP_NET_ADMIN.
+    ///   - sharesPort: Sets SO_REUSEPORT, so that several sockets can share the flows.
+    ///   - bufferBytes: The requested send and receive buffer size. The kernel may grant less.
     package init(
         port: UInt16, firewallMark: UInt32 = 0, sharesPort: Bool = false,
         bufferBytes: Int = 4 << 20
@@ -42,10 +42,10 @@ package final class UDPSocket: Sendable {
         close(descriptor)
     }
 
-    /// Sockets that share one port; the kernel gives each of them a part of the flows.
+    /// Opens sockets that share one port. The kernel distributes flows among them.
     ///
-    /// The port is taken exclusively before it is shared, so that a port that another process
-    /// uses is refused, whoever runs it.
+    /// The port is first bound exclusively, so the call fails if another process of any user has
+    /// it.
     ///
     /// - Parameter count: At least 1.
     package static func group(
@@ -63,15 +63,15 @@ package final class UDPSocket: Sendable {
         return sockets
     }
 
-    /// Binds the socket to one destination: it receives from there only, and messages without a
-    /// port go there, without asking the kernel for the way each time.
+    /// Connects the socket. It then receives only from `destination`, and sends messages with port
+    /// 0 there without a route lookup.
     package func connect(to destination: SocketAddress) throws(SystemCallError) {
         var address = clinux_address(destination)
         let status = clinux_udp_connect(descriptor, family, &address)
         guard status == 0 else { throw SystemCallError("connect a UDP socket", code: status) }
     }
 
-    /// Whether routers and this machine may cut what is sent from now on. They may at first.
+    /// Allows or forbids IP fragmentation of sent datagrams. It is allowed by default.
     package func setFragmentation(isAllowed: Bool) {
         clinux_udp_set_fragmentation(descriptor, family, isAllowed ? 1 : 0)
     }
@@ -83,16 +83,16 @@ package final class UDPSocket: Sendable {
         return mtu > 0 ? Int(mtu) : nil
     }
 
-    /// For a packet loop, whose owner keeps this object alive.
+    /// An unretained handle for a packet loop. The caller must keep this object alive.
     package var endpoint: UDPEndpoint { UDPEndpoint(descriptor: descriptor, family: family) }
 
-    /// Sends one datagram; whether the kernel took it. UDP may lose it anyway.
+    /// Sends one datagram. Returns whether the kernel accepted it.
     @discardableResult
     package func send(_ datagram: [UInt8], to destination: SocketAddress) -> Bool {
         send(datagram, cutInto: 0, to: destination)
     }
 
-    /// Sends datagrams of one size in one call, for the kernel to cut; whether it took them.
+    /// Sends equal-sized datagrams as one GSO message. Returns whether the kernel accepted it.
     package func send(joined datagrams: [[UInt8]], to destination: SocketAddress) -> Bool {
         send(
             Array(datagrams.joined()), cutInto: datagrams.first?.count ?? 0, to: destination)
@@ -110,29 +110,28 @@ package final class UDPSocket: Sendable {
     }
 }
 
-/// The sending and receiving of a ``UDPSocket``, without a reference count.
+/// Sends and receives on a ``UDPSocket`` without reference counting.
 package struct UDPEndpoint: Sendable, BitwiseCopyable {
     package let descriptor: Int32
     fileprivate let family: Int32
 
-    /// Sends at most 64 messages; how many the kernel took, or a negative error number that
-    /// concerns the first.
+    /// Sends at most 64 messages. Returns the number accepted, or a negative errno for the first
+    /// message.
     package func send(_ messages: UnsafePointer<clinux_outgoing>, count: Int) -> Int {
         Int(clinux_udp_send(descriptor, family, messages, Int32(truncatingIfNeeded: count)))
     }
 
-    /// Sends one message that dies after so many hops.
+    /// Sends one message with the given hop limit.
     func send(_ message: UnsafePointer<clinux_outgoing>, hops: UInt8) -> Int {
         Int(clinux_udp_send_short(descriptor, family, message, Int32(hops)))
     }
 
-    /// Takes what has arrived, at most 8 messages, without waiting; a negative error number
-    /// otherwise.
+    /// Receives at most 8 messages without blocking. Returns their number or a negative errno.
     package func receive(_ messages: UnsafeMutablePointer<clinux_incoming>, count: Int) -> Int {
         Int(clinux_udp_receive(descriptor, messages, Int32(truncatingIfNeeded: count)))
     }
 
-    /// Waits until the kernel takes datagrams again, or `milliseconds` have passed.
+    /// Waits up to `milliseconds` for the socket to become writable.
     package func waitUntilWritable(milliseconds: Int32) {
         var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
         poll(&entry, 1, milliseconds)
@@ -148,14 +147,14 @@ extension clinux_address {
         scope = address.scope
     }
 
-    /// IPv4 comes out as IPv4, not as an address mapped into IPv6.
+    /// Converts an IPv4-mapped address to plain IPv4.
     package var socketAddress: SocketAddress {
         let (high, low) = halves
         let ip = IPAddress.v6(high, low).unmapped
         return SocketAddress(ip: ip, port: port, scope: scope)
     }
 
-    /// The address as two numbers, for comparison without memory traffic.
+    /// The address as two integers, which can be compared in registers.
     package var halves: (high: UInt64, low: UInt64) {
         withUnsafeBytes(of: ip) {
             (

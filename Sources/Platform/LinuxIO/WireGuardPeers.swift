@@ -2,8 +2,8 @@ import CNetlink
 import Glibc
 import NetAddress
 
-/// Asks the kernel's WireGuard where the peers of its devices are (generic netlink, family
-/// "wireguard", <linux/wireguard.h>).
+/// Queries the peer endpoints of kernel WireGuard interfaces (generic netlink family "wireguard",
+/// <linux/wireguard.h>).
 package enum WireGuardPeers {
     private static let controlFamily: UInt16 = 16
     private static let getFamily: UInt8 = 3
@@ -14,7 +14,7 @@ package enum WireGuardPeers {
     private static let devicePeers: UInt16 = 8
     private static let peerEndpoint: UInt16 = 4
 
-    /// The addresses of the peers of the device that have one; none when the kernel does not say.
+    /// Returns the endpoint addresses of the interface's peers, or none if the query fails.
     package static func addresses(ofDevice index: UInt32) -> [IPAddress] {
         var family: UInt16?
         let name = NetlinkAttributes.encode(familyName, Array("wireguard".utf8) + [0])
@@ -30,7 +30,7 @@ package enum WireGuardPeers {
         return found
     }
 
-    /// The addresses in one part of a device's description.
+    /// Returns the endpoint addresses in one message of a device dump.
     package static func addresses(in device: NetlinkAttributes) -> [IPAddress] {
         device.filter { $0.type == devicePeers }
             .flatMap { NetlinkAttributes($0.value) }
@@ -39,7 +39,7 @@ package enum WireGuardPeers {
             .compactMap { address(in: $0.value) }
     }
 
-    /// Of a `sockaddr_in` or `sockaddr_in6`.
+    /// Parses a `sockaddr_in` or `sockaddr_in6`.
     private static func address(in socket: ArraySlice<UInt8>) -> IPAddress? {
         switch socket.hostNumber(at: 0, UInt16.self).map({ Int32($0) }) {
         case AF_INET: IPAddress(bytes: socket.dropFirst(4).prefix(4))

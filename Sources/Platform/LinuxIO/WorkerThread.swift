@@ -8,8 +8,8 @@ package struct WorkerThread: ~Copyable {
     /// Starts `body` on a new thread.
     ///
     /// - Parameters:
-    ///   - name: Seen in `top -H`; the kernel keeps 15 bytes.
-    ///   - processor: The CPU to stay on; `nil` leaves it to the scheduler.
+    ///   - name: Shown by `top -H`. The kernel keeps 15 bytes.
+    ///   - processor: The CPU to pin the thread to, or `nil` for none.
     package init(
         name: String, processor: Int? = nil, _ body: @escaping @Sendable () -> Void
     ) throws(SystemCallError) {
@@ -36,7 +36,7 @@ package struct WorkerThread: ~Copyable {
         pthread_join(thread, nil)
     }
 
-    /// Lets the thread end by itself; nobody joins it.
+    /// Detaches the thread instead of joining it.
     package consuming func detach() {
         pthread_detach(thread)
     }
@@ -55,7 +55,7 @@ private final class ThreadStart: Sendable {
 
     func run() {
         clinux_thread_configure(name, Int32(clamping: processor ?? -1))
-        // Signals belong to the control thread.
+        // Only the control thread handles signals.
         var all = sigset_t()
         sigfillset(&all)
         pthread_sigmask(SIG_BLOCK, &all, nil)

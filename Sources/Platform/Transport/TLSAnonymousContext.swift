@@ -1,13 +1,14 @@
 import COpenSSL
 
-/// TLS whose ends do not ask who the other one is: for carrying what authenticates itself through
-/// networks that let nothing but TLS pass. It keeps nothing secret from whoever sits in between.
+/// A TLS context without peer authentication, for tunneling self-authenticating traffic through
+/// networks that allow only TLS. It gives no protection against an on-path attacker.
 package final class TLSAnonymousContext: @unchecked Sendable {
-    /// Written once; OpenSSL counts and locks what sessions share of it.
+    /// Immutable after initialization. OpenSSL reference-counts and locks the state that sessions
+    /// share.
     let pointer: OpaquePointer
     let isServer: Bool
 
-    /// A server shows a certificate that it has signed itself. `nil` when the library cannot start.
+    /// A server presents a self-signed certificate. Returns `nil` if OpenSSL cannot be initialized.
     package init?(isServer: Bool) {
         guard
             let context = SSL_CTX_new(isServer ? TLS_server_method() : TLS_client_method())

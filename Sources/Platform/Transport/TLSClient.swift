@@ -1,13 +1,14 @@
 import COpenSSL
 
-/// What TLS clients of this program share: the trusted authorities, and TLS 1.2 at least
-/// (RFC 8310 section 9, RFC 9325 section 3.1.1).
+/// The configuration that TLS clients share: the trusted CAs, and TLS 1.2 or later (RFC 8310
+/// section 9, RFC 9325 section 3.1.1).
 package final class TLSClientContext: @unchecked Sendable {
-    /// Written once; OpenSSL counts and locks what sessions share of it.
+    /// Immutable after initialization. OpenSSL reference-counts and locks the state that sessions
+    /// share.
     let pointer: OpaquePointer
 
-    /// Trusts the machine's authorities, or those in SSL_CERT_FILE and SSL_CERT_DIR
-    /// (openssl-env(7)). `nil` when the library cannot start.
+    /// Trusts the system's CAs, or those in SSL_CERT_FILE and SSL_CERT_DIR (openssl-env(7)).
+    /// Returns `nil` if OpenSSL cannot be initialized.
     package init?() {
         guard let context = SSL_CTX_new(TLS_client_method()) else { return nil }
         pointer = context

@@ -1,21 +1,21 @@
 import COpenSSL
 
-/// One TLS connection, without sockets: bytes of the wire in and out, bytes of the conversation in
-/// and out. Used by one thread at a time.
+/// A TLS connection without I/O, which converts between plaintext and TLS records. It is not
+/// thread-safe.
 ///
-/// Nothing that was said leaves before the handshake is over: a client's before the server has
-/// proved who it is, where its context asks for that.
+/// No application data is sent until the handshake completes, including the verification of the
+/// server if the context requires it.
 package final class TLSSession {
     private let session: OpaquePointer
     /// Owned by the session.
     private let fromWire: OpaquePointer
     private let toWire: OpaquePointer
-    /// Said before the handshake was over.
+    /// Plaintext that is buffered until the handshake completes.
     private var early: [UInt8] = []
     private var isOpen = false
-    /// Why nothing can come of it any more.
+    /// The reason for a fatal error.
     package private(set) var failure: String?
-    /// The other end will say no more.
+    /// Whether the peer has sent close_notify.
     package private(set) var hasEnded = false
 
     private init?(_ context: OpaquePointer) {
@@ -30,11 +30,11 @@ package final class TLSSession {
         self.toWire = toWire
     }
 
-    /// A client's.
+    /// Creates a client session.
     ///
     /// - Parameters:
-    ///   - name: what the server's certificate must be for: a DNS name, or an address in text.
-    ///   - isAddress: which of both it is.
+    ///   - name: The DNS name or IP address that the server's certificate must match.
+    ///   - isAddress: Whether `name` is an IP address.
     package convenience init?(_ context: TLSClientContext, name: String, isAddress: Bool) {
         self.init(context.pointer)
         let isSet =
@@ -46,7 +46,7 @@ package final class TLSSession {
         advance()
     }
 
-    /// A client's or server's that does not ask who the other one is.
+    /// Creates a client or server session that does not authenticate its peer.
     package convenience init?(_ context: TLSAnonymousContext) {
         self.init(context.pointer)
         if context.isServer {
@@ -61,7 +61,7 @@ package final class TLSSession {
         SSL_free(session)
     }
 
-    /// Takes bytes that arrived and appends what they say to `plain`.
+    /// Processes received bytes and appends the plaintext to `plain`.
     package func receive(_ bytes: [UInt8], into plain: inout [UInt8]) {
         var rest = bytes[...]
         while !rest.isEmpty, failure == nil {
@@ -85,7 +85,7 @@ package final class TLSSession {
         }
     }
 
-    /// Says `bytes`, now or as soon as the server is known.
+    /// Encrypts `bytes`, or buffers them until the handshake completes.
     package func send(_ bytes: [UInt8]) {
         guard isOpen else {
             early += bytes
@@ -93,12 +93,12 @@ package final class TLSSession {
         }
         guard failure == nil, !bytes.isEmpty else { return }
         ERR_clear_error()
-        // A memory buffer takes everything at once.
+        // A memory BIO never accepts a partial write.
         let count = SSL_write(session, bytes, Int32(clamping: bytes.count))
         if count <= 0 { judge(count) }
     }
 
-    /// What has to go onto the wire.
+    /// Removes and returns the bytes to send to the peer.
     package func takeOutput() -> [UInt8] {
         let waiting = BIO_ctrl_pending(toWire)
         guard waiting > 0 else { return [] }

@@ -2,35 +2,36 @@ import CLwIP
 import Glibc
 import NetAddress
 
-/// TCP within this process, for a machine whose kernel has no interface for the mesh: lwIP turns IP packets
-/// into streams and back.
+/// A userspace TCP stack (lwIP) that converts between IP packets and streams, for a machine without
+/// a mesh interface.
 ///
-/// There is one in a process at a time. One thread at a time uses it and its streams.
+/// A process can have only one at a time. The stack and its streams are not thread-safe.
 package final class UserStack {
     package enum Problem: Error, Hashable, Sendable {
         case noLibrary
         case otherVersion
-        /// The program was built without lwIP.
+        /// The binary was built without lwIP.
         case notBuilt
         case inUse
     }
 
-    /// Set last, so that a stack that did not start ends no other.
+    /// Initialized last, so that a failed initializer does not run `deinit` and stop another stack.
     private let device: Int32
 
-    /// Packets that are taken before streams are served again: as many as fill four windows.
+    /// The packets to process before serving the streams again, enough to fill four windows.
     private static let packetsPerRound: Int32 = 256
     /// Incoming connections in their handshake. lwIP searches them linearly for every packet.
     package static let halfOpenLimit = 512
-    /// Of these, from one address: as many as the served ports accept.
+    /// The half-open limit for one address, equal to the connections that the served ports accept.
     package static let halfOpenLimitPerAddress = 128
-    /// Closed connections that still deliver up to a window of data, and as many in TIME-WAIT.
+    /// The limit on closed connections that are still delivering up to a window of data. TIME-WAIT
+    /// has the same limit.
     package static let closingLimit = 256
 
     /// - Parameters:
-    ///   - device: passes whole packets and does not block; it outlives the stack.
-    ///   - headerCount: bytes in front of each packet, which are of no use here.
-    ///   - seed: random.
+    ///   - device: A non-blocking descriptor that carries whole packets. It must outlive the stack.
+    ///   - headerCount: The size of the ignored header before each packet.
+    ///   - seed: A random value.
     package init(device: Int32, headerCount: Int, mtu: Int, seed: UInt32) throws(Problem) {
         let limits = clwip_limits(
             half_open: UInt32(Self.halfOpenLimit),
@@ -48,14 +49,14 @@ package final class UserStack {
 
     deinit { clwip_stop() }
 
-    /// The addresses that packets come to; connections of a former one end.
+    /// Sets the local addresses, and closes the connections on previous ones.
     package func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {
         clwip_set_addresses(ipv4?.bytes, ipv6.bytes)
     }
 
-    /// Takes packets from the device and does what is due.
+    /// Processes pending packets and timers.
     ///
-    /// - Returns: for how many milliseconds there is nothing to do unless a packet comes.
+    /// - Returns: The milliseconds until the next call, unless a packet arrives.
     package func work() -> Int32 {
         let count = clwip_receive(UserStack.packetsPerRound)
         let pause = clwip_work()
@@ -68,20 +69,20 @@ package final class UserStack {
         return (Int(evictions.half_open), Int(evictions.closing))
     }
 
-    /// Starts to connect; `nil` for this machine's own address.
+    /// Starts connecting. Returns `nil` for this machine's own address.
     package func connect(to target: SocketAddress, token: UInt64) -> UserStream? {
         let bytes = target.ip.bytes
         return clwip_connect(bytes, bytes.count, target.port, token).map(UserStream.init)
     }
 
-    /// Lets members connect to a port; their streams have no token yet.
+    /// Listens on a port. Accepted streams have no token yet.
     package func listen(on port: UInt16) -> Bool { clwip_listen(port) == 0 }
 
-    /// A stream about which something changed since it was here last; `nil` when there is none.
+    /// Returns the next stream that has changed since it was last returned, or `nil`.
     package func nextChanged() -> UserStream? { clwip_next().map(UserStream.init) }
 }
 
-/// A TCP connection of a ``UserStack``. It is gone after ``end()``.
+/// A TCP connection of a ``UserStack``. It is invalid after ``end()``.
 package struct UserStream {
     private let stream: UnsafeMutablePointer<clwip_stream>
 
@@ -89,44 +90,44 @@ package struct UserStream {
         self.stream = stream
     }
 
-    /// The owner's; 0 for a stream that a member opened and nobody has taken yet.
+    /// Set by the owner. 0 for an incoming stream that has no owner yet.
     package var token: UInt64 {
         get { stream.pointee.token }
         nonmutating set { stream.pointee.token = newValue }
     }
 
-    /// The port that a member connected to; 0 for a stream that was opened here.
+    /// The local port of an incoming stream; 0 for an outgoing stream.
     package var servedPort: UInt16 { stream.pointee.served_port }
     package var isConnected: Bool { stream.pointee.is_connected }
-    /// The member will send no more; what it sent before may still wait here.
+    /// The peer has sent a FIN. Earlier data may still be unread.
     package var hasEnded: Bool { stream.pointee.has_ended }
     package var hasFailed: Bool { stream.pointee.has_failed }
     package var wasRefused: Bool { stream.pointee.was_refused }
 
-    /// What has arrived. It is valid until the stack works again.
+    /// The received data. It is valid until the stack runs again.
     package var unread: UnsafeBufferPointer<UInt8> {
         var count = 0
         let start = clwip_unread(stream, &count)
         return UnsafeBufferPointer(start: start, count: count)
     }
 
-    /// Forgets the first `count` bytes of ``unread``, so that the member may send more.
+    /// Discards the first `count` bytes of ``unread``, which opens the receive window.
     package func consume(_ count: Int) { clwip_consume(stream, count) }
 
-    /// How many bytes ``write(_:)`` takes now.
+    /// The number of bytes that ``write(_:)`` accepts now.
     package var room: Int { clwip_room(stream) }
 
-    /// Whether the connection is open and the member has acknowledged every byte that was written.
+    /// Whether the connection is open and the peer has acknowledged every byte that was written.
     package var isAcknowledged: Bool { clwip_is_acknowledged(stream) }
 
-    /// Sends bytes; whether they were taken.
+    /// Sends bytes. Returns whether they were accepted.
     package func write(_ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
         guard !bytes.isEmpty else { return true }
         defer { clwip_flush(stream) }
         return clwip_write(stream, bytes.baseAddress, bytes.count)
     }
 
-    /// Tells the member that no more will come.
+    /// Half-closes the connection with a FIN.
     package func endSending() { clwip_shut(stream) }
 
     /// Frees the stream. Resets the connection unless both ends have finished sending.

@@ -2,10 +2,8 @@
 #include <errno.h>
 #include <stddef.h>
 
-/*
- * The C library's allocator, counted per thread. Definitions in the executable come before those of
- * the shared libraries, so the Swift runtime's calls are counted too.
- */
+// Counts the allocations of each thread. Definitions in the executable override those in shared
+// libraries, so the Swift runtime's calls are counted too.
 
 static __thread uint64_t count;
 

@@ -19,10 +19,10 @@ void refusing_device_set(int descriptor, int refuses) {
 
 int refusing_device_count(int descriptor) { return refusals[descriptor]; }
 
-/* A definition in the executable comes before that of the C library. */
+// This definition in the executable overrides the C library's.
 ssize_t writev(int descriptor, const struct iovec *vectors, int count) {
     if (descriptor >= 0 && descriptor < DESCRIPTORS && refuses_joined[descriptor]) {
-        /* The second byte of the virtio header is the kind of segmentation; 0 is a single packet. */
+        // The second byte of the virtio header is the GSO type, or 0 for a single packet.
         const unsigned char *header = vectors[0].iov_base;
         if (header[1] != 0) {
             refusals[descriptor]++;

@@ -21,12 +21,12 @@ void refusing_socket_set(int descriptor, int error, int busy_calls) {
 
 int refusing_socket_joined(int descriptor) { return joined[descriptor]; }
 
-/* A definition in the executable comes before that of the C library. */
+// This definition in the executable overrides the C library's.
 int sendmmsg(int descriptor, struct mmsghdr *messages, unsigned count, int flags) {
     unsigned passed = count;
     if (descriptor >= 0 && descriptor < DESCRIPTORS) {
         for (passed = 0; passed < count; passed++) {
-            /* The size of the pieces is the only control message of a packet thread. */
+            // The segment size is the only control message that a packet thread sends here.
             if (messages[passed].msg_hdr.msg_controllen == 0) continue;
             joined[descriptor]++;
             if (errors[descriptor] != 0) break;

@@ -5,25 +5,26 @@ import MeshBase
 import MeshNode
 import NetAddress
 
-/// What whoever holds the token can make up: machines by the hundred, each with a valid certificate and nothing
-/// behind it, that call themselves as others do and claim their addresses and tunnel keys.
+/// A Sybil attack by a token holder: hundreds of fake machines with valid certificates, which claim
+/// the hostnames, addresses and tunnel keys of real ones.
 ///
-/// Like ``Saboteur`` it makes frames and sends nothing.
+/// Like ``Saboteur``, it only builds frames and sends nothing.
 package struct Pretenders {
     private let token: NetworkToken
     private let count: Int
     private let publishes: Bool
     private var random: SeededGenerator
-    /// All that was said, to be said again.
+    /// All frames generated so far, for replaying.
     private var said: [[ControlFrame]] = []
-    /// Of those that publish.
+    /// The ledgers of the fake machines that publish.
     private var ledgers: [LedgerState] = []
 
     private typealias Entry = (bucket: String, key: String, value: [UInt8])
 
     /// - Parameters:
-    ///   - count: so many machines; then the first ones speak again.
-    ///   - publishes: whether each also publishes what costs most for its bytes, again and again.
+    ///   - count: The number of fake machines. After that, existing ones send again.
+    ///   - publishes: Whether each also keeps publishing the entries that are most expensive per
+    ///     byte.
     package init(token: NetworkToken, count: Int, publishes: Bool, seed: UInt64) {
         self.token = token
         self.count = count
@@ -31,12 +32,12 @@ package struct Pretenders {
         random = SeededGenerator(seed: seed)
     }
 
-    /// How many machines there are by now.
+    /// The number of fake machines so far.
     package var madeUp: Int { said.count }
 
-    /// The words of one more machine.
+    /// Returns the frames of one more fake machine.
     ///
-    /// - Parameter entries: of the ledger, to choose whom it resembles.
+    /// - Parameter entries: The ledger entries from which to choose a victim.
     package mutating func round(
         entries: [LedgerEntry], at now: BootInstant
     ) throws -> [ControlFrame] {
@@ -97,8 +98,8 @@ package struct Pretenders {
         }
     }
 
-    /// Many short records, many short texts, a long pattern, a name below many others, and facts of
-    /// later releases; others each time.
+    /// Returns expensive entries that differ each time: many short records, many short strings, a
+    /// long pattern, a deeply nested name, and facts with unknown tags.
     private mutating func costlyEntries(of number: Int) -> [Entry] {
         let own = "p\(number)"
         let mark = UInt8.random(in: 100...255, using: &random)

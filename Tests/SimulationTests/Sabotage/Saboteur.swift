@@ -5,12 +5,11 @@ import Membership
 import MeshBase
 import MeshNode
 
-/// What a member with one valid certificate and without a vote can say: signed founding messages of
-/// every kind and requests for leases, with ballots as high as they get, a flood of signed entries,
-/// entries in others' names, a certificate that it made a voter's itself, what it heard from others once
-/// more, and rubbish.
+/// Generates the attacks of a non-voting member with a valid certificate: signed bootstrap messages
+/// of every kind and lease requests with maximal ballots, a flood of signed entries, entries forged
+/// for other owners, a certificate altered to claim the voter role, replayed frames, and garbage.
 ///
-/// It makes frames and sends nothing: the simulated world and a real process carry the same ones.
+/// It only builds frames, so the simulator and a real process can send the same ones.
 package struct Saboteur {
     package let id: NodeID
     private let meshID: [UInt8]
@@ -18,23 +17,24 @@ package struct Saboteur {
     private let signer: NodeKeySigner
     private var ledger: LedgerState
     private var random: SeededGenerator
-    /// This member's certificate with a voter's roles written into it.
+    /// This member's certificate, altered to claim the voter role.
     private let votersCertificate: [UInt8]
     private var round = 0
-    /// Of others, to be said again to somebody else.
+    /// Frames from other members, for replaying.
     private var heard: [ControlFrame] = []
     package private(set) var said = 0
-    /// Entries in others' names.
+    /// The number of entries forged for other owners.
     package private(set) var forged = 0
-    /// Frames of others, said again.
+    /// The number of replayed frames.
     package private(set) var replayed = 0
 
-    /// Honest owners' counters do not come this far.
+    /// Higher than any honest owner's version.
     package static let forgedVersion = OwnerVersion(1) << 40
-    /// Enough that grants and votes stay in it for a while.
+    /// Large enough to retain grants and votes for a while.
     private static let heardLimit = 256
 
-    /// - Parameter configuration: of the member whose keys it has; its token has a policy.
+    /// - Parameter configuration: The configuration of the member whose keys to use. Its token must
+    ///   have a policy.
     package init(
         _ configuration: NodeConfiguration, seed: UInt64, at now: BootInstant
     ) throws {
@@ -50,7 +50,8 @@ package struct Saboteur {
             configuration: LedgerConfiguration(meshID: meshID, signer: identity.signingKey) { _ in
                 own
             }, restored: [], at: now)
-        // Behind layout, node id, static key and address; the highest serial wins.
+        // The roles follow the layout byte, node ID, static key and address. The highest serial
+        // wins.
         let certificate = configuration.certificate.encode()
         var forged = certificate
         forged[81] = MembershipRoles([.member, .voter]).rawValue
@@ -64,7 +65,7 @@ package struct Saboteur {
 
     package struct MissingPolicy: Error {}
 
-    /// Keeps what another member said, for ``round(entries:at:)``.
+    /// Stores another member's frame for ``round(entries:at:)`` to replay.
     package mutating func hear(_ frame: ControlFrame) {
         if heard.count == Self.heardLimit {
             heard.remove(at: Int(random.next() % UInt64(heard.count)))
@@ -72,9 +73,9 @@ package struct Saboteur {
         heard.append(frame)
     }
 
-    /// One round against one victim.
+    /// Returns one round of frames for one victim.
     ///
-    /// - Parameter entries: of the ledger, as far as this member knows it.
+    /// - Parameter entries: The ledger entries that this member knows.
     package mutating func round(entries: [LedgerEntry], at now: BootInstant) -> [ControlFrame] {
         round += 1
         var frames: [ControlFrame] = []
@@ -112,7 +113,8 @@ package struct Saboteur {
         }
     }
 
-    /// The last round and the last number of the name `job`, and a vote to be stored for another one.
+    /// Tries to exhaust the ballots and fencing numbers of the lease `job`, and to store a vote for
+    /// another lease.
     private func leaseRequests(into frames: inout [ControlFrame]) {
         let ballot = Ballot(round: UInt32(round), node: id)
         let last = LeaseState(number: LeaseState.numberLimit, holder: nil)
@@ -127,14 +129,15 @@ package struct Saboteur {
         }
     }
 
-    /// What somebody else wrote, newer and under this member's signature.
+    /// Forges a newer version of another owner's entry, signed with this member's key.
     private mutating func forgeEntry(
         of entries: [LedgerEntry], into frames: inout [ControlFrame]
     ) {
         let others = entries.filter { $0.owner != id }
         guard let entry = others.randomElement(using: &random) else { return }
         var bytes = entry.encode()
-        // Behind layout, flags, the two names and the owner (docs/development/protocols/ledger.md).
+        // The version follows the layout byte, flags, two names and owner
+        // (docs/development/protocols/ledger.md).
         let place = 4 + entry.bucket.utf8.count + entry.key.utf8.count + 32
         for (index, shift) in stride(from: UInt64(56), through: 0, by: -8).enumerated() {
             bytes[place + index] = UInt8(truncatingIfNeeded: Self.forgedVersion >> shift)
@@ -144,7 +147,7 @@ package struct Saboteur {
         frames.append(rumor(bytes))
     }
 
-    /// Its own entries, many and large, and the certificate that it wrote itself.
+    /// Publishes many large entries, and the altered certificate.
     private mutating func writeEntries(at now: BootInstant, into frames: inout [ControlFrame]) {
         var actions: [LedgerAction] = []
         if round.isMultiple(of: 40) {

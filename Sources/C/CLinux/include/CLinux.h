@@ -10,18 +10,17 @@
 #include <sys/timerfd.h>
 #include <sys/types.h>
 
-/*
- * Kernel interfaces that Swift cannot import: variadic calls, control messages and structs behind
- * feature macros. Functions return a result or a negative errno; none keeps state but that of the
- * limit of open files.
- */
+// Kernel interfaces that Swift cannot import: variadic calls, control messages and structs behind
+// feature macros. Functions return a result or a negative errno. Only the open file limit and the
+// crash record keep state.
 
-/* TUN devices, <linux/if_tun.h> */
+// TUN devices, <linux/if_tun.h>
 
-/* Names the device in name (IFNAMSIZ bytes, written back) and attaches one queue to it. */
+// Attaches one queue to the interface called name (IFNAMSIZ bytes), and writes the actual name
+// back.
 int clinux_tun_attach(int fd, char *name, int multi_queue);
 
-/* Whether the device stays when nobody has it open. */
+// Sets whether the interface persists after its last descriptor is closed.
 int clinux_tun_set_persistent(int fd, int is_persistent);
 
 enum clinux_tun_offload {
@@ -31,24 +30,20 @@ enum clinux_tun_offload {
 };
 int clinux_tun_set_offload(int fd, enum clinux_tun_offload offload);
 
-/* Open files and programs */
+// Open file limit and child processes
 
-/*
- * Lets this process open up to limit files, as far as the hard limit allows. Children that are
- * forked keep the limit that this process was started with. Called once, before there are threads.
- */
+// Raises the open file limit to limit, capped by the hard limit. Forked children keep the original
+// limit. Call it once, before starting threads.
 int clinux_raise_files(unsigned limit);
 
-/*
- * Starts the program argv[0] with the limit of open files that this process was started with, and no
- * signal blocked. streams become its descriptors 0 to 2, negative ones /dev/null; kept stays open
- * under its own number unless it is negative. Returns the process id or -errno.
- */
+// Spawns argv[0] with this process's original open file limit and no blocked signals. streams
+// become its descriptors 0 to 2 (/dev/null if negative). kept is inherited under the same number
+// unless it is negative. Returns the process ID or -errno.
 pid_t clinux_start(char *const argv[], char *const envp[], const int streams[3], int kept);
 
-/* UDP sockets */
+// UDP sockets
 
-/* An IPv6 address, or an IPv4 one as ::ffff:a.b.c.d. ip is in network order, port in host order. */
+// An IPv6 address, or an IPv4 one as ::ffff:a.b.c.d. ip is in network order, port in host order.
 struct clinux_address {
     uint8_t ip[16];
     uint16_t port;
@@ -62,44 +57,42 @@ struct clinux_socket_options {
     int buffer_bytes;
 };
 
-/*
- * A non-blocking UDP socket for both families (or IPv4 alone where IPv6 is absent: *family says
- * which), bound to port, receiving coalesced datagrams where the kernel can.
- */
+// Opens and binds a non-blocking dual-stack UDP socket, with GRO if the kernel supports it. Falls
+// back to IPv4 if IPv6 is unavailable, and stores the family in *family.
 int clinux_udp_open(
     const struct clinux_address *bind_to, const struct clinux_socket_options *options,
     int *family);
 int clinux_udp_port(int fd);
 
-/* From now on the socket receives from one address only. */
+// Connects the socket, so that it receives from one address only.
 int clinux_udp_connect(int fd, int family, const struct clinux_address *to);
 
-/* Lets further sockets of this user bind the port as well (SO_REUSEPORT). */
+// Lets other sockets of the same user bind the port (SO_REUSEPORT).
 int clinux_udp_share_port(int fd);
 
-/* Whether IP may cut the datagrams of the socket; without, larger ones than the link are refused. */
+// Allows or forbids IP fragmentation. If forbidden, sending a datagram above the link MTU fails.
 void clinux_udp_set_fragmentation(int fd, int family, int allowed);
 
-/* The MTU of the route to an address, by connecting a socket that sends nothing. */
+// Returns the MTU of the route to an address. Connects a socket but sends nothing.
 int clinux_route_mtu(const struct clinux_address *to, uint32_t firewall_mark);
 
 struct clinux_outgoing {
     const uint8_t *bytes;
     uint32_t count;
-    /* Every datagram but the last has this many bytes; 0 for a single datagram. */
+    // The GSO segment size: the size of every datagram but the last. 0 for a single datagram.
     uint32_t segment;
-    /* The two bits of Explicit Congestion Notification; a connected socket sends none. */
+    // The two ECN bits. Not sent on a connected socket.
     uint8_t ecn;
-    /* Without a port: where the socket is connected to. */
+    // The destination. Port 0 selects the address that the socket is connected to.
     struct clinux_address to;
 };
 
 enum { CLINUX_SEND_LIMIT = 64 };
 
-/* Sends up to CLINUX_SEND_LIMIT messages; returns how many the kernel took. */
+// Sends up to CLINUX_SEND_LIMIT messages. Returns the number that the kernel accepted.
 int clinux_udp_send(int fd, int family, const struct clinux_outgoing *messages, int count);
 
-/* Sends one datagram that dies after so many hops. */
+// Sends one datagram with the given TTL or hop limit.
 int clinux_udp_send_short(int fd, int family, const struct clinux_outgoing *message, int hops);
 
 struct clinux_incoming {
@@ -108,76 +101,78 @@ struct clinux_incoming {
     uint32_t count;
     uint32_t segment;
     uint32_t is_truncated;
-    /* Of all its datagrams: the kernel joins none that differ in it. */
+    // The ECN bits of all its datagrams. GRO never coalesces datagrams with different ECN bits.
     uint8_t ecn;
     struct clinux_address from;
 };
 
 enum { CLINUX_RECEIVE_LIMIT = 8 };
 
-/* Fills up to CLINUX_RECEIVE_LIMIT messages without waiting; returns how many. */
+// Receives up to CLINUX_RECEIVE_LIMIT messages without blocking. Returns their number.
 int clinux_udp_receive(int fd, struct clinux_incoming *messages, int count);
 
-/* Threads and random numbers (GNU extensions of the C library) */
+// Threads and random numbers (GNU extensions of the C library)
 
-/* Names the calling thread and, unless processor is negative, keeps it on that CPU. */
+// Names the calling thread and, unless processor is negative, pins it to that CPU.
 void clinux_thread_configure(const char *name, int processor);
 
-/* How many CPUs the calling thread may run on; at least 1. */
+// Returns the number of CPUs that the calling thread may run on, at least 1.
 int clinux_processor_count(void);
 
-/* getrandom(2): the bytes written, or a negative errno. */
+// Calls getrandom(2). Returns the number of bytes written, or a negative errno.
 int clinux_random(void *bytes, size_t count);
 
-/* In a program without a dynamic linker: getaddrinfo(3) asks /etc/hosts and DNS, and loads nothing. */
+// In a static binary, restricts getaddrinfo(3) to /etc/hosts and DNS, so that it loads no NSS
+// modules.
 void clinux_prepare_names(void);
 
-/* pipe2(2) with O_CLOEXEC: 0 or a negative errno. */
+// pipe2(2) with O_CLOEXEC: 0 or a negative errno.
 int clinux_pipe(int ends[2]);
 
-/* From now on the kernel writes no core file of this process, and other processes of its user cannot
-   look into its memory (prctl(2), PR_SET_DUMPABLE). A crash ends it at once: Swift's runtime, where it
-   finds its backtracer, would first print registers and what they point at, and take its time.
-   Programs that it starts are not affected. */
+// Disables core dumps, and stops other processes of the same user from reading this process's
+// memory (prctl(2), PR_SET_DUMPABLE). Also makes a crash terminate the process at once: otherwise
+// Swift's backtracer, if installed, would spend time printing registers and the memory they point
+// to. Child processes are not affected.
 void clinux_forbid_core(void);
 
-/* Traps: a number that overflows, an index out of range. */
+// Crash records for traps, such as an integer overflow or an index out of range.
 
 enum { CLINUX_TRAP_ENTRIES = 64 };
 
-/* What a process was handling when it trapped, as it lies in a file. */
+// The on-disk record of what a process was handling when it trapped.
 struct clinux_trap {
-    /* "EVtr" */
+    // "EVtr"
     char tag[4];
-    /* Whether it had not begun to handle what comes from outside. */
+    // Whether the process trapped during startup, before it handled external input.
     unsigned char is_start;
-    /* How many entries count; of more than there is room for, the last ones are there. */
+    // The number of valid entries. On overflow, the most recent entries are kept.
     unsigned char count;
-    /* SHA-256 of ledger entries. */
+    // SHA-256 of ledger entries.
     unsigned char entries[CLINUX_TRAP_ENTRIES][32];
 };
 
-/* From now on a trap writes what is being handled to fd, and then ends the process as ever. */
+// Installs signal handlers that write the crash record to fd and then terminate the process as
+// usual.
 void clinux_watch_traps(int fd);
-/* This thread handles what comes from outside, from now on. */
+// Marks the calling thread as the one that handles external input.
 void clinux_handle_here(void);
-/* The effects of an entry begin; 32 bytes. */
+// Records the 32-byte digest of a ledger entry that is about to be processed.
 void clinux_note_entry(const unsigned char *digest);
-/* The effects of all entries have settled. */
+// Clears the recorded entries, once all of them are fully processed.
 void clinux_forget_entries(void);
-/* Writes the record as a trap does. */
+// Writes the crash record, as the signal handler does.
 void clinux_write_trap(void);
 
-/* Files over files; both return 0 or a negative errno. */
+// Bind mounts of files. Both functions return 0 or a negative errno.
 
-/* Lays the file at source over the one at target (mount(2), MS_BIND). */
+// Bind-mounts the file source over target (mount(2), MS_BIND).
 int clinux_bind_mount(const char *source, const char *target);
 
-/* Takes the uppermost file off target, also while somebody has it open. */
+// Detaches the topmost mount from target, even if the file is open.
 int clinux_unmount(const char *target);
 
-/* Delivers UDP and TCP for an address (4 or 16 bytes) and port to the sockets udp and tcp.
-   Returns a descriptor that keeps this in effect, or a negative errno. */
+// Delivers UDP and TCP for an address (4 or 16 bytes) and port to the sockets udp and tcp. Returns
+// a descriptor that keeps this in effect, or a negative errno.
 int clinux_steer(const unsigned char *address, int size, unsigned short port, int udp, int tcp);
 
 #endif

@@ -1,9 +1,7 @@
-/*
- * TCP over IP packets that no kernel sees: lwIP with one interface, whose packets pass through a descriptor.
- *
- * The library is opened when the first stack starts, so a program that starts none runs without it. There is
- * one stack in a process, and one thread uses it. Calls end at once and never wait.
- */
+// A userspace TCP/IP stack: lwIP with one interface, whose packets pass through a file descriptor.
+//
+// The library is loaded when the stack first starts, so it is not needed otherwise. A process has
+// one stack, used by one thread. No call blocks.
 #ifndef CLWIP_H
 #define CLWIP_H
 
@@ -11,21 +9,21 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A TCP connection. Its owner ends it with clwip_end() and does not touch it afterwards. */
+// A TCP connection. Its owner frees it with clwip_end() and must not use it afterwards.
 typedef struct clwip_stream {
-    /* The owner's, 0 for a connection that a machine outside opened and nobody has taken yet. */
+    // Set by the owner. 0 for an incoming connection that has no owner yet.
     uint64_t token;
-    /* The port here that a machine outside connected to; 0 for a connection that was opened here. */
+    // The local port of an incoming connection; 0 for an outgoing connection.
     uint16_t served_port;
     bool is_connected;
-    /* The other end sends no more; what came before may still be unread. */
+    // The peer has sent a FIN. Earlier data may still be unread.
     bool has_ended;
-    /* Nothing comes and nothing goes any more. */
+    // The connection has failed in both directions.
     bool has_failed;
-    /* The other end refused the connection. */
+    // The peer refused the connection.
     bool was_refused;
 
-    /* The stack's own. */
+    // Private to the stack.
     void *control;
     uint8_t *received;
     size_t start, end;
@@ -34,60 +32,61 @@ typedef struct clwip_stream {
     struct clwip_stream *next;
 } clwip_stream;
 
-/* Bounds on the connections that no stream owns. Beyond a bound, the least recently used one is evicted. */
+// Bounds on the connections that no stream owns. Beyond a bound, the least recently used one is
+// evicted.
 typedef struct {
-    /* Incoming connections whose handshake is incomplete: in total, and from one address. */
+    // Incoming connections whose handshake is incomplete: in total, and from one address.
     unsigned half_open, half_open_per_address;
-    /* Connections that both ends have closed. Those in TIME-WAIT are counted separately. */
+    // Connections that both ends have closed. Those in TIME-WAIT are counted separately.
     unsigned closing;
 } clwip_limits;
 
-/* How many connections were evicted because of clwip_limits. */
+// How many connections were evicted because of clwip_limits.
 typedef struct {
     unsigned half_open, closing;
 } clwip_evictions;
 
-/*
- * Starts the stack. `device` passes whole IP packets, each behind `header` bytes (at most 16), which are zero
- * in what is sent and ignored in what comes; it does not block.
- *
- * 0, or a negative error number: -ENOSYS when the program was built without lwIP, -ENOENT when the library is
- * missing, -ELIBBAD when it is of another version.
- */
+// Starts the stack. `device` is a non-blocking descriptor that carries whole IP packets. Each is
+// preceded by `header` bytes (at most 16), which are zero on output and ignored on input.
+//
+// Returns 0 or a negative errno: -ENOSYS if the binary was built without lwIP, -ENOENT if the
+// library is missing, -ELIBBAD if its version is incompatible.
 int clwip_start(int device, unsigned header, unsigned mtu, unsigned seed, clwip_limits limits);
-/* Lets go of the device, so that another one can follow. All streams have ended. */
+// Releases the descriptor, so that the stack can be started again. All streams must be freed first.
 void clwip_stop(void);
-/* Names the addresses of this machine, 4 and 16 bytes; `ipv4` may be NULL. Connections of former ones end. */
+// Sets the local addresses (4 and 16 bytes). `ipv4` may be NULL. Closes connections on previous
+// addresses.
 void clwip_set_addresses(const uint8_t *ipv4, const uint8_t *ipv6);
-/* Takes at most `limit` packets that wait on the device; how many there were. */
+// Processes at most `limit` pending packets. Returns their number.
 int clwip_receive(int limit);
-/* Does what is due, and says for how many milliseconds there is nothing to do unless a packet comes. */
+// Runs the timers that are due. Returns the milliseconds until the next call, unless a packet
+// arrives.
 int clwip_work(void);
-/* Returns the evictions since the last call. */
+// Returns the evictions since the last call.
 clwip_evictions clwip_take_evictions(void);
 
-/* Opens a connection to an address of 4 or 16 bytes; NULL when there is no memory or no way. */
+// Connects to an address of 4 or 16 bytes. Returns NULL if there is no memory or no route.
 clwip_stream *clwip_connect(const uint8_t *address, size_t count, uint16_t port, uint64_t token);
-/* Accepts connections on a port of both families; 0, or -1. */
+// Listens on a port for IPv4 and IPv6. Returns 0, or -1 on failure.
 int clwip_listen(uint16_t port);
-/* The next connection about which something changed since it was last returned; NULL when there is none. */
+// Returns the next connection that has changed since it was last returned, or NULL.
 clwip_stream *clwip_next(void);
 
-/* What has arrived, as one piece. */
+// Returns the unread data as one contiguous buffer.
 const uint8_t *clwip_unread(const clwip_stream *stream, size_t *count);
-/* Forgets the first `count` bytes of it, so that the other end may send more. */
+// Discards the first `count` unread bytes, which opens the receive window.
 void clwip_consume(clwip_stream *stream, size_t count);
-/* How many bytes the connection takes now. */
+// Returns the free space in the send buffer, in bytes.
 size_t clwip_room(const clwip_stream *stream);
-/* Whether the connection is open and the other end has acknowledged every byte that was written. */
+// Whether the connection is open and the other end has acknowledged every byte that was written.
 bool clwip_is_acknowledged(const clwip_stream *stream);
-/* Copies bytes for sending; at most as many as there is room for. Whether they were taken. */
+// Copies at most clwip_room() bytes into the send buffer. Returns whether they were accepted.
 bool clwip_write(clwip_stream *stream, const uint8_t *bytes, size_t count);
-/* Sends what was written with clwip_write(). */
+// Sends what was written with clwip_write().
 void clwip_flush(clwip_stream *stream);
-/* Tells the other end that no more will come. */
+// Shuts down the sending side (sends a FIN).
 void clwip_shut(clwip_stream *stream);
-/* Frees the stream. Resets the connection unless both ends have finished sending. */
+// Frees the stream. Resets the connection unless both ends have finished sending.
 void clwip_end(clwip_stream *stream);
 
 #endif

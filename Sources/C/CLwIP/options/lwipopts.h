@@ -1,12 +1,10 @@
-/*
- * Debian's options, with larger windows: 64 KiB would fill 17 Mbit/s of a path with a round trip of 30 ms.
- * For the program that has lwIP inside; a shared library has its own.
- */
+// Debian's options with larger windows: 64 KiB would limit a path with a 30 ms RTT to 17 Mbit/s.
+// Applies only when lwIP is linked statically; the shared library has its own options.
 #include_next <lwipopts.h>
 
 #undef TCP_WND
 #define TCP_WND 0x40000
 #undef TCP_RCV_SCALE
 #define TCP_RCV_SCALE 3
-/* Only its sockets use it, and it has to fit into 16 bits. */
+// Only lwIP's socket API uses this value, but it must fit in 16 bits.
 #define TCP_SNDLOWAT 0x4000

@@ -2,25 +2,26 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// Watches a world of foundings from outside and knows everything. The numbers of the rules are
-/// those of docs/development/protocols/founding.md.
+/// Checks the bootstrap invariants with full knowledge of the simulation. The invariants are
+/// numbered as in docs/development/protocols/founding.md.
 final class FoundingChecker {
     let course: FoundingScenario
-    /// Numbers of identities with a voter's certificate.
+    /// The identity numbers that have a voter certificate.
     var voters: Set<Int> = []
     private(set) var violation: String?
     private(set) var generations: UInt32 = 1
-    /// Founders and members whose disks are gone or went back.
+    /// The founders and members whose disks were lost or rolled back.
     private(set) var hurt: Set<NodeID> = []
     private var claims: [UInt32: NodeID] = [:]
     private var outcomes: [UInt32: RegisterValue] = [:]
     /// Generations that began with a reset.
     private var resets: Set<UInt32> = []
-    /// Who is known to have accepted what, from what is on the disks.
+    /// The identities that accepted each statement, according to their disks.
     private var acceptances: [VoteStatement: Set<Int>] = [:]
     private var cloned: Set<Int> = []
     private var released: [ClusterIdentity: Int] = [:]
-    /// Groups of voters founded that did not know enough of each other to wait; in words.
+    /// A description of the voter groups that bootstrapped separately because they had not
+    /// discovered each other.
     private(set) var separateFoundings: String?
     private var knowledge: VoterKnowledge
 
@@ -31,13 +32,14 @@ final class FoundingChecker {
 
     var hasHurtDisks: Bool { !hurt.isEmpty }
 
-    /// More disks and identities were in play than the policy allows for: only alarms are promised.
+    /// Whether the scenario has more disk faults and identities than the policy tolerates. Only
+    /// alarms are then guaranteed.
     var isBeyondPromise: Bool {
         (course.electsVoters ? 0 : course.excess) + course.diskLosses + course.rollbacks
             + course.clones > course.policy.diskLosses
     }
 
-    /// More voters are present than there may ever be: nobody decides anything any more.
+    /// Whether there are more voters than the policy's limit, so that no decision is expected.
     var expectsNothing: Bool {
         course.rules.refusesManyVoters
             && course.policy.voterLimit + course.excess > course.policy.identityLimit
@@ -47,12 +49,12 @@ final class FoundingChecker {
         if violation == nil { violation = text }
     }
 
-    /// A rule that the protocol promises only within its assumptions.
+    /// Fails an invariant that the protocol guarantees only within its fault assumptions.
     private func failWithin(_ text: String) {
         if !isBeyondPromise { fail(text) }
     }
 
-    // MARK: - What happens to machines
+    // MARK: - Machine faults
 
     func isLost(_ machine: FoundingMachine) { hurt.insert(machine.identity) }
 
@@ -69,7 +71,7 @@ final class FoundingChecker {
 
     func persisted(_ machine: FoundingMachine, in world: FoundingWorld) {
         guard let record = machine.disk.decoded else { return fail("a record does not decode") }
-        // The machine may stop before it says so.
+        // The machine may crash before it announces the reset.
         if let reset = record.reset { isReset(to: reset.generation) }
         if course.electsVoters { knowledge.note(record, of: machine.identity) }
         for register in [record.claim, record.outcome] {
@@ -82,7 +84,8 @@ final class FoundingChecker {
             guard acceptances[statement, default: []].insert(machine.number).inserted else {
                 continue
             }
-            // Where more voters are known, more have to agree; only the proposer knows how many.
+            // The quorum grows with the number of known voters, and only the proposer knows its
+            // size.
             guard acceptances[statement]?.count == course.policy.quorum,
                 voters.count <= course.policy.identityLimit
             else { continue }
@@ -102,7 +105,7 @@ final class FoundingChecker {
         chosen(certificate.statement, in: world)
     }
 
-    /// A value is chosen the moment a quorum has accepted it, whether anybody knows or not.
+    /// A value is chosen as soon as a quorum has accepted it, even if no node knows that yet.
     private func chosen(_ statement: VoteStatement, in world: FoundingWorld) {
         let generation = statement.generation
         generations = max(generations, generation)
@@ -145,8 +148,8 @@ final class FoundingChecker {
         checkFinality(of: generation)
     }
 
-    /// Whether the groups that decided for `statement` and for `rival` could not know of each other's
-    /// vote. Then the world ends.
+    /// Whether the groups that chose `statement` and `rival` could not have known of each other. If
+    /// so, the simulation ends.
     private func wereStrangers(_ statement: VoteStatement, _ rival: RegisterValue) -> Bool {
         guard course.electsVoters else { return false }
         if let groups = knowledge.strangers(statement, rival) {
@@ -157,7 +160,8 @@ final class FoundingChecker {
         return separateFoundings != nil
     }
 
-    /// After ready nothing is decided, except in a generation that the mesh root began.
+    /// Checks that nothing is decided after READY, except in a generation started by a reset with
+    /// the admin key.
     private func checkFinality(of generation: UInt32) {
         let former = outcomes.filter { $0.value.isReady && $0.key < generation }.keys.max()
         guard let former, !resets.contains(where: { $0 > former && $0 <= generation }) else {
@@ -186,7 +190,7 @@ final class FoundingChecker {
             && other.runsUncertified(
                 at: world.now, obeysDeadline: course.rules.obeysDeadline) != nil
         {
-            // Two machines with one key have the claim both; one datastore becomes ready.
+            // Two clones with one key both hold the claim. Only one datastore becomes ready.
             if other.number == machine.number, cloned.contains(machine.number) { continue }
             failWithin("I7: \(other.name) and \(machine.name) run two datastores at once")
         }
@@ -234,7 +238,7 @@ final class FoundingChecker {
         guard bytes.count <= FoundingMessage.encodedLimit else {
             return fail("oversized message of \(bytes.count) bytes")
         }
-        // Promises and votes; the kinds are those of the wire format.
+        // Only promises and votes, identified by their wire format types.
         guard wire == .founding, course.checksDurability, [4, 6, 13].contains(bytes[1]),
             let message = try? FoundingMessage(decoding: bytes)
         else { return }
@@ -256,7 +260,7 @@ final class FoundingChecker {
         }
     }
 
-    // MARK: - The end
+    // MARK: - Final checks
 
     func finish(_ world: FoundingWorld) {
         if resets.isEmpty, !isBeyondPromise, hurt.isEmpty,

@@ -1,16 +1,16 @@
 import MeshBase
 
-/// One thing that happens in a world of foundings. All chance is in the event, so the events of a
-/// run can be written down, changed by hand and played again.
+/// An event in a bootstrap simulation. Events contain all random choices, so a run can be logged,
+/// edited and replayed.
 enum FoundingEvent: Hashable, Sendable {
     case start(machine: Int, reboots: Bool, clock: ClockDraw)
-    /// Machines are found by index, their identities by number.
+    /// Machines are identified by index, and identities by number.
     case deliver(machine: Int, number: Int, from: Int, FoundingWire, [UInt8])
     case wake(machine: Int, life: Int)
     case hostDone(machine: Int, life: Int, ticket: Int, fails: Bool)
     case hostReport(machine: Int, life: Int, number: Int)
     case crash(machine: Int, FoundingCrash)
-    /// Bit b of number a: a can send to b.
+    /// Bit b of element a is set if a can send to b.
     case links([UInt64])
     case wallJump(machine: Int, seconds: Int64)
     case sleep(machine: Int)
@@ -20,7 +20,7 @@ enum FoundingEvent: Hashable, Sendable {
     case gossip(machine: Int, partner: Int)
     case say(machine: Int, OperatorAction)
     case heal
-    /// An operator looks at the site and does what its messages advise.
+    /// An operator inspects the cluster and follows the advice in its messages.
     case assist
 }
 
@@ -28,25 +28,25 @@ enum FoundingWire: String, Hashable, Sendable { case founding, cluster }
 
 enum OperatorAction: String, Hashable, Sendable { case takeover, initialise = "init", reset }
 
-/// The boot clock of a machine's next life, and the error of its wall clock.
+/// The boot clock parameters and wall clock error for a machine's next run.
 struct ClockDraw: Hashable, Sendable {
-    /// What the boot clock says at the start, in milliseconds.
+    /// The initial boot clock value, in milliseconds.
     var origin: Int
-    /// Machine seconds per million true seconds.
+    /// Machine seconds per million simulated seconds.
     var rate: Int
     var wallError: Int64
 }
 
 /// How a machine goes down, and what its disk holds afterwards.
 enum FoundingCrash: Hashable, Sendable {
-    /// The daemon alone dies; the boot clock goes on.
+    /// Only the daemon crashes. The boot clock keeps running.
     case daemon
     case power
-    /// The disk is lost: the machine comes back as somebody else.
+    /// The disk is lost, and the machine restarts with a new identity.
     case wiped
-    /// The record cannot be read any more.
+    /// The record is corrupted.
     case torn
-    /// The disk is as it was so many writes ago.
+    /// The disk is rolled back by this many writes.
     case rolledBack(Int)
 
     var text: String {
@@ -74,11 +74,11 @@ enum FoundingCrash: Hashable, Sendable {
     }
 }
 
-/// A machine dies while it carries out what an event made it want.
+/// A crash in the middle of the actions that an event caused.
 struct Mishap: Hashable, Sendable {
-    /// So many actions are done.
+    /// The number of actions completed before the crash.
     var actions: Int
-    /// The write under way is on the disk although nobody was told.
+    /// The write in progress reached the disk but was not acknowledged.
     var keepsWrite: Bool
 }
 
@@ -89,7 +89,7 @@ struct LoggedEvent: Hashable, Sendable {
     var mishap: Mishap?
 }
 
-// MARK: - As text
+// MARK: - Text format
 
 extension LoggedEvent {
     /// `NANOSECONDS [!ACTIONS+|-] NAME WORDS...`
@@ -185,7 +185,7 @@ extension FoundingEvent {
         }
     }
 
-    /// Events whose words are all numbers.
+    /// Parses the events whose arguments are all numbers.
     private init?(plain name: String, _ numbers: [Int]) {
         switch (name, numbers.count) {
         case ("wake", 2): self = .wake(machine: numbers[0], life: numbers[1])

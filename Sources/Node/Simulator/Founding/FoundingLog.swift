@@ -1,14 +1,14 @@
 import MeshBase
 
-/// The events of one run as text, to be read, changed by hand and played again.
+/// The events of one run as text that can be edited and replayed.
 ///
 ///     founding-world 1 SEED
 ///     NANOSECONDS [!ACTIONS+|-] EVENT WORDS...      one line for each event
 ///     end FINGERPRINT
 ///
-/// `!2+` says that the machine died when it had done two of the actions, and that the write under way
-/// is on its disk. Lines that begin with `#` are skipped. A log without its last line, or whose
-/// events were changed, is played as far as it goes.
+/// `!2+` means that the machine crashed after two actions, and that the write in progress reached
+/// its disk. Lines that begin with `#` are skipped. A truncated or edited log is replayed as far as
+/// possible.
 package struct FoundingLog {
     package let seed: UInt64
     let events: [LoggedEvent]
@@ -16,7 +16,7 @@ package struct FoundingLog {
 
     private static let title = "founding-world 1"
 
-    /// What a world that kept its log has done so far.
+    /// Returns the log of a simulation that recorded its events.
     package static func lines(of world: FoundingWorld) -> [String] {
         ["\(title) \(world.seed)"] + world.log + ["end \(String(world.fingerprint, radix: 16))"]
     }
@@ -49,9 +49,9 @@ package struct FoundingLog {
         self.end = end
     }
 
-    /// Plays the events, as many as `steps`.
+    /// Replays at most `steps` events.
     ///
-    /// - Returns: the world, and whether it came to the state that the log ends with.
+    /// - Returns: The simulation, and whether it reached the final state recorded in the log.
     package func replay(
         steps: Int = .max, keeping: FoundingWorld.Keeping = .story
     ) -> (world: FoundingWorld, isSame: Bool) {
@@ -68,7 +68,7 @@ package struct FoundingLog {
 }
 
 package struct FoundingLogProblem: Error, Hashable, Sendable, CustomStringConvertible {
-    /// From 1.
+    /// The line number, starting at 1.
     package let line: Int
 
     package var description: String { "line \(line) is not a valid bootstrap log line" }

@@ -4,34 +4,34 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// What survives a power cut of one machine in a world of foundings.
+/// The persistent state of one machine in a bootstrap simulation.
 struct FoundingDisk {
-    /// What ``FoundingAction/persist(_:)`` gave last.
+    /// The last record written by ``FoundingAction/persist(_:)``.
     var record: [UInt8]?
-    /// The same, read; `nil` also when it cannot be.
+    /// The decoded record, or `nil` if it is missing or corrupt.
     var decoded: FoundingRecord?
     var data = LocalDatastore.none
 }
 
-/// One machine of a world of foundings: the two cores while it is up, and a disk always.
+/// One machine in a bootstrap simulation: its disk and, while it is up, its two state machines.
 final class FoundingMachine {
     enum Part: Hashable, Sendable {
-        /// Among the T of the policy, or beyond them with the same token.
+        /// Has the bootstrap token, whether or not it is among the policy's T voters.
         case voter
-        /// Came with a token of `token grow`.
+        /// Joined with a token from `token grow`.
         case growth
     }
 
     let index: Int
     let hostname: String
     let part: Part
-    /// Runs from a copy of another machine's disk; it goes when the faults do.
+    /// Runs from a copy of another machine's disk, and is removed when the faults end.
     let isClone: Bool
-    /// Names the identity: a wiped machine gets a new number.
+    /// The identity number. A wiped machine gets a new one.
     var number: Int
     var random: SeededGenerator
     private(set) var founding: Founding?
-    /// Kept beside the core, since to compare that with `nil` copies it.
+    /// Stored separately, because comparing `founding` with `nil` copies it.
     private(set) var isUp = false
     var cluster: ClusterCoordinator
     var summary = FoundingSummary(phase: .none)
@@ -39,16 +39,16 @@ final class FoundingMachine {
     /// Earlier states of the disk, oldest first.
     var snapshots: [FoundingDisk] = []
     var host = SimulatedHost()
-    /// Reports on their way to the node, by number.
+    /// Host reports that have not reached the node yet, by number.
     var reports: [Int: HostReport] = [:]
     var reportCount = 0
-    /// Counts starts; events of an earlier life are void.
+    /// Incremented on every start and stop. Events from an earlier run are ignored.
     var life = 0
     var clock = SimulatedClock(start: .zero, origin: .zero, rate: 1, wallError: 0)
     var wakeAt: BootInstant?
     var isAsleep = false
     var ledger = WorldLedger()
-    /// Whom it could talk to when it was last told.
+    /// The peers that were last reported to the node as reachable.
     var reachable: [Int] = []
     var alarm: String?
 
@@ -64,11 +64,11 @@ final class FoundingMachine {
                 number: number, index: index, servers: servers))
     }
 
-    /// As many as a disk remembers of itself; more would only cost memory.
+    /// Bounds the memory used for disk snapshots.
     private static let snapshotLimit = 64
 
     var identity: NodeID { FoundingWorld.node(number) }
-    /// Its last alarm names the reset as the way out.
+    /// Whether the machine's last alarm recommends a reset.
     var asksForReset: Bool {
         alarm.map { $0.contains("under one ballot") || $0.contains("contradict") } ?? false
     }
@@ -88,7 +88,7 @@ final class FoundingMachine {
         StaticPublicKey(Bytes32(word0: UInt64(number + 1), word1: 5, word2: 5, word3: 5))
     }
 
-    /// Reads or changes the core where it is; a copy would share all of its parts.
+    /// Accesses the state machine in place, which avoids copy-on-write of its storage.
     func withFounding<Result>(_ body: (inout Founding) -> Result) -> Result? {
         founding?.lend(to: body)
     }
@@ -96,7 +96,7 @@ final class FoundingMachine {
     var foundingDeadline: BootInstant? { founding?.deadlineInPlace() }
     var clusterDeadline: BootInstant? { cluster.deadlineInPlace() }
 
-    /// This machine in the eyes of the planner of another.
+    /// Returns this machine as another node's planner sees it.
     func peer(isAlive: Bool, mayServe: Bool) -> ClusterPeer {
         ClusterPeer(
             id: identity, staticKey: FoundingMachine.key(number),
@@ -104,10 +104,10 @@ final class FoundingMachine {
             hostname: hostname, isAlive: isAlive, mayServe: mayServe)
     }
 
-    /// Whether it had such a word when it decided to release its datastore.
+    /// The result of `knowsOthers(in:)` when the node decided to release its datastore.
     var releasesBesideOthers = false
 
-    /// Whether another machine's word that it is in the cluster has come here.
+    /// Whether this machine's ledger shows another member in the cluster.
     func knowsOthers(in cluster: ClusterIdentity) -> Bool {
         ledger.entries.contains { entry in
             guard entry.owner != number, entry.key == ClusterFactKey.role,
@@ -122,10 +122,10 @@ final class FoundingMachine {
         snapshots.append(disk)
     }
 
-    /// Whether an uncertified datastore runs here, whatever its node believes.
+    /// Returns the generation of the uncertified datastore that is actually running here, if any.
     func runsUncertified(at now: BootInstant, obeysDeadline: Bool) -> UInt32? {
         guard !isAsleep else { return nil }
-        // Its process is there from the moment when the host begins to start it.
+        // The process exists as soon as the host begins to start it.
         if case .found(_, let generation, let deadline) = host.current,
             !obeysDeadline || clock.local(now) < deadline
         {
@@ -166,7 +166,7 @@ extension Founding {
         body(&self)
     }
 
-    /// Mutating and not inlined, or the whole core is copied to be read.
+    /// Mutating and not inlined, because the read would otherwise copy the whole state machine.
     @inline(never) fileprivate mutating func deadlineInPlace() -> BootInstant? { deadline }
 }
 

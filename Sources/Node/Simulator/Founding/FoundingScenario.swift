@@ -1,65 +1,67 @@
 import Consensus
 import MeshBase
 
-/// What a world of foundings goes through: who is there, and how much goes wrong.
+/// The machines and faults of a bootstrap simulation.
 package struct FoundingScenario: Sendable {
     package var policy: GenesisPolicy
     package var rules = FoundingRules()
     package var timing = FoundingScenario.quickTiming
-    /// Machines with a token of `token grow`: they join and never vote.
+    /// The number of machines with a token from `token grow`. They join but never vote.
     package var growth = 0
-    /// Machines beyond T with the founding token.
+    /// The number of machines beyond T that have the bootstrap token.
     package var excess = 0
-    /// Machines begin without a vote, and the cores choose who votes; else all voted from the start.
+    /// Whether machines start as candidates and the protocol selects the voters. Otherwise all are
+    /// voters from the start.
     package var electsVoters = false
-    /// The first machines run the former release: they vote from the start, and count who does.
+    /// The number of machines that run the previous release. They vote from the start and count the
+    /// voters.
     package var formerReleases = 0
-    /// Machines start within this time.
+    /// Machines start within this many milliseconds.
     package var startSpread = 6_000
 
-    // At most f of these three together, as the protocol promises no more.
-    /// Disks that are lost, each of which makes a new identity.
+    // The protocol tolerates at most f of the next three faults in total.
+    /// Lost disks. Each creates a new identity.
     package var diskLosses = 0
-    /// Disks that go back: to a snapshot, or by acknowledged writes that were lost.
+    /// Disks that are rolled back to a snapshot or lose acknowledged writes.
     package var rollbacks = 0
     /// Machines that run twice from copied disks.
     package var clones = 0
 
-    /// Records that are torn beyond use once.
+    /// Records that are corrupted once, beyond recovery.
     package var amnesias = 0
     package var crashes = 0
-    /// Changes of who can send to whom; many are one-way.
+    /// Network partitions, many of them one-way.
     package var cuts = 0
-    /// Machines that sleep, as a laptop does, with everything on them.
+    /// Machines that are suspended, like a laptop.
     package var sleeps = 0
     /// Wall clocks that jump by up to a hundred years.
     package var wallJumps = 0
-    /// Hasty words of operators: take over, found here.
+    /// Premature takeover and init commands from operators.
     package var takeovers = 0
     package var inits = 0
-    /// Resets signed by the mesh root.
+    /// Resets signed with the admin key.
     package var resets = 0
 
     package var loss = 0.0
     package var duplication = 0.0
-    /// Of messages that take seconds, so that others overtake them.
+    /// The probability that a message is delayed by seconds, and thus reordered.
     package var slowness = 0.0
-    /// Paths on which everything waits for a while and then comes at once.
+    /// Paths that stall for a while and then deliver everything at once.
     package var clogs: [Clog] = []
-    /// Chance that a machine dies in the middle of a list of actions.
+    /// The probability that a machine crashes in the middle of a list of actions.
     package var crashMidway = 0.0
     package var hostFailure = 0.0
-    /// Boot clocks run this much too fast or too slow at most.
+    /// The maximum relative drift of the boot clocks.
     package var drift = 0.1
     /// How long the faults last.
     package var troubled: Duration = .seconds(40)
 
-    // What a broken world looks like, for tests of the world itself.
-    /// Nodes measure time with a clock that jumps with the wall.
+    // Options for injecting bugs, to test the simulator itself.
+    /// Nodes measure time with a clock that jumps with the wall clock.
     package var poisonsClock = false
-    /// In mode `voters` nobody else becomes a server.
+    /// In mode `voters`, only voters become servers.
     package var guardsServers = true
-    /// Each vote is compared with the disk before it leaves.
+    /// Checks that each vote is on disk before it is sent.
     package var checksDurability = true
 
     package init(policy: GenesisPolicy) {
@@ -67,15 +69,15 @@ package struct FoundingScenario: Sendable {
     }
 
     package struct Clog: Hashable, Sendable {
-        /// Of machines.
+        /// Machine indexes.
         package var from: Int
         package var to: Int
-        /// Milliseconds of true time.
+        /// In milliseconds of simulated time.
         package var span: Range<Int>
     }
 
-    /// L is 8 s instead of 600 s, and the rest in proportion, so that a takeover, which waits for
-    /// 2L, fits a world of a minute.
+    /// Scales L from 600 s to 8 s, and the other timers accordingly, so that a takeover, which
+    /// waits for 2L, fits in a one-minute simulation.
     package static var quickTiming: FoundingTiming {
         var timing = FoundingTiming()
         timing.hold = .seconds(8)
@@ -90,13 +92,13 @@ package struct FoundingScenario: Sendable {
         return timing
     }
 
-    /// From healing to READY on every machine.
+    /// The time allowed from the end of the faults until every machine is READY.
     package static let decisionLimit = Duration.seconds(60)
-    /// From READY everywhere to a datastore with all its members and agents: they are admitted one
-    /// after the other, and a machine that was turned away waits up to 40 s.
+    /// The time allowed from READY until all servers and agents have joined. They are admitted one
+    /// at a time, and a rejected machine waits up to 40 s.
     package static let completionLimit = Duration.seconds(400)
 
-    /// A varied course from a number.
+    /// Generates a random scenario from a seed.
     package static func varied(_ seed: UInt64) -> FoundingScenario {
         var dice = SplitMix64(seed ^ 0xC0FFEE)
         let voters = [1, 2, 3, 3, 3, 4, 5, 5, 5, 6, 7][dice.pick(0..<11)]
@@ -105,7 +107,7 @@ package struct FoundingScenario: Sendable {
         var course = FoundingScenario(
             policy: GenesisPolicy(voterLimit: voters, diskLosses: losses, servers: servers))
         if dice.chance(0.2) { course.policy.takeover = .minutes(1) }
-        // A mode in which one voter is enough founds only where it is told.
+        // In a mode where one voter is enough, only an explicit command starts the bootstrap.
         if voters == 1 { course.policy.mode = .single }
         if voters > 1, dice.chance(0.1) { course.policy.mode = .external }
         if voters > 1, dice.chance(0.1) {
@@ -139,7 +141,7 @@ package struct FoundingScenario: Sendable {
         return course
     }
 
-    /// A site on which up to four times T machines start with the founding token.
+    /// Generates a scenario in which up to 4T machines start with the bootstrap token.
     package static func crowded(_ seed: UInt64) -> FoundingScenario {
         var dice = SplitMix64(seed ^ 0x5EA7)
         let voters = [2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7][dice.pick(0..<11)]
@@ -159,12 +161,12 @@ package struct FoundingScenario: Sendable {
         course.crashMidway = dice.number(0...0.005)
         course.troubled = dice.pause(10_000...40_000)
         course.startSpread = dice.chance(0.5) ? 3_000 : 35_000
-        // Together with them no more vote than the former release bears.
+        // Keep the number of voters within what the previous release tolerates.
         if dice.chance(0.3) { course.formerReleases = dice.pick(0..<voters + losses + 1) }
         return course
     }
 
-    /// SplitMix64 of its own, so that a seed without clogs tells the story that it told before.
+    /// Uses a separate generator, so that seeds without stalls keep producing the same runs.
     private mutating func clogPaths(_ seed: UInt64) {
         var dice = SplitMix64(seed ^ 0x12F)
         guard dice.chance(0.25) else { return }
@@ -179,7 +181,7 @@ package struct FoundingScenario: Sendable {
         duplication = max(duplication, dice.number(0...0.5))
     }
 
-    /// Crashes and cuts all the time.
+    /// Adds frequent crashes and partitions.
     package mutating func makeStormy() {
         crashes += 25
         cuts += 20

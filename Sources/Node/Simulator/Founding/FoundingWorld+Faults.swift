@@ -2,9 +2,9 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// Everything that goes wrong, and its end.
+/// Fault injection and recovery.
 extension FoundingWorld {
-    // MARK: - Plan
+    // MARK: - Scheduling
 
     func planFaults() {
         let end = Int(course.troubled.clampedNanoseconds / 1_000_000)
@@ -61,14 +61,15 @@ extension FoundingWorld {
 
     func drawClock() -> ClockDraw {
         let drift = Int(course.drift * 1_000_000)
-        // A few machines think that it is 1970 or a century later.
+        // A few wall clocks are set to 1970 or up to a century ahead.
         let error = dice.chance(0.2) ? Int64(dice.span(-1_700_000_000...3_000_000_000)) : 0
         return ClockDraw(
             origin: dice.span(1...10_000),
             rate: 1_000_000 + (drift == 0 ? 0 : dice.span(-drift...drift)), wallError: error)
     }
 
-    /// Who can send to whom: one alone, two sides, one side deaf, or any single paths cut.
+    /// Draws a partition: one isolated machine, two sides (possibly one-way), or random broken
+    /// links.
     private func drawLinks() -> [UInt64] {
         let count = links.count
         var links = [UInt64](repeating: .max, count: count)
@@ -165,7 +166,7 @@ extension FoundingWorld {
             after: dice.pause(100...15_000))
     }
 
-    /// Everything on the machine stands still, and the boot clock goes on.
+    /// Suspends the machine. Its boot clock keeps running.
     func sleep(_ machine: FoundingMachine) {
         guard machine.isUp, !machine.isAsleep, !isHealing else { return }
         machine.isAsleep = true
@@ -181,7 +182,7 @@ extension FoundingWorld {
         refreshReachability()
     }
 
-    /// The machine's disk runs a second time, elsewhere.
+    /// Starts a second machine from a copy of the disk.
     func clone(_ original: FoundingMachine) {
         guard !isHealing, machines.count < links.count, !original.isClone else { return }
         let clone = FoundingMachine(
@@ -200,7 +201,7 @@ extension FoundingWorld {
             after: .seconds(1))
     }
 
-    /// Ends every fault, for good.
+    /// Ends all faults permanently.
     func heal() {
         guard !isHealing else { return }
         isHealing = true
@@ -244,7 +245,7 @@ extension FoundingWorld {
         }
     }
 
-    /// What a person does who reads `cluster explain` and can help.
+    /// Simulates an operator who follows the advice of `cluster explain`.
     func assist() {
         guard !isSettled, decidedAt == nil else { return }
         add(.assist, after: .seconds(4))
@@ -257,7 +258,8 @@ extension FoundingWorld {
         }
         guard let leader = able.first, leader.summary.phase != .ready else { return }
         guard let owner = leader.summary.owner else {
-            // Turns come by themselves where the policy allows; a person has to choose otherwise.
+            // Nodes bootstrap automatically if the policy allows it. Otherwise the operator picks
+            // the founder.
             let waits = now - healedAt > .seconds(12)
             if !course.policy.foundsFromTokenAlone || waits {
                 let chosen = able.first { $0.summary.phase != .fenced && isEligible($0) }
@@ -267,7 +269,7 @@ extension FoundingWorld {
         }
         let isThere = able.contains { $0.identity == owner && $0.summary.phase != .refused }
         if !isThere {
-            // Among too many voters the former release gets no promises.
+            // With too many voters, the previous release gets no promises.
             let isCrowded = checker.voters.count > course.policy.identityLimit
             let voters = able.filter { $0.founding?.isCandidate == false }
             let voter = voters.first { !isCrowded || !isFormerRelease($0) } ?? leader
@@ -289,17 +291,18 @@ extension FoundingWorld {
         machine.index < course.formerReleases
     }
 
-    // MARK: - The end
+    // MARK: - Completion
 
-    /// Whether the founder has the former release, and another machine says to update it.
+    /// Whether the founder runs the previous release and another machine recommends updating it.
     var asksForUpdate: Bool {
         machines.contains { isFormerRelease($0) && $0.summary.isOwner }
             && machines.contains { $0.summary.reason.hasSuffix("update edgevpn-swift there") }
     }
 
-    /// Whether enough voters are left, and those that the policy needs.
+    /// Whether a quorum of voters is left, including any that the policy requires.
     var canDecide: Bool {
-        // The former release votes no more once it has met too many voters, and is counted all the same.
+        // The previous release stops voting once it sees too many voters, but still counts as a
+        // voter.
         if machines.contains(where: { isFormerRelease($0) && $0.founding?.view.alarm != nil }) {
             return false
         }
@@ -320,12 +323,12 @@ extension FoundingWorld {
         }
     }
 
-    /// Whether every machine knew after healing that the cluster is ready.
+    /// Whether every machine learned that the cluster is ready after the faults ended.
     package var isDecided: Bool { decidedAt != nil }
     /// Whether the datastore had all its members in the end.
     package var isWhole: Bool { isComplete }
 
-    /// Whether nothing is left to wait for.
+    /// Whether the simulation can stop.
     var isSettled: Bool {
         guard isHealing else { return false }
         let since = now - healedAt
@@ -337,8 +340,8 @@ extension FoundingWorld {
             || now - decidedAt > FoundingScenario.completionLimit
     }
 
-    /// Whether the datastore depends on a disk that is gone, or on one that went back in time, or
-    /// a reset arrived that too few voters are left for.
+    /// Whether an operator must intervene: the datastore depends on a lost or rolled-back disk, or
+    /// too few voters are left after a reset.
     var needsAPerson: Bool {
         checker.hasHurtDisks && !datastores.known.isDisjoint(with: checker.hurt)
             || machines.contains { $0.isUp && $0.summary.phase != .ready } && !canDecide
@@ -347,7 +350,7 @@ extension FoundingWorld {
             }
     }
 
-    /// Whether the datastore has all its servers, and everybody else uses it.
+    /// Whether the datastore has all its servers, and all other machines are agents.
     var isComplete: Bool {
         let present = machines.filter { !$0.isClone }
         let wanted = min(course.policy.servers, present.count)
@@ -363,7 +366,7 @@ extension FoundingWorld {
         return servers == wanted
     }
 
-    /// After the run: was the promise of liveness kept?
+    /// Checks liveness after the run.
     func checkEnd() {
         guard checker.violation == nil, checker.separateFoundings == nil, isHealing else { return }
         checker.finish(self)

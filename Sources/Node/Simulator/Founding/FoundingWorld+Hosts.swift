@@ -1,7 +1,7 @@
 import ClusterPlan
 import MeshBase
 
-/// The executors of the machines: one step after the other, and `stop` interrupts.
+/// The machines' command executors. They run one command at a time, and `stop` interrupts them.
 extension FoundingWorld {
     func order(_ command: HostCommand, on machine: FoundingMachine) {
         switch command {
@@ -26,7 +26,7 @@ extension FoundingWorld {
         machine.host.ticket += 1
         let usual = Int(SimulatedHost.duration(of: command).clampedNanoseconds / 1_000_000)
         var range = usual / 2...usual * 2
-        // A datastore may take nearly as long as its founder may wait for it.
+        // Starting a datastore may take almost until the founder's deadline.
         if case .found(_, let generation, _) = command {
             if !isHealing { range = 500...7_000 }
             checker.starts(generation, on: machine, in: self)
@@ -42,7 +42,7 @@ extension FoundingWorld {
     func finishStep(on machine: FoundingMachine, life: Int, ticket: Int, fails: Bool) {
         guard machine.life == life, machine.host.ticket == ticket else { return }
         guard !machine.isAsleep else {
-            // It goes on when the machine does.
+            // The step continues when the machine resumes.
             add(
                 .hostDone(machine: machine.index, life: life, ticket: ticket, fails: fails),
                 after: .seconds(1))
@@ -56,7 +56,7 @@ extension FoundingWorld {
         if let report { tell(report, to: machine) }
     }
 
-    /// The long steps before a `stop` break off; the short ones are done first.
+    /// Aborts the long commands queued before a `stop`, and completes the short ones.
     private func interrupt(_ machine: FoundingMachine) {
         let steps = (machine.host.current.map { [$0] } ?? []) + machine.host.queue
         machine.host.current = nil
@@ -66,7 +66,7 @@ extension FoundingWorld {
             case .found, .startJoined, .startAgent, .restartExisting, .admit, .inspect,
                 .makeRequest, .probe, .evict, .expel, .retire:
                 if case .found = command, machine.random.next() & 1 == 0 {
-                    // The start may have come as far as data on disk.
+                    // The interrupted start may already have written data to disk.
                     _ = perform(command, on: machine)
                     machine.host.isRunning = false
                 }
@@ -90,7 +90,7 @@ extension FoundingWorld {
             after: .milliseconds(1))
     }
 
-    /// Whatever was under way when a machine went down came to its end, or did not.
+    /// Randomly completes or discards the command that was running when the machine crashed.
     func leaveUnfinished(_ machine: FoundingMachine) {
         guard let command = machine.host.current, machine.random.next() & 1 == 0 else { return }
         machine.host.current = nil

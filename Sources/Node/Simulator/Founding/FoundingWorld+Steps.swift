@@ -3,7 +3,7 @@ import Consensus
 import MeshBase
 import MeshNode
 
-/// What the two cores of one machine want, in order; as in a node's list of actions.
+/// An action from either of a machine's two state machines, like a node's actions.
 enum FoundingEffect {
     case persist([UInt8])
     case send(NodeID, FoundingWire, [UInt8])
@@ -16,8 +16,8 @@ enum FoundingEffect {
     case alarm(String)
 }
 
-/// One step of a machine: an input goes in, the wishes of both cores come out as one list, and
-/// that is carried out as far as the machine lives.
+/// One step of a machine: an input produces a list of effects from both state machines, which run
+/// in order until the machine crashes.
 extension FoundingWorld {
     typealias FoundingBody = (
         inout Founding, BootInstant, inout SeededGenerator, inout [FoundingAction]
@@ -26,7 +26,7 @@ extension FoundingWorld {
         inout ClusterCoordinator, Now, inout SeededGenerator, inout [ClusterAction]
     ) -> Void
 
-    /// What the machine's clocks say.
+    /// Returns the current time on the machine's clocks.
     func clock(of machine: FoundingMachine) -> Now {
         var clock = machine.clock.now(now)
         if course.poisonsClock {
@@ -93,7 +93,7 @@ extension FoundingWorld {
             case .voterUnknown(let voter): effects.append(.search(voter))
             case .becomeVoter: effects.append(.becomeVoter)
             case .alarm(let text): effects.append(.alarm(text))
-            // The planner gives the orders, from the summary below.
+            // The planner issues the host commands, based on the summary below.
             case .startDatastore, .stopDatastore, .fenceDatastore, .choice, .dropped: break
             }
         }
@@ -135,7 +135,7 @@ extension FoundingWorld {
         }
     }
 
-    /// Carries out what a machine wants, in order, as far as it lives.
+    /// Executes the effects in order, stopping early if the machine crashes.
     private func carryOut(
         _ effects: [FoundingEffect], of machine: FoundingMachine, _ mishap: Mishap?
     ) {
@@ -183,7 +183,7 @@ extension FoundingWorld {
         checker.persisted(machine, in: self)
     }
 
-    /// Plans the next wake-up.
+    /// Schedules the next wakeup.
     func noteStep(of machine: FoundingMachine) {
         guard machine.isUp, !machine.isAsleep,
             let deadline = earlier(
@@ -191,7 +191,7 @@ extension FoundingWorld {
             deadline != .distantFuture
         else { return }
         var time = max(machine.clock.global(deadline), now + .milliseconds(1))
-        // Such a clock may stand still or leap; nodes then look often.
+        // A poisoned clock can stall or jump, so poll frequently.
         if course.poisonsClock { time = now + .milliseconds(250) }
         if machine.wakeAt.map({ time < $0 || $0 < now }) ?? true {
             machine.wakeAt = time
@@ -207,7 +207,7 @@ extension FoundingWorld {
     ) {
         let sender = FoundingWorld.node(number)
         switch wire {
-        // The kind of a promise that names voters.
+        // The previous release ignores message type 13, a promise that lists voters.
         case .founding where isFormerRelease(machine) && bytes.dropFirst().first == 13: break
         case .founding:
             step(machine, mishap) { (founding: inout Founding, at, random, actions) in
@@ -231,7 +231,7 @@ extension FoundingWorld {
         }
     }
 
-    /// Voters' certificates were verified.
+    /// Reports to a machine that these voters' certificates were verified.
     func introduce(_ numbers: [Int], to machine: FoundingMachine) {
         for number in numbers where checker.voters.contains(number) && number != machine.number {
             step(machine) { (founding: inout Founding, at, random, actions) in
@@ -273,7 +273,7 @@ extension FoundingWorld {
         if machine.ledger.take(entry) { notice(entry, at: machine) }
     }
 
-    /// Two machines tell each other what is new.
+    /// Synchronizes the ledgers of two machines.
     func gossip(_ index: Int, _ partner: Int) {
         let next = isHealing ? 300...600 : 400...1_000
         add(
@@ -294,7 +294,7 @@ extension FoundingWorld {
         }
     }
 
-    /// The entry with which a new voter shows its certificate.
+    /// The key under which a new voter publishes its certificate.
     private static let certificateKey = "certificate"
 
     func notice(_ entry: WorldLedger.Entry, at machine: FoundingMachine) {

@@ -2,7 +2,7 @@ import ClusterPlan
 import Consensus
 import MeshBase
 
-/// A world in words.
+/// Human-readable descriptions of a simulation.
 extension FoundingWorld {
     func describe(_ certificate: DecisionCertificate) -> String {
         let statement = certificate.statement
@@ -34,7 +34,7 @@ extension FoundingWorld {
         return machines.first { $0.number == number }?.name ?? "a lost machine (\(number))"
     }
 
-    /// How it stands, one line for each machine.
+    /// The current status, one line per machine.
     package var standing: [String] {
         machines.map { machine in
             guard let view = machine.founding?.view else { return "  \(machine.name) is down" }
@@ -44,7 +44,7 @@ extension FoundingWorld {
         }
     }
 
-    /// What the course is, in one line.
+    /// A one-line summary of the scenario.
     package var headline: String {
         let policy = course.policy
         var text =

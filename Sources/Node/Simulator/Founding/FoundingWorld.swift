@@ -4,28 +4,30 @@ import Cryptography
 import MeshBase
 import MeshNode
 
-/// A whole site of founding and planning cores with a virtual network, clocks, disks and
-/// datastores, decided by one seed. The cores are those of a real node; only the signatures are
-/// cheap (``KeyedHashSigner``), so that a machine runs a million such worlds in hours.
+/// A deterministic simulation of the bootstrap and planner state machines, with a virtual network,
+/// clocks, disks and datastores.
 ///
-/// 1. For a while everything goes wrong that the course says; no rule may be broken.
-/// 2. Then all faults end at once; within ``FoundingScenario/decisionLimit`` every machine must know
-///    that the cluster is ready, and after that the datastore must get all its members.
+/// The state machines are those of a real node. Only the signatures are simplified
+/// (``KeyedHashSigner``), so one machine can run a million seeds in hours.
 ///
-/// It stops when nothing is left to happen, or at the first broken rule.
+/// 1. The scenario's faults are injected, and no invariant may be violated.
+/// 2. All faults end at once. Within ``FoundingScenario/decisionLimit``, every machine must know
+///    that the cluster is ready. After that, all members must join the datastore.
+///
+/// The run ends when it has settled, or at the first violation.
 package final class FoundingWorld {
     package let course: FoundingScenario
     package let seed: UInt64
     package private(set) var now = BootInstant(nanoseconds: 1_000_000_000)
     package private(set) var eventCount = 0
-    /// What happened, one line each; only when asked for.
+    /// The human-readable trace, if enabled.
     package private(set) var story: [String] = []
-    /// Every event as ``FoundingLog`` writes it; only when asked for.
+    /// Every event in the format of ``FoundingLog``, if enabled.
     package private(set) var log: [String] = []
     let keeps: Keeping
     var dice: SplitMix64
     var machines: [FoundingMachine] = []
-    /// Bit b of number a: a can send to b.
+    /// Bit b of element a is set if a can send to b.
     var links: [UInt64]
     let checker: FoundingChecker
     var datastores = SimulatedDatastores()
@@ -33,12 +35,12 @@ package final class FoundingWorld {
     var healedAt = BootInstant.distantFuture
     var decidedAt: BootInstant?
     var nextNumber: Int
-    /// Grows with every ledger entry.
+    /// The number of ledger entries published so far.
     var publications = 0
     private var queue = EventQueue<FoundingEvent>()
     private let replays: Bool
 
-    /// What a run keeps for a person.
+    /// The diagnostics that a run records.
     package enum Keeping: Sendable { case nothing, story, log, everything }
 
     package convenience init(seed: UInt64, keeping: Keeping = .nothing) {
@@ -50,7 +52,7 @@ package final class FoundingWorld {
         planFaults()
     }
 
-    /// - Parameter replays: events come from a log alone.
+    /// - Parameter replays: Whether events come only from a log.
     init(course: FoundingScenario, seed: UInt64, keeping: Keeping, replays: Bool) {
         self.course = course
         self.seed = seed
@@ -74,7 +76,7 @@ package final class FoundingWorld {
         }
     }
 
-    /// The identity with this number.
+    /// Returns the node ID for an identity number.
     package static func node(_ number: Int) -> NodeID {
         NodeID(
             Bytes32(word0: UInt64(number + 1) << 32, word1: 0, word2: 0, word3: UInt64(number)))
@@ -83,12 +85,12 @@ package final class FoundingWorld {
     static func number(of node: NodeID) -> Int { Int(node.bytes.prefix64 >> 32) - 1 }
 
     static let meshID = [UInt8](repeating: 7, count: 16)
-    /// Signs resets; no machine has its number.
+    /// The admin identity, which signs resets. No machine has its number.
     static let root = node(9_999)
 
     // MARK: - Running
 
-    /// Runs until everything is settled, a rule is broken, or so many events have happened.
+    /// Runs until the simulation settles, an invariant is violated, or `steps` events have run.
     package func run(steps: Int = .max) {
         while checker.violation == nil, checker.separateFoundings == nil, eventCount < steps,
             let item = queue.popFirst()
@@ -100,7 +102,7 @@ package final class FoundingWorld {
         checkEnd()
     }
 
-    /// Lets one event happen.
+    /// Executes one event.
     func play(_ item: LoggedEvent) {
         now = max(now, item.time)
         eventCount += 1
@@ -109,7 +111,7 @@ package final class FoundingWorld {
         noteDecision()
     }
 
-    /// One number for all state; equal for equal runs.
+    /// A hash of all state. It is equal for identical runs.
     package var fingerprint: UInt64 {
         var fingerprint = Fingerprint()
         for machine in machines {
@@ -209,8 +211,8 @@ package final class FoundingWorld {
         return cut.isEmpty ? "fully connected" : "blocked " + cut.joined(separator: " ")
     }
 
-    /// Tells every machine whom it can talk to. A path that is open in one direction counts: a
-    /// session outlives the other one for a while.
+    /// Reports its reachable peers to every machine. A one-way path counts as reachable, because a
+    /// session survives the loss of one direction for a while.
     func refreshReachability() {
         for machine in machines where machine.isUp && !machine.isAsleep {
             let reachable = machines.filter { other in
@@ -227,7 +229,7 @@ package final class FoundingWorld {
         let number = FoundingWorld.number(of: peer)
         let targets = machines.filter { $0.number == number && $0.isUp }
         guard !targets.isEmpty else { return }
-        // Of two machines with one key the network reaches one or the other.
+        // If two clones share a key, the message goes to either one.
         let target = targets.count == 1 ? targets[0] : targets[dice.pick(0..<targets.count)]
         let (loss, duplication, slowness) =
             isHealing ? (0, 0, 0) : (course.loss, course.duplication, course.slowness)
@@ -243,7 +245,7 @@ package final class FoundingWorld {
         }
     }
 
-    /// How long the path between two machines stays clogged.
+    /// Returns how much longer the path between two machines is stalled.
     private func wait(from sender: FoundingMachine, to target: FoundingMachine) -> Duration {
         let time = Int((now - .zero) / .milliseconds(1))
         let ends = course.clogs.filter {

@@ -1,8 +1,8 @@
 import Consensus
 import MeshBase
 
-/// Stands in for Ed25519 in worlds of cores alone: a keyed hash that any instance can check. It is
-/// a hundred times faster, and the worlds' nodes do not forge.
+/// A keyed hash that replaces Ed25519 in simulations of the state machines. Any instance can verify
+/// it. It is a hundred times faster, and simulated nodes do not forge signatures.
 package struct KeyedHashSigner: FoundingSigner {
     package let node: NodeID
 
@@ -28,7 +28,7 @@ package struct KeyedHashSigner: FoundingSigner {
     }
 
     private static func hash(_ bytes: [UInt8], _ node: NodeID) -> UInt64 {
-        // FNV-1a (Fowler, Noll, Vo), and a last stir so that every bit counts.
+        // FNV-1a (Fowler, Noll, Vo), with a final mix so that every bit affects the result.
         var value = 0xcbf2_9ce4_8422_2325 ^ node.bytes.prefix64
         for byte in bytes { value = (value ^ UInt64(byte)) &* 0x0000_0100_0000_01b3 }
         return (value ^ value >> 29) &* 0xbf58_476d_1ce4_e5b9

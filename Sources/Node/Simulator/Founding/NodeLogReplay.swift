@@ -4,24 +4,24 @@ import Cryptography
 import MeshBase
 import MeshNode
 
-/// Feeds the founding log of a real node to the same cores, and compares what they want and how
-/// they stand with what the node wrote, up to the first difference.
+/// Replays a real node's bootstrap log through the same state machines, and compares their actions
+/// and state with the log up to the first difference.
 package struct NodeLogReplay {
-    /// The first line that would be another one today.
+    /// The first line where the replay differs from the log.
     package struct Difference: Hashable, Sendable {
-        /// From 1.
+        /// The line number, starting at 1.
         package var line: Int
         package var written: String
         package var replayed: String
     }
 
-    /// What the node did, in words.
+    /// A human-readable trace of what the node did.
     package private(set) var story: [String] = []
     package private(set) var steps = 0
     package private(set) var difference: Difference?
-    /// The log reached its bound, and the node went on without it.
+    /// Whether the log reached its size limit, after which the node stopped logging.
     package private(set) var isFull = false
-    /// The rule of the founding that the node saw broken.
+    /// The bootstrap invariant that the node violated, if any.
     package private(set) var violation: String?
 
     private var founding: Founding
@@ -33,7 +33,7 @@ package struct NodeLogReplay {
     private var told: (founding: FoundingView.Phase, cluster: ClusterView.Phase)
     private var hostnames: [NodeID: String] = [:]
 
-    /// The lines of one step as they were written, with their numbers.
+    /// The logged lines of one step, with their line numbers.
     private struct Step {
         var line: Int
         var time: BootInstant
@@ -43,20 +43,20 @@ package struct NodeLogReplay {
         var outcome: [(line: Int, text: Substring)] = []
     }
 
-    /// Whether a text is such a log.
+    /// Whether `text` is a node's bootstrap log.
     package static func recognises(_ text: String) -> Bool {
         text.hasPrefix(LogHeader.title + "\n")
     }
 
-    /// Plays a log, at most `steps` of it.
+    /// Replays at most `steps` steps of a log.
     ///
-    /// - Parameter datastores: that the node may have known.
-    /// - Throws: the line that is none of such a log.
+    /// - Parameter datastores: The datastore kinds that the log may refer to.
+    /// - Throws: The number of the first invalid line.
     package init(
         _ text: String, steps limit: Int = .max, datastores: [DatastoreKind] = [.etcd]
     ) throws(FoundingLogProblem) {
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)[...]
-        // What stands behind the last line break was cut off by a crash.
+        // Anything after the last line break was truncated by a crash.
         lines.removeLast()
         let header: LogHeader
         do throws(LogProblem) {
@@ -84,7 +84,7 @@ package struct NodeLogReplay {
         }
     }
 
-    /// How the node stands at the end.
+    /// The node's status at the end of the replay.
     package var standing: [String] {
         let (phase, reason) = founding.standing
         let view = cluster.view
@@ -159,7 +159,7 @@ package struct NodeLogReplay {
     ) -> [String] {
         var actions: [ClusterAction] = []
         var refusal: ClusterRefusal?
-        // The planner asks for no time of day.
+        // The planner does not use the wall clock.
         let now = Now(boot: now, wall: WallTime(seconds: 0))
         do throws(ClusterRefusal) {
             try cluster.take(input, at: now, random: &random, into: &actions)
@@ -188,7 +188,7 @@ package struct NodeLogReplay {
     }
 }
 
-// MARK: - In words
+// MARK: - Trace
 
 extension NodeLogReplay {
     private mutating func tell(_ text: String) {
@@ -286,16 +286,16 @@ extension NodeLogReplay {
     }
 }
 
-/// Gives back the signatures that a node made, one after the other; its key is not needed.
+/// Returns the node's logged signatures in order, so the replay does not need its key.
 private final class ReplayedSigner: FoundingSigner, @unchecked Sendable {
-    /// Touched only by the replay that owns it.
+    /// Accessed only by the replay that owns it.
     private var signatures: ArraySlice<[UInt8]> = []
 
     func load(_ signatures: [[UInt8]]) {
         self.signatures = signatures[...]
     }
 
-    /// Where the node signed nothing: no signature.
+    /// Returns an all-zero signature if the log has none left.
     func sign(_ bytes: [UInt8]) -> [UInt8] {
         signatures.popFirst() ?? Array(repeating: 0, count: 64)
     }

@@ -1,6 +1,6 @@
 import MeshBase
 
-/// Chooses faults: fast, and good enough for that (Steele, Lea, Flood, "Fast Splittable
+/// A fast, non-cryptographic generator for choosing faults (Steele, Lea, Flood, "Fast Splittable
 /// Pseudorandom Number Generators", 2014).
 package struct SplitMix64: RandomNumberGenerator {
     private var state: UInt64

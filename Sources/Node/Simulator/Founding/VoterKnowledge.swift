@@ -1,9 +1,10 @@
 import Consensus
 import MeshBase
 
-/// Of which voters each voter had heard when it promised and when it accepted. That tells two decisions
-/// which no rule could prevent from those that break one (docs/development/protocols/founding.md, "More machines
-/// than T").
+/// Tracks which voters each voter knew when it promised and when it accepted.
+///
+/// This distinguishes conflicting decisions that no protocol could prevent from real violations
+/// (docs/development/protocols/founding.md, "More machines than T").
 struct VoterKnowledge {
     private struct Round: Hashable {
         var generation: UInt32
@@ -19,7 +20,7 @@ struct VoterKnowledge {
 
     init(quorum: Int) { self.quorum = quorum }
 
-    /// Takes what a voter has written to its disk.
+    /// Records the state that a voter has persisted.
     mutating func note(_ record: FoundingRecord, of voter: NodeID) {
         func join(_ group: inout Group) {
             if group[voter] == nil { group[voter] = Set(record.voters) }
@@ -38,8 +39,8 @@ struct VoterKnowledge {
         }
     }
 
-    /// The groups that decided for `statement` and for `rival` in words, if neither had heard of q voters
-    /// of the other.
+    /// Describes the groups that chose `statement` and `rival`, if neither knew q voters of the
+    /// other.
     func strangers(_ statement: VoteStatement, _ rival: RegisterValue) -> String? {
         let ones = acceptances[statement] ?? [:]
         let others =
@@ -56,8 +57,8 @@ struct VoterKnowledge {
             + "the other \(others.count), which knew \(heardOfOnes) of them"
     }
 
-    /// Whether q voters that had not heard of q of those who accepted one of the two values let a
-    /// higher ballot go on with another. Who knows better and votes afterwards cannot undo that.
+    /// Whether q voters let a higher ballot proceed with another value, while knowing fewer than q
+    /// of the acceptors of one of the two values. Better-informed voters cannot undo that later.
     func beganAsStrangers(_ statement: VoteStatement, _ rival: RegisterValue) -> Bool {
         let all = acceptances.filter {
             $0.key.generation == statement.generation && $0.key.value.register == rival.register
@@ -78,7 +79,7 @@ struct VoterKnowledge {
         var heard = (promises[round] ?? [:]).filter { !others.contains($0.key) }
             .mapValues { $0.intersection(others) }
         guard let proposer = heard.removeValue(forKey: round.ballot.node) else { return false }
-        // The promises of those who knew more may have been lost.
+        // The promises of better-informed voters may have been lost.
         let rest = heard.sorted { ($0.value.count, $0.key) < ($1.value.count, $1.key) }
             .prefix(quorum - 1)
         return rest.count == quorum - 1 && proposer.union(rest.flatMap(\.value)).count < quorum

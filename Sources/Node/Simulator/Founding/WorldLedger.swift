@@ -1,10 +1,10 @@
-/// What a machine holds of the ledger: who said what under which key, the newest word of each.
+/// A machine's simplified ledger: the latest entry for each owner and key.
 struct WorldLedger {
-    /// Shared by all ledgers that have it.
+    /// An immutable entry, shared between ledgers.
     final class Entry: Sendable {
         let owner: Int
         let key: String
-        /// No two entries of a world have the same.
+        /// Unique within a simulation.
         let version: Int
         let value: [UInt8]
 
@@ -13,12 +13,12 @@ struct WorldLedger {
         }
     }
 
-    /// Ascending by owner and key.
+    /// Sorted by owner and key.
     private(set) var entries: [Entry] = []
-    /// By version: whether that entry came before. Nearly all that gossip brings did.
+    /// Whether each version has been seen before, as nearly all gossiped entries have.
     private var wasOffered: [Bool] = []
 
-    /// Takes an entry if it is news.
+    /// Stores an entry if it is new. Returns whether it was stored.
     mutating func take(_ entry: Entry) -> Bool {
         while wasOffered.count <= entry.version { wasOffered.append(false) }
         guard !wasOffered[entry.version] else { return false }

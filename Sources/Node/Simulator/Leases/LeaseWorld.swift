@@ -1,12 +1,12 @@
 import Consensus
 import MeshBase
 
-/// Lease boards with a virtual network, clocks and disks, and pieces of work that want one name,
-/// decided by one seed. Time is true time in milliseconds. The last machine is no server: it never
-/// votes.
+/// A deterministic simulation of lease boards with a virtual network, clocks and disks, and of jobs
+/// that compete for one lease. Time is in simulated milliseconds. The last machine is not a server
+/// and never votes.
 ///
-/// Checked from outside: no two pieces of work run at the same time, the numbers under which they
-/// run only grow, and at the end everybody knows the voters.
+/// It checks that no two jobs run at once, that fencing numbers only increase, and that every
+/// machine knows the voters in the end.
 package struct LeaseWorld {
     enum Event {
         case deliver(to: Int, from: NodeID, [UInt8])
@@ -15,7 +15,7 @@ package struct LeaseWorld {
         case crash(machine: Int)
         case restart(machine: Int)
         case replace(machine: Int)
-        /// Everybody but this machine starts anew, quickly.
+        /// All other machines restart quickly.
         case dip(survivor: Int)
         case partition([Int])
         case reachability
@@ -27,16 +27,16 @@ package struct LeaseWorld {
         var board: LeaseBoard?
         var record: [UInt8]?
         var voters: [UInt8]?
-        /// The list of voters while the disk has no room for it; a crash forgets it.
+        /// The voter list while the disk is too full to store it. It is lost in a crash.
         var unsavedVoters: [UInt8]?
         var life = 0
         var clock = SimulatedClock(start: .zero, origin: .zero, rate: 1, wallError: 0)
         var timerAt: Int?
         var random: SeededGenerator
-        /// The piece of work of this machine.
+        /// The session of this machine's job.
         var session: UInt64 = 0
         var runsUnder: UInt64?
-        /// True time until which the work may go on, as its supervisor knows it.
+        /// The simulated time until which the supervisor lets the job run.
         var runsUntil = 0
         var endsAt = 0
     }
@@ -51,7 +51,7 @@ package struct LeaseWorld {
     var isHealing = false
     var rules: LeaseRules
     package private(set) var violation: String?
-    /// What happened, one line each; only when asked for.
+    /// The human-readable trace, if enabled.
     package private(set) var story: [String] = []
     private let tellsStory: Bool
     private let hasFullDisks: Bool
@@ -59,17 +59,17 @@ package struct LeaseWorld {
     package private(set) var starts = 0
     var startsAfterHealing = 0
     package private(set) var events = 0
-    /// Epochs that the world went through.
+    /// The highest voter epoch so far.
     package private(set) var epoch: UInt32 = 1
     var voters = [FoundingWorld.node(0)]
-    /// The epoch some time before the end: everybody must have heard of it.
+    /// The epoch shortly before the end, which every machine must have received.
     private var lateEpoch: UInt32 = 1
     var replacements = 0
     let troubled = 60_000
     let healing = 40_000
 
-    /// - Parameter hasFullDisks: whether lists of voters reach the disk late or, when the machine
-    ///   crashes before, not at all; votes need no new room.
+    /// - Parameter hasFullDisks: Whether voter lists reach the disk late, or never if the machine
+    ///   crashes first. Votes need no new disk space.
     package init(
         seed: UInt64, rules: LeaseRules = LeaseRules(), count: Int = 6,
         hasFullDisks: Bool = false, tellsStory: Bool = false
@@ -109,7 +109,7 @@ package struct LeaseWorld {
         add(.heal, at: troubled)
     }
 
-    /// A fifth of the real lengths: the same order of things in less virtual time.
+    /// One fifth of the real timeouts, which gives the same behavior in less simulated time.
     static var timing: LeaseTiming {
         var timing = LeaseTiming()
         timing.hold = .seconds(2)
@@ -122,7 +122,7 @@ package struct LeaseWorld {
         return timing
     }
 
-    /// Runs to the end, to the first broken rule, or until so many events have happened.
+    /// Runs to the end, to the first violation, or for `steps` events.
     package mutating func run(steps: Int = .max) {
         while violation == nil, events < steps, let item = queue.popFirst() {
             now = Int(item.time.nanoseconds / 1_000_000)
@@ -133,7 +133,7 @@ package struct LeaseWorld {
             for index in machines.indices { endWork(index) }
             handle(event)
         }
-        // Disks that are lost together with a majority of the voters are lost for good.
+        // Liveness is not required if a majority of the voters have lost their disks.
         let living = Set(machines.map(\.identity)).intersection(voters).count
         if violation == nil, startsAfterHealing == 0, living > voters.count / 2 {
             violation = "liveness: no node acquired the lease after the faults ended"
@@ -228,9 +228,9 @@ package struct LeaseWorld {
         machines.firstIndex { $0.identity == node }.map { "n\($0)" } ?? "a lost machine"
     }
 
-    // MARK: - Work
+    // MARK: - Jobs
 
-    /// The supervisor of a piece of work asks every 200 ms and stops it in time by its own clock.
+    /// A job's supervisor polls the lease every 200 ms, and stops the job in time by its own clock.
     private mutating func work(_ machine: Int) {
         add(.worker(machine: machine, life: machines[machine].life), at: now + 200)
         guard machines[machine].board != nil else { return }

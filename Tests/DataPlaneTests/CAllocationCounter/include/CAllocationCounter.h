@@ -3,8 +3,8 @@
 
 #include <stdint.h>
 
-/* How often this thread has asked for heap memory. 0 for ever under a sanitizer, which has an
-   allocator of its own. */
+// Returns this thread's number of heap allocations. Always 0 under a sanitizer, which has its own
+// allocator.
 uint64_t allocation_count(void);
 int allocation_count_works(void);
 

@@ -1,21 +1,18 @@
 #ifndef CREFUSINGDEVICE_H
 #define CREFUSINGDEVICE_H
 
-/* Whether writes of joined packets to this descriptor fail with EINVAL from now on, as some kernels'
-   TUN devices answer. For descriptors below 4096. */
+// Makes writes of coalesced packets to this descriptor fail with EINVAL, as on some kernels. The
+// descriptor must be below 4096.
 void refusing_device_set(int descriptor, int refuses);
 
-/* How many writes to it were refused since. */
+// Returns the number of writes rejected since then.
 int refusing_device_count(int descriptor);
 
-/*
- * Sends of one message for the kernel to cut (UDP_SEGMENT) by this socket fail with the error from now
- * on, or pass where it is 0. The next busy_calls calls with single datagrams only find the socket full.
- * For descriptors below 4096.
- */
+// Makes GSO sends (UDP_SEGMENT) on this socket fail with error, or succeed if it is 0. The next
+// busy_calls calls without GSO fail with EAGAIN. The descriptor must be below 4096.
 void refusing_socket_set(int descriptor, int error, int busy_calls);
 
-/* How many messages for the kernel to cut were handed to it since, refused or not. */
+// Returns the number of GSO messages sent since then, including rejected ones.
 int refusing_socket_joined(int descriptor);
 
 #endif
