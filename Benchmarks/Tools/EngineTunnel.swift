@@ -15,14 +15,16 @@ enum EngineTunnel {
     static func run(_ words: [String]) throws {
         guard let port = UInt16(words[3]), let peer = SocketAddress(words[4]),
             let own = IPAddress(words[5]), let other = IPAddress(words[6])
-        else { throw Misuse(description: "tunnel CIPHER INTERFACE PORT PEER:PORT OWN PEER") }
+        else {
+            throw ToolUsageError(description: "tunnel CIPHER INTERFACE PORT PEER:PORT OWN PEER")
+        }
         let isNull = words[1] == "null"
         let suite: PacketSuite = words[1] == "aes-256-gcm" ? .aes256GCM : .chaCha20Poly1305
         let device = try TunDevice(name: words[2])
         let socket = try UDPSocket(port: port)
         // Only BoringSSL honors the CPU feature mask.
         let library: CipherLibrary? = getenv("OPENSSL_ia32cap") == nil ? nil : .boringSSL
-        if isNull { useNullCipher() } else { try CipherChoice.make(library) }
+        if isNull { useNullCipher() } else { try CipherSelection.make(library) }
         let plane = try PacketPlane(DataPlaneConfiguration(device: device, socket: socket))
         let isFirst = own.number < other.number
         let session = session(suite, isFirst: isFirst)

@@ -11,7 +11,7 @@ enum InitiationFlood {
     static func run(to destination: SocketAddress, perSecond: Int, seconds: Int, key: String) throws
     {
         guard let bytes = decodeBase64(key), bytes.count == 32 else {
-            throw Misuse(description: "\(key) is not a public key")
+            throw ToolUsageError(description: "\(key) is not a public key")
         }
         let socket = try UDPSocket(port: 0)
         let mac1Key = BLAKE2s.hash(Array("mac1----".utf8), bytes)

@@ -44,7 +44,7 @@ enum Tools {
                 delay: numbers[2] * 1_000_000, jitter: numbers[3] * 1_000_000,
                 lossPerMillion: numbers[4], seed: numbers[5]
             ).run(device: words[1])
-        default: throw Misuse(description: "see the first lines of Tools.swift")
+        default: throw ToolUsageError(description: "see the first lines of Tools.swift")
         }
     }
 
@@ -56,19 +56,19 @@ enum Tools {
 
     private static func number(_ word: String) throws -> Int {
         guard let value = Int(word), value > 0 else {
-            throw Misuse(description: "\(word) is not a positive number")
+            throw ToolUsageError(description: "\(word) is not a positive number")
         }
         return value
     }
 
     private static func address(_ word: String) throws -> SocketAddress {
         guard let address = SocketAddress(word) else {
-            throw Misuse(description: "\(word) is not an address and a port")
+            throw ToolUsageError(description: "\(word) is not an address and a port")
         }
         return address
     }
 }
 
-struct Misuse: Error, CustomStringConvertible {
+struct ToolUsageError: Error, CustomStringConvertible {
     let description: String
 }

@@ -98,7 +98,7 @@ struct KubeadmConfigurationTests {
             ("kind: InitConfiguration\nkind: JoinConfiguration", 2, "kind"),
         ])
     func rejection(_ text: String, _ line: Int, _ word: String) {
-        let problem = #expect(throws: ConfigProblem.self) {
+        let problem = #expect(throws: ConfigError.self) {
             try KubeadmConfiguration(overrides: text, file: "kubeadm.yaml")
         }
         #expect(problem?.line == line)

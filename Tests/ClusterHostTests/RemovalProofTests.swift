@@ -98,7 +98,7 @@ struct RemovalProofTests {
                 nonce: [], joiner: joiner, joinerKey: testKey(4).publicKey,
                 request: Array("k3s/1".utf8), preference: .auto, serverLimit: 3, replaces: 0,
                 cluster: cluster)
-            admission.livingNamesakes = living
+            admission.liveSameHostnameMembers = living
             return ask(.admit(admission))
         }
 

@@ -87,8 +87,8 @@ struct RestoreHostTests {
     func onlyAServerCanUseUpTheNumbersOfRestores() throws {
         let machine = Machine()
         let cluster = try #require(machine.restore.cluster)
-        func order(_ number: UInt32, proof: Bytes32 = .zero) -> RestoreOrder {
-            RestoreOrder(
+        func order(_ number: UInt32, proof: Bytes32 = .zero) -> ClusterRestoreRequest {
+            ClusterRestoreRequest(
                 cluster: cluster, number: number, phase: .cancelled, members: [], proof: proof)
         }
         var orders = [testNode(2): order(3), testNode(3): order(.max - 1)]

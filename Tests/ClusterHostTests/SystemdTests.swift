@@ -16,7 +16,7 @@ struct SystemdTests {
         let service: SystemdService
 
         init(daemonUnit: String? = "edgevpn.service") {
-            var places = SystemdService.Places(daemonUnit: daemonUnit)
+            var places = SystemdService.SystemPaths(daemonUnit: daemonUnit)
             places.systemctl = scratch.path + "/systemctl"
             places.journalctl = scratch.path + "/journalctl"
             places.persistent = scratch.path + "/etc"
@@ -74,8 +74,8 @@ struct SystemdTests {
         }
     }
 
-    private func order(_ deadline: BootInstant?, isBound: Bool = true) -> ServiceOrder {
-        ServiceOrder(
+    private func order(_ deadline: BootInstant?, isBound: Bool = true) -> ServiceSpec {
+        ServiceSpec(
             unit: "k3s", command: ["/bin/true"], logFile: "/dev/null", deadline: deadline,
             isBound: isBound)
     }
@@ -83,7 +83,7 @@ struct SystemdTests {
     @Test("Both units get the start gate before a role is assigned")
     func unitsAskTheGateFromTheBeginning() throws {
         let machine = Machine()
-        try machine.service.guardStarts(of: ["k3s", "k3s-agent"])
+        try machine.service.installStartGates(of: ["k3s", "k3s-agent"])
         let server = machine.read("\(machine.etc)/k3s.service.d/90-edgevpn.conf")
         let agent = machine.read("\(machine.etc)/k3s-agent.service.d/90-edgevpn.conf")
         #expect(server.contains("ExecCondition=\"/bin/true\" \"cluster\" \"may-start\""))
@@ -140,7 +140,7 @@ struct SystemdTests {
         let machine = Machine()
         run(["/bin/mv", machine.etc + "/k3s.service", "\(machine.etc)/\(installed).service"])
         try machine.service.start(
-            ServiceOrder(
+            ServiceSpec(
                 unit: wanted, command: ["/bin/true", verb], logFile: "/dev/null", isBound: false))
         try machine.service.release()
         #expect(machine.calls.contains("start --no-block \(installed).service"))
@@ -153,22 +153,22 @@ struct SystemdTests {
         #expect(verdict.status == 0, "\(verdict.output)")
 
         // The node restarts.
-        try machine.service.guardStarts(of: ["k3s", "k3s-agent"])
+        try machine.service.installStartGates(of: ["k3s", "k3s-agent"])
         #expect(machine.read(file) == dropIn)
         #expect(machine.service.adopt(unit: wanted))
 
         // The machine gets the role that it was installed for.
         try machine.service.start(
-            ServiceOrder(unit: installed, command: [], logFile: "/dev/null", isBound: false))
+            ServiceSpec(unit: installed, command: [], logFile: "/dev/null", isBound: false))
         #expect(!machine.read(file).contains("ExecStart"))
     }
 
     @Test("Removing the gates stops nothing and keeps other drop-ins")
     func removingTheGatesStopsNothingAndKeepsOtherDropIns() throws {
         let machine = Machine()
-        try machine.service.guardStarts(of: ["k3s", "k3s-agent"])
+        try machine.service.installStartGates(of: ["k3s", "k3s-agent"])
         write(machine.etc + "/k3s.service.d/10-own.conf", "")
-        try machine.service.removeGuards(of: ["k3s", "k3s-agent"])
+        try machine.service.uninstallStartGates(of: ["k3s", "k3s-agent"])
         machine.service.stop()
         #expect(directoryEntries(machine.etc + "/k3s.service.d") == ["10-own.conf"])
         #expect(access(machine.etc + "/k3s-agent.service.d", F_OK) != 0)

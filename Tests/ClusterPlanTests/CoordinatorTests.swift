@@ -48,7 +48,7 @@ struct CoordinatorTests {
     func podsAreRoutedWhereEverybodyKnowsRoutes(without: Set<Int>, expected: Bool) {
         var mesh = SimulatedMesh(roles: Array(repeating: .auto, count: 3))
         mesh.withoutPodRoutes = without
-        for index in mesh.nodes.indices { mesh.tellMembership(index) }
+        for index in mesh.nodes.indices { mesh.reportMembership(index) }
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 3, agents: 0) })
         let chosen = mesh.history.compactMap { entry in
@@ -63,7 +63,7 @@ struct CoordinatorTests {
         mesh.foundByNode0()
         #expect(mesh.run(for: .seconds(300)) { $0.isComplete(servers: 1, agents: 1) })
         mesh.crash(1, withProcess: true)
-        mesh.hosts[1].hasVoidGrant = true
+        mesh.hosts[1].hasInvalidGrant = true
         mesh.restart(1)
         mesh.run(for: .seconds(300)) { _ in false }
         #expect(mesh.grants.count == 2)

@@ -172,7 +172,7 @@ struct EtcdPlanTests {
     func livingNamesakeStays() {
         var admission = admission()
         admission.joiner.name = "b-222222"
-        admission.livingNamesakes = ["b-999999"]
+        admission.liveSameHostnameMembers = ["b-999999"]
         let members = [member(1, "a-111111", at: 1), member(9, "b-999999", at: 9)]
         let step = EtcdPlan.admissionStep(admission, members: members, silence: [9: .seconds(600)])
         #expect(step == .postpone(.anotherJoining))
@@ -207,7 +207,9 @@ struct CodingTests {
             .leave(nonce: nonce), .left(nonce: nonce),
         ]
         for reason in PostponeReason.allCases { messages.append(.wait(nonce: nonce, reason)) }
-        for reason in RefusalReason.allCases { messages.append(.refusal(nonce: nonce, reason)) }
+        for reason in JoinRejectionReason.allCases {
+            messages.append(.refusal(nonce: nonce, reason))
+        }
         for message in messages {
             let bytes = message.encoded
             #expect(bytes.count <= JoinMessage.limit)

@@ -57,7 +57,7 @@ struct GenesisSettingsTests {
         func settings(_ backend: String?, domain: String = "a") -> [String] {
             ["cluster-domain: \(domain)"] + (backend.map { ["flannel-backend: \($0)"] } ?? [])
         }
-        let found = K3sPlan.settingsInForce(
+        let found = K3sPlan.activeSettings(
             certified: settings(founded), later: settings(later, domain: "b"))
         #expect(found == settings(result))
     }
@@ -101,7 +101,7 @@ struct GenesisSettingsTests {
         let certified = ["cluster-cidr: 10.52.0.0/16", "disable: [servicelb, traefik]"]
         let dropIn = certified.joined(separator: "\n")
         func stray(before: String = "", after: String = "") -> String? {
-            K3sPlan.strayKey(inFiles: [before, dropIn, after], certified: certified)
+            K3sPlan.mismatchedKey(inFiles: [before, dropIn, after], certified: certified)
         }
         #expect(stray() == nil)
         #expect(stray(before: "cluster-cidr: 10.9.0.0/16\ndisable: []\nnode-ip: 1.2.3.4") == nil)
@@ -113,9 +113,9 @@ struct GenesisSettingsTests {
         #expect(stray(after: "disable: traefik") == "disable")
         #expect(stray(after: "disable: []") == "disable")
         #expect(stray(after: "disable: traefik,servicelb") == nil)
-        #expect(K3sPlan.strayKey(inFiles: ["disable: traefik"], certified: []) == nil)
-        #expect(K3sPlan.strayKey(inFiles: ["disable: servicelb"], certified: []) == "disable")
-        #expect(K3sPlan.strayKey(inFiles: [""], certified: certified) == "cluster-cidr")
+        #expect(K3sPlan.mismatchedKey(inFiles: ["disable: traefik"], certified: []) == nil)
+        #expect(K3sPlan.mismatchedKey(inFiles: ["disable: servicelb"], certified: []) == "disable")
+        #expect(K3sPlan.mismatchedKey(inFiles: [""], certified: certified) == "cluster-cidr")
     }
 
     /// The hashes are from another implementation of SHA-256.

@@ -5,7 +5,7 @@ import Testing
 /// Health findings for a cluster of three servers and two agents, as seen by one machine.
 @Suite("Cluster health")
 struct HealthTests {
-    private typealias Machine = ClusterEvidence.Machine
+    private typealias Machine = ClusterHealthState.Machine
 
     private static func node(_ index: Int) -> NodeID {
         NodeID(Bytes32(word0: UInt64(index) << 56, word1: 0, word2: 0, word3: 9))
@@ -16,8 +16,8 @@ struct HealthTests {
     }
 
     /// n1 to n3 are servers, n4 and n5 are agents, and n1 is the local node.
-    private static func healthy() -> ClusterEvidence {
-        var evidence = ClusterEvidence(node: node(1))
+    private static func healthy() -> ClusterHealthState {
+        var evidence = ClusterHealthState(node: node(1))
         for index in 1...5 {
             evidence.machines[node(index)] = Machine(
                 name: "n\(index)", role: index <= 3 ? .server : .agent)
@@ -29,13 +29,13 @@ struct HealthTests {
 
     struct Situation: Sendable, CustomTestStringConvertible {
         var testDescription: String
-        var change: @Sendable (inout ClusterEvidence) -> Void
+        var change: @Sendable (inout ClusterHealthState) -> Void
         /// Level, code and machine name, most severe first.
         var findings: [String]
 
         init(
             _ title: String, _ findings: [String],
-            _ change: @escaping @Sendable (inout ClusterEvidence) -> Void
+            _ change: @escaping @Sendable (inout ClusterHealthState) -> Void
         ) {
             testDescription = title
             self.findings = findings
@@ -97,28 +97,29 @@ struct HealthTests {
         Situation("An agent never started", ["problem join-stuck n5"]) {
             $0.agents.removeLast()
             $0.machines[node(5)]?.role = nil
-            $0.machines[node(5)]?.standing = ClusterStanding(
+            $0.machines[node(5)]?.standing = ClusterJoinStatus(
                 preference: .auto, obstacle: .startFails)
         },
         Situation("A join is stuck on a machine that is off by now", []) {
             $0.agents.removeLast()
             $0.machines[node(5)]?.presence = .silent
-            $0.machines[node(5)]?.standing = ClusterStanding(preference: .auto, obstacle: .noServer)
+            $0.machines[node(5)]?.standing = ClusterJoinStatus(
+                preference: .auto, obstacle: .noServer)
         },
         Situation("This machine does not get in", ["outage join-stuck n1"]) {
             $0.members.removeFirst()
             $0.serverLimit = 2
             $0.machines[node(1)]?.role = nil
-            $0.machines[node(1)]?.standing = ClusterStanding(
+            $0.machines[node(1)]?.standing = ClusterJoinStatus(
                 preference: .agent, obstacle: .noServer)
         },
         Situation("Another machine has an alarm", ["problem alarm n2"]) {
-            $0.machines[node(2)]?.standing = ClusterStanding(preference: .auto, obstacle: .alarm)
+            $0.machines[node(2)]?.standing = ClusterJoinStatus(preference: .auto, obstacle: .alarm)
         },
         Situation("There is an alarm before anything was founded", ["outage alarm n1"]) {
             $0.founding = .alarm
             ($0.members, $0.agents) = ([], [])
-            $0.machines[node(1)]?.standing = ClusterStanding(preference: .auto, obstacle: .alarm)
+            $0.machines[node(1)]?.standing = ClusterJoinStatus(preference: .auto, obstacle: .alarm)
         },
         Situation("The certificate of a server was taken back", ["problem member-withdrawn n3"]) {
             $0.machines[node(3)] = nil
@@ -139,14 +140,14 @@ struct HealthTests {
         Situation("A server left, and an agent may take its place", ["note servers-missing n5"]) {
             $0.members.removeLast()
             $0.machines[node(3)]?.role = nil
-            $0.machines[node(4)]?.standing = ClusterStanding(preference: .agent)
-            $0.machines[node(5)]?.standing = ClusterStanding(preference: .auto)
+            $0.machines[node(4)]?.standing = ClusterJoinStatus(preference: .agent)
+            $0.machines[node(5)]?.standing = ClusterJoinStatus(preference: .auto)
         },
         Situation("A server left, and every agent is to stay one", ["note servers-missing "]) {
             $0.members.removeLast()
             $0.machines[node(3)]?.role = nil
-            $0.machines[node(4)]?.standing = ClusterStanding(preference: .agent)
-            $0.machines[node(5)]?.standing = ClusterStanding(preference: .auto)
+            $0.machines[node(4)]?.standing = ClusterJoinStatus(preference: .agent)
+            $0.machines[node(5)]?.standing = ClusterJoinStatus(preference: .auto)
             $0.machines[node(5)]?.mayServe = false
         },
     ]
@@ -183,26 +184,27 @@ struct HealthTests {
         var evidence = HealthTests.healthy()
         evidence.members.removeLast()
         for index in 4...5 {
-            evidence.machines[HealthTests.node(index)]?.standing = ClusterStanding(
+            evidence.machines[HealthTests.node(index)]?.standing = ClusterJoinStatus(
                 preference: .auto)
         }
-        #expect(evidence.succession == .heir(HealthTests.node(4)), "one at a time")
+        #expect(
+            evidence.agentPromotion == .promotionCandidate(HealthTests.node(4)), "one at a time")
         var down = evidence
         down.machines[HealthTests.node(2)]?.presence = .silent
-        #expect(down.succession == .postponed)
+        #expect(down.agentPromotion == .postponed)
         var joining = evidence
         joining.members[1].isVoter = false
-        #expect(joining.succession == .postponed)
+        #expect(joining.agentPromotion == .postponed)
         evidence.serverLimit = 2
-        #expect(evidence.succession == .complete)
+        #expect(evidence.agentPromotion == .complete)
     }
 
     @Test("A later release's join status decodes, with unknown obstacles as `other`")
     func standingsOfLaterReleasesAreUnderstood() throws {
-        let known = ClusterStanding(preference: .auto, obstacle: .startFails)
-        #expect(try ClusterStanding(decoding: known.encoded) == known)
-        let later = try ClusterStanding(decoding: [2, 9, 77, 1, 2, 3])
+        let known = ClusterJoinStatus(preference: .auto, obstacle: .startFails)
+        #expect(try ClusterJoinStatus(decoding: known.encoded) == known)
+        let later = try ClusterJoinStatus(decoding: [2, 9, 77, 1, 2, 3])
         #expect(later.preference == nil && later.obstacle == .other)
-        #expect(throws: DecodingFailure.self) { try ClusterStanding(decoding: [1, 0]) }
+        #expect(throws: DecodingFailure.self) { try ClusterJoinStatus(decoding: [1, 0]) }
     }
 }

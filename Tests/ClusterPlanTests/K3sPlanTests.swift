@@ -174,7 +174,7 @@ struct K3sPlanTests {
             joinerKey: StaticPublicKey(Bytes32(word0: 1, word1: 1, word2: 1, word3: 1)),
             request: [1], preference: preference, serverLimit: 3, replaces: replaces,
             cluster: ClusterIdentity(generation: 1, caHash: hash))
-        admission.livingNamesakes = living
+        admission.liveSameHostnameMembers = living
         admission.isHostnameShared = isShared
         return K3sPlan.admissionStep(admission, nodes: nodes, reservation: reservation)
     }

@@ -6,10 +6,10 @@ import Testing
 /// Leaving, removal and foreign datastores.
 @Suite("Leaving the cluster")
 struct LeavingTests {
-    func leave(_ mesh: inout SimulatedMesh, _ index: Int) -> ClusterLeaveProblem? {
-        var problem: ClusterLeaveProblem?
+    func leave(_ mesh: inout SimulatedMesh, _ index: Int) -> ClusterLeaveError? {
+        var problem: ClusterLeaveError?
         mesh.apply(index) { coordinator, now, random, actions in
-            do throws(ClusterLeaveProblem) {
+            do throws(ClusterLeaveError) {
                 try coordinator.leave(at: now, random: &random, into: &actions)
             } catch {
                 problem = error
@@ -57,10 +57,10 @@ struct LeavingTests {
 
     func remove(
         _ mesh: inout SimulatedMesh, _ name: String, at server: Int
-    ) -> ClusterRemoveProblem? {
-        var problem: ClusterRemoveProblem? = .notServing
+    ) -> ClusterRemoveError? {
+        var problem: ClusterRemoveError? = .notServing
         mesh.apply(server) { coordinator, now, random, actions in
-            do throws(ClusterRemoveProblem) {
+            do throws(ClusterRemoveError) {
                 _ = try coordinator.remove(
                     machine: name, at: now, random: &random, into: &actions)
                 problem = nil

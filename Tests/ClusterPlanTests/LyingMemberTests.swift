@@ -16,17 +16,17 @@ struct LyingMemberTests {
     }
 
     /// - Parameter digits: the prefix of its ID; 0 sorts before all machines.
-    private func addLiar(
+    private func addMaliciousPeer(
         to mesh: inout SimulatedMesh, digits: UInt64 = 0, hostname: String = "liar",
         mayServe: Bool = true
     ) -> NodeID {
-        let number = UInt64(mesh.liars.count)
+        let number = UInt64(mesh.maliciousPeers.count)
         let id = NodeID(Bytes32(word0: digits, word1: 0, word2: 7, word3: number))
-        mesh.liars.append(
+        mesh.maliciousPeers.append(
             ClusterPeer(
                 id: id, staticKey: mesh.key(99), ipv4: .v4(0x0A01_0900 + UInt32(number)),
                 ipv6: .v6(1, number), hostname: hostname, isAlive: true, mayServe: mayServe))
-        for index in mesh.nodes.indices { mesh.tellMembership(index) }
+        for index in mesh.nodes.indices { mesh.reportMembership(index) }
         return id
     }
 
@@ -57,7 +57,7 @@ struct LyingMemberTests {
         "A node that spoofs a member's name can neither remove nor replace it", arguments: [1, 3])
     func aMachineWithAnotherOnesNameNeitherRemovesNorReplacesIt(victim: Int) throws {
         var mesh = try cluster()
-        let liar = addLiar(
+        let liar = addMaliciousPeer(
             to: &mesh, digits: mesh.node(victim).bytes.prefix64, hostname: "n\(victim)")
         mesh.history = []
         let request = JoinRequest(
@@ -73,7 +73,7 @@ struct LyingMemberTests {
     @Test("A server can leave although another node spoofs its name")
     func aServerLeavesAlthoughAnotherMachineHasItsName() throws {
         var mesh = try cluster()
-        _ = addLiar(to: &mesh, digits: mesh.node(1).bytes.prefix64, hostname: "n1")
+        _ = addMaliciousPeer(to: &mesh, digits: mesh.node(1).bytes.prefix64, hostname: "n1")
         mesh.apply(1) { try? $0.leave(at: $1, random: &$2, into: &$3) }
         #expect(mesh.run(for: .seconds(120)) { $0.store.members.count == 2 })
     }
@@ -83,7 +83,7 @@ struct LyingMemberTests {
     func aServerThatNobodyListsIsNotBelieved(hasDigitsOfAServer: Bool) throws {
         var mesh = try cluster()
         let digits = hasDigitsOfAServer ? mesh.node(1).bytes.prefix64 : 0
-        let liar = addLiar(to: &mesh, digits: digits)
+        let liar = addMaliciousPeer(to: &mesh, digits: digits)
         mesh.restart(4)
         let role = RoleFact(cluster: identity(of: mesh), role: .server, isReady: true, name: "liar")
         let itself = DatastoreMember(
@@ -102,7 +102,7 @@ struct LyingMemberTests {
     @Test("Without the founder's member list, only nodes allowed to be servers are trusted")
     func withoutTheFoundersListEverybodyWhoMayServeIsBelieved() throws {
         var mesh = try cluster()
-        let liar = addLiar(to: &mesh, mayServe: false)
+        let liar = addMaliciousPeer(to: &mesh, mayServe: false)
         mesh.facts[0] = nil
         mesh.crash(0, withProcess: true)
         mesh.restart(4)
@@ -114,12 +114,12 @@ struct LyingMemberTests {
     @Test("A flood of leave requests does not block probes or joins")
     func machinesThatLeaveWithoutEndKeepNobodyOut() throws {
         var mesh = try cluster()
-        let liars = (1...2).map { addLiar(to: &mesh, digits: $0 << 40) }
+        let maliciousPeers = (1...2).map { addMaliciousPeer(to: &mesh, digits: $0 << 40) }
         for index in [1, 2] { mesh.crash(index) }
         mesh.history = []
         for step in 0..<12_000 {
             if step == 6_000 { mesh.restart(4) }
-            for liar in liars { say(.leave(nonce: nonce), as: liar, in: &mesh) }
+            for liar in maliciousPeers { say(.leave(nonce: nonce), as: liar, in: &mesh) }
             mesh.run(for: .milliseconds(10)) { _ in false }
         }
         #expect(count(in: mesh) { if case .expel = $0 { true } else { false } } <= 64 + 24)
@@ -130,7 +130,7 @@ struct LyingMemberTests {
     @Test("Conflict alarms are rate-limited")
     func conflictsFillNoLog() throws {
         var mesh = try cluster()
-        let liar = addLiar(to: &mesh)
+        let liar = addMaliciousPeer(to: &mesh)
         for number: UInt64 in 1...1_000 {
             let authority = Bytes32(word0: number, word1: 0, word2: 0, word3: 0)
             publish(ClusterFactKey.conflict, authority.bytes, as: liar, to: 0, in: &mesh)

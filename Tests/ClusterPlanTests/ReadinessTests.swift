@@ -129,7 +129,7 @@ struct ReadinessTests {
             ).findings.compactMap(\.lastResort)
         }
         #expect(!mesh.run(for: .seconds(170)) { !steps($0).isEmpty })
-        #expect(mesh.run(for: .seconds(30)) { steps($0) == [.restoreWithoutAbsentees] })
+        #expect(mesh.run(for: .seconds(30)) { steps($0) == [.restoreWithoutUnreachable] })
     }
 
     @Test("Two machines with one hostname are distinguished once they have run concurrently")
@@ -146,7 +146,8 @@ struct ReadinessTests {
             return admission.joiner.node == mesh.node(3) ? admission : nil
         }
         let (first, last) = (try #require(admissions.first), try #require(admissions.last))
-        #expect(first.livingNamesakes == [mesh.name(2)] && !first.isHostnameShared)
-        #expect(last.livingNamesakes.isEmpty && last.predecessor(among: [mesh.name(2)]) == nil)
+        #expect(first.liveSameHostnameMembers == [mesh.name(2)] && !first.isHostnameShared)
+        #expect(
+            last.liveSameHostnameMembers.isEmpty && last.predecessor(among: [mesh.name(2)]) == nil)
     }
 }

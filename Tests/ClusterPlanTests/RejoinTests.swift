@@ -11,10 +11,10 @@ struct RejoinTests {
         mesh.restart(index)
     }
 
-    private func rejoin(_ index: Int, in mesh: inout SimulatedMesh) -> ClusterRejoinProblem? {
-        var problem: ClusterRejoinProblem?
+    private func rejoin(_ index: Int, in mesh: inout SimulatedMesh) -> ClusterRejoinError? {
+        var problem: ClusterRejoinError?
         mesh.apply(index) { coordinator, now, random, actions in
-            do throws(ClusterRejoinProblem) {
+            do throws(ClusterRejoinError) {
                 try coordinator.rejoin(at: now, random: &random, into: &actions)
             } catch {
                 problem = error

@@ -19,7 +19,7 @@ struct ResetTests {
         // Its next join attempt is at least a minute away.
         #expect(failed)
         mesh.hosts[1].isBroken = false
-        mesh.foundAnew(by: 1)
+        mesh.resetAndFound(by: 1)
         #expect(mesh.run(for: .seconds(10)) { $0.foundings.contains(1) }, "\(mesh.story)")
     }
 
@@ -32,7 +32,7 @@ struct ResetTests {
         }
         // The command hangs until it is stopped.
         mesh.nodes[1].life += 1
-        mesh.foundAnew(by: 1)
+        mesh.resetAndFound(by: 1)
         #expect(mesh.run(for: .seconds(10)) { $0.foundings.contains(1) }, "\(mesh.story)")
         #expect(mesh.hosts[1].setAside == [1])
     }
@@ -45,9 +45,9 @@ struct ResetTests {
         // Wait until it has observed another voting server.
         mesh.run(for: .seconds(30)) { _ in false }
         mesh.crash(0)
-        var problem: ClusterLeaveProblem?
+        var problem: ClusterLeaveError?
         mesh.apply(1) { coordinator, now, random, actions in
-            do throws(ClusterLeaveProblem) {
+            do throws(ClusterLeaveError) {
                 try coordinator.leave(at: now, random: &random, into: &actions)
             } catch {
                 problem = error
@@ -56,7 +56,7 @@ struct ResetTests {
         #expect(problem == nil)
         #expect(!mesh.run(for: .seconds(60)) { $0.hosts[1].local == .retired })
         mesh.restart(0)
-        mesh.foundAnew(by: 0)
+        mesh.resetAndFound(by: 0)
         #expect(mesh.run(for: .seconds(60)) { $0.hosts[1].local == .retired }, "\(mesh.story)")
     }
 }

@@ -11,22 +11,24 @@ private let cluster = ClusterIdentity(
     generation: 1, caHash: Bytes32(word0: 9, word1: 0, word2: 0, word3: 0))
 
 @Suite("Restore requests") struct RestoreOrderTests {
-    private func order(_ number: UInt32, _ phase: RestoreOrder.Phase) -> RestoreOrder {
-        RestoreOrder(
+    private func order(_ number: UInt32, _ phase: ClusterRestoreRequest.Phase)
+        -> ClusterRestoreRequest
+    {
+        ClusterRestoreRequest(
             cluster: cluster, number: number, phase: phase, members: [node(2), node(3)],
             proof: .zero)
     }
 
     private func note(
-        _ number: UInt32, _ stage: RestoreNote.Stage, of restorer: UInt64 = 1
-    ) -> RestoreNote {
-        RestoreNote(number: number, restorer: node(restorer), stage: stage)
+        _ number: UInt32, _ stage: RestoreCheckpoint.Stage, of restorer: UInt64 = 1
+    ) -> RestoreCheckpoint {
+        RestoreCheckpoint(number: number, restorer: node(restorer), stage: stage)
     }
 
     /// Node 2 handles a request from node 1.
     @Test("Each restore request is executed once")
     func eachOrderIsObeyedOnce() {
-        let cases: [(RestoreOrder, RestoreNote?, RestoreStep, String)] = [
+        let cases: [(ClusterRestoreRequest, RestoreCheckpoint?, RestoreStep, String)] = [
             (order(1, .stop), nil, .hold, "the first order"),
             (order(1, .stop), note(1, .held), .hold, "heard again, after a restart"),
             (order(1, .restored), note(1, .held), .join, "held, then restored"),
@@ -66,28 +68,28 @@ private let cluster = ClusterIdentity(
 
     @Test("Restore requests and responses round-trip and ignore trailing fields")
     func ordersAndAnswersSurviveLaterFields() throws {
-        let order = RestoreOrder(
+        let order = ClusterRestoreRequest(
             cluster: cluster, number: 7, phase: .restored, members: (1...32).map(node),
-            proof: RestoreOrder.proof(
+            proof: ClusterRestoreRequest.proof(
                 cluster: cluster, number: 7, restorer: node(1), secret: [1, 2, 3]))
         #expect(order.encoded.count <= 4_096, "the ledger's limit")
-        #expect(try RestoreOrder(decoding: order.encoded + [1, 2]) == order)
-        let answer = RestoreAnswer(restorer: node(1), number: 7, state: .stopped)
-        #expect(try RestoreAnswer(decoding: answer.encoded + [1]) == answer)
+        #expect(try ClusterRestoreRequest(decoding: order.encoded + [1, 2]) == order)
+        let answer = ClusterRestoreResponse(restorer: node(1), number: 7, state: .stopped)
+        #expect(try ClusterRestoreResponse(decoding: answer.encoded + [1]) == answer)
         for count in 0..<order.encoded.count {
             #expect(throws: DecodingFailure.self) {
-                try RestoreOrder(decoding: Array(order.encoded.prefix(count)))
+                try ClusterRestoreRequest(decoding: Array(order.encoded.prefix(count)))
             }
         }
         var wild = order.encoded
         wild[74] = 255
-        #expect(throws: DecodingFailure.self) { try RestoreOrder(decoding: wild) }
+        #expect(throws: DecodingFailure.self) { try ClusterRestoreRequest(decoding: wild) }
     }
 
     @Test("The proof depends on the restore number, the node and the secret")
     func theProofIsForOneOrderOfOneMachine() {
         let proof = { (number: UInt32, restorer: UInt64, secret: [UInt8]) in
-            RestoreOrder.proof(
+            ClusterRestoreRequest.proof(
                 cluster: cluster, number: number, restorer: node(restorer), secret: secret)
         }
         let all = Set([proof(1, 1, [1]), proof(2, 1, [1]), proof(1, 2, [1]), proof(1, 1, [2])])
@@ -96,12 +98,12 @@ private let cluster = ClusterIdentity(
 
     @Test("The persisted restore state round-trips")
     func notesAreReadBack() {
-        let note = RestoreNote(
+        let note = RestoreCheckpoint(
             number: 3, restorer: node(5), stage: .resetting, snapshot: "/mnt/usb/a=b c",
             excluded: ["n2", "n3"])
-        #expect(RestoreNote(note.text + "later=field\n") == note)
+        #expect(RestoreCheckpoint(note.text + "later=field\n") == note)
         for text in ["", "number=1", "number=-1\nstage=held\nrestorer=00"] {
-            #expect(RestoreNote(text) == nil)
+            #expect(RestoreCheckpoint(text) == nil)
         }
     }
 }
@@ -118,8 +120,10 @@ private let cluster = ClusterIdentity(
             ], mustFinish: mustFinish, at: begin)
     }
 
-    private func answer(_ state: RestoreAnswer.State, _ number: UInt32 = 4) -> RestoreAnswer {
-        RestoreAnswer(restorer: node(1), number: number, state: state)
+    private func answer(_ state: ClusterRestoreResponse.State, _ number: UInt32 = 4)
+        -> ClusterRestoreResponse
+    {
+        ClusterRestoreResponse(restorer: node(1), number: number, state: state)
     }
 
     @Test("The reset waits until all other servers have stopped")

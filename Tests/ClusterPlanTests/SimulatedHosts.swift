@@ -36,7 +36,7 @@ struct SimulatedHost {
     var isBroken = false
     /// The same, but only as an agent.
     var isBrokenAsAgent = false
-    var hasVoidGrant = false
+    var hasInvalidGrant = false
     /// How every start with the present data fails.
     var damage: StartFailure?
     /// The process runs, but its API does not respond yet.
@@ -244,8 +244,8 @@ extension SimulatedMesh {
         switch hosts[index].local {
         case .none, .founding, .foreign, .retired:
             return .startFailed(.transient, reason: "nothing to start")
-        case .agent where hosts[index].hasVoidGrant:
-            (hosts[index].local, hosts[index].hasVoidGrant) = (.none, false)
+        case .agent where hosts[index].hasInvalidGrant:
+            (hosts[index].local, hosts[index].hasInvalidGrant) = (.none, false)
             return .startFailed(.badGrant, reason: "it is not let in")
         case .agent(let cluster):
             guard store.hasQuorum else { return .startFailed(.transient, reason: "no quorum") }

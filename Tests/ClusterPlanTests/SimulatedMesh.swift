@@ -40,7 +40,7 @@ struct SimulatedMesh {
     /// Nodes whose release does not support pod routes.
     var withoutPodRoutes: Set<Int> = []
     /// Malicious members whose messages the test injects.
-    var liars: [ClusterPeer] = []
+    var maliciousPeers: [ClusterPeer] = []
     var longestDelay = Duration.milliseconds(200)
     /// Facts that the ledger holds, replayed to a restarted node.
     var facts: [Int: [String: [UInt8]]] = [:]
@@ -79,7 +79,7 @@ struct SimulatedMesh {
                     random: SeededGenerator(seed: seed &* 100 &+ UInt64(index))))
             hosts.append(SimulatedHost())
         }
-        for index in nodes.indices { tellMembership(index) }
+        for index in nodes.indices { reportMembership(index) }
     }
 
     func node(_ index: Int) -> NodeID {
@@ -225,7 +225,7 @@ struct SimulatedMesh {
     }
 
     /// An operator's reset begins generation 2, and node `owner` claims it.
-    mutating func foundAnew(by owner: Int) {
+    mutating func resetAndFound(by owner: Int) {
         foundings = []
         certify(
             FoundingSummary(phase: .starting, generation: 2, startDeadline: now + .seconds(60)),
@@ -245,7 +245,7 @@ struct SimulatedMesh {
         nodes[index].commands = []
         nodes[index].isBusy = false
         if hosts[index].isBound || withProcess { stopProcess(on: index) }
-        for other in nodes.indices { tellMembership(other) }
+        for other in nodes.indices { reportMembership(other) }
     }
 
     mutating func restart(_ index: Int) {
@@ -256,7 +256,7 @@ struct SimulatedMesh {
         nodes[index].coordinator = ClusterCoordinator(
             configuration: nodes[index].coordinator.configuration)
         let summary = nodes[index].summary
-        for other in nodes.indices { tellMembership(other) }
+        for other in nodes.indices { reportMembership(other) }
         apply(index) { $0.foundingChanged(summary, at: $1, random: &$2, into: &$3) }
         tell(index, facts)
     }
@@ -274,7 +274,7 @@ struct SimulatedMesh {
         }
     }
 
-    mutating func tellMembership(_ index: Int) {
+    mutating func reportMembership(_ index: Int) {
         let peers = nodes.indices.map { other in
             let isUnheard = nodes[index].unheard.contains(other)
             return ClusterPeer(
@@ -283,8 +283,8 @@ struct SimulatedMesh {
                 isAlive: nodes[other].isUp || isUnheard, isObserved: !isUnheard,
                 routesPods: !withoutPodRoutes.contains(other))
         }
-        apply(index) { [liars] in
-            $0.membershipChanged(peers + liars, at: $1, random: &$2, into: &$3)
+        apply(index) { [maliciousPeers] in
+            $0.membershipChanged(peers + maliciousPeers, at: $1, random: &$2, into: &$3)
         }
     }
 
@@ -373,7 +373,7 @@ struct SimulatedMesh {
     }
 
     func isComplete(servers: Int, agents: Int) -> Bool {
-        nodes.indices.filter { nodes[$0].isUp && nodes[$0].coordinator.takesPart }
+        nodes.indices.filter { nodes[$0].isUp && nodes[$0].coordinator.isParticipating }
             .allSatisfy { index in
                 let view = view(index)
                 return [.ready, .joined].contains(view.phase) && view.members.count == servers

@@ -19,11 +19,11 @@ import Testing
     }
 
     private func view(
-        _ phase: UpgradeOrder.Phase, _ state: UpgradeAnswer.State,
+        _ phase: ClusterUpgradeRequest.Phase, _ state: ClusterUpgradeResponse.State,
         of numbers: [UInt64] = [1, 2, 3, 4],
         ready: [UInt64] = [1, 2, 3, 4], holdsLease: Bool = true, number: UInt64 = 7
     ) -> UpgradeRun.View {
-        let answer = UpgradeAnswer(number: number, phase: phase, state: state, text: "why")
+        let answer = ClusterUpgradeResponse(number: number, phase: phase, state: state, text: "why")
         return UpgradeRun.View(
             answers: Dictionary(uniqueKeysWithValues: numbers.map { (node($0), answer) }),
             ready: Set(ready.map(node)), holdsLease: holdsLease)
@@ -117,16 +117,17 @@ import Testing
 
     @Test("Upgrade requests and responses round-trip and ignore trailing fields")
     func ordersAndAnswersSurviveLaterFields() throws {
-        var order = UpgradeOrder(
+        var order = ClusterUpgradeRequest(
             number: 7, phase: .replace, target: node(2), hash: .zero,
             path: "/" + String(repeating: "k", count: 2_999))
         order.proof = order.proof(of: node(1), secret: [1])
         #expect(order.encoded.count <= 4_096, "the ledger's limit")
-        #expect(try UpgradeOrder(decoding: order.encoded + [1]) == order)
+        #expect(try ClusterUpgradeRequest(decoding: order.encoded + [1]) == order)
         #expect(order.proof(of: node(2), secret: [1]) != order.proof)
         order.path = "relative"
-        #expect(throws: DecodingFailure.self) { try UpgradeOrder(decoding: order.encoded) }
-        let answer = UpgradeAnswer(number: 7, phase: .check, state: .failed, text: "no file")
-        #expect(try UpgradeAnswer(decoding: answer.encoded + [1]) == answer)
+        #expect(throws: DecodingFailure.self) { try ClusterUpgradeRequest(decoding: order.encoded) }
+        let answer = ClusterUpgradeResponse(
+            number: 7, phase: .check, state: .failed, text: "no file")
+        #expect(try ClusterUpgradeResponse(decoding: answer.encoded + [1]) == answer)
     }
 }

@@ -6,19 +6,19 @@ import Testing
     private let day: UInt64 = 86_400
     private let now: UInt64 = 1_800_000_000
 
-    private func report(_ change: (inout UpkeepReport) -> Void) -> UpkeepReport {
-        var report = UpkeepReport()
+    private func report(_ change: (inout MaintenanceReport) -> Void) -> MaintenanceReport {
+        var report = MaintenanceReport()
         report.since = now - 100 * day
         report.newestSnapshot = now - 3_600
-        report.certificatesEnd = now + 200 * day
-        report.authorityEnds = now + 3_000 * day
+        report.certificateExpiry = now + 200 * day
+        report.caExpiry = now + 3_000 * day
         change(&report)
         return report
     }
 
     @Test("Each maintenance issue is reported in time, with the affected machine")
     func eachTroubleIsAnnouncedInTimeAndNamesTheMachine() {
-        let cases: [(String, UpkeepReport, [String])] = [
+        let cases: [(String, MaintenanceReport, [String])] = [
             ("all is well", report { _ in }, []),
             ("one snapshot is late", report { $0.newestSnapshot = now - 24 * 3_600 }, []),
             (
@@ -39,17 +39,17 @@ import Testing
                 report { ($0.newestSnapshot, $0.interval) = (now - 6 * day, 604_800) },
                 []
             ),
-            ("in 31 days", report { $0.certificatesEnd = now + 31 * day }, []),
+            ("in 31 days", report { $0.certificateExpiry = now + 31 * day }, []),
             (
-                "in 29 days", report { $0.certificatesEnd = now + 29 * day },
+                "in 29 days", report { $0.certificateExpiry = now + 29 * day },
                 ["K3s certificates on n1 expire in 29 days"]
             ),
             (
-                "over", report { $0.certificatesEnd = now - 1 },
+                "over", report { $0.certificateExpiry = now - 1 },
                 ["K3s certificates on n1 have expired"]
             ),
             (
-                "the authority", report { $0.authorityEnds = now + 2 * day },
+                "the authority", report { $0.caExpiry = now + 2 * day },
                 ["the cluster CA expires in 2 days"]
             ),
             (
@@ -67,9 +67,9 @@ import Testing
     @Test("Machines with different K3s versions are reported")
     func machinesWithAnotherK3sAreNamed() {
         let same = [("a", "v1.32.4+k3s1"), ("b", "v1.32.4+k3s1"), ("c", "")]
-        #expect(UpkeepReport.versionFinding(same) == nil)
+        #expect(MaintenanceReport.versionFinding(same) == nil)
         #expect(
-            UpkeepReport.versionFinding(same + [("d", "v1.31.1+k3s1")])?.problem
+            MaintenanceReport.versionFinding(same + [("d", "v1.31.1+k3s1")])?.problem
                 == "K3s versions differ: v1.31.1+k3s1 on d and v1.32.4+k3s1 on a, b")
     }
 
@@ -79,12 +79,12 @@ import Testing
             $0.version = "v1.32.4+k3s1"
             $0.lacksImages = true
         }
-        #expect(try UpkeepReport(decoding: report.encoded + [7]) == report)
-        var wild = UpkeepReport()
+        #expect(try MaintenanceReport(decoding: report.encoded + [7]) == report)
+        var wild = MaintenanceReport()
         wild.newestSnapshot = .max
-        wild.certificatesEnd = .max
-        let read = try UpkeepReport(decoding: wild.encoded)
-        #expect(read.newestSnapshot == nil && read.certificatesEnd == nil)
+        wild.certificateExpiry = .max
+        let read = try MaintenanceReport(decoding: wild.encoded)
+        #expect(read.newestSnapshot == nil && read.certificateExpiry == nil)
         #expect(read.findings(at: now, host: "n1") == [])
     }
 

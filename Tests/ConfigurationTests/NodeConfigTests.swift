@@ -12,7 +12,7 @@ struct NodeConfigTests {
             .dnsRoute: ["Cluster.Local=10.43.0.10", "corp.example=tls://10.0.0.1"],
             .dnsIntegration: ["auto"], .dnsQueryLog: ["true"],
         ]
-        let config = try NodeConfig.resolve(
+        let config = try DaemonOptions.resolve(
             ConfigSources(file: nil, environment: [:], flags: flags), machineHostname: "box",
             datastores: datastores)
         let upstreams = try #require(config.dnsUpstreams)

@@ -4,7 +4,7 @@ import Testing
 @Suite("Option names and values")
 struct OptionSpellingTests {
     /// Resolves one value as a flag, an environment variable and a key.
-    private func configs(_ option: NodeOption, _ value: String) throws -> [NodeConfig] {
+    private func configs(_ option: NodeOption, _ value: String) throws -> [DaemonOptions] {
         var flags: [NodeOption: [String]] = [:]
         if option == .exitFallback { flags[.exitNode] = ["rita"] }
         if option == .role || option == .initSystem { flags[.cluster] = ["k3s"] }

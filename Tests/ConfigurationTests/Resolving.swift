@@ -4,10 +4,10 @@ import Configuration
 func resolve(
     file: String? = nil, environment: [String: String] = [:], flags: [NodeOption: [String]] = [:],
     machine: String = "box"
-) throws(ConfigProblems) -> NodeConfig {
+) throws(ConfigErrors) -> DaemonOptions {
     let sources = ConfigSources(
         file: file.map { ("/etc/node.yaml", $0) }, environment: environment, flags: flags)
-    return try NodeConfig.resolve(sources, machineHostname: machine, datastores: datastores)
+    return try DaemonOptions.resolve(sources, machineHostname: machine, datastores: datastores)
 }
 
 let datastores: [DatastoreKind] = {
@@ -24,7 +24,7 @@ let datastores: [DatastoreKind] = {
 func problems(
     file: String? = nil, environment: [String: String] = [:], flags: [NodeOption: [String]] = [:]
 ) -> [String] {
-    do throws(ConfigProblems) {
+    do throws(ConfigErrors) {
         _ = try resolve(file: file, environment: environment, flags: flags)
         return []
     } catch {

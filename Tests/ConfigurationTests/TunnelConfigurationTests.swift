@@ -10,12 +10,12 @@ private let firstPeer = "xTIBA5rboUvnH4htodjb6e697QjLERt1NAB4mZqp8Dg="
 private let secondPeer = "TrMvSoP4jYQlY6RIzBgbssQqY3vxI2Pi+y71lOWWXX0="
 private let presharedKey = "gN65BkIKy1eCE9pP1wdc8ROUtkHLF2PfAqYdyYBz6EA="
 
-private func parse(_ text: String) throws(ConfigProblems) -> TunnelConfiguration {
+private func parse(_ text: String) throws(ConfigErrors) -> TunnelConfiguration {
     try TunnelConfiguration(parsing: Array(text.utf8), path: "t.conf")
 }
 
 /// Returns the errors in a file, as `line: message`.
-private func complaints(_ text: String) -> [String] {
+private func outstandingProblems(_ text: String) -> [String] {
     do {
         _ = try parse(text)
         return []
@@ -98,7 +98,7 @@ struct TunnelConfigurationTests {
 
     @Test("Every error is reported with its line number")
     func everyProblemIsNamedWithItsLine() {
-        let found = complaints(
+        let found = outstandingProblems(
             """
             MTU = 1400
             [Interface]
@@ -143,7 +143,7 @@ struct TunnelConfigurationTests {
     @Test("Conflicts between settings and sections are detected")
     func conflictsBetweenSectionsAreFound() {
         let own = StaticPrivateKey(SecretBytes(copying: [UInt8](base64: privateKey) ?? []))
-        let found = complaints(
+        let found = outstandingProblems(
             """
             [Interface]
             PrivateKey = \(privateKey)
@@ -157,7 +157,7 @@ struct TunnelConfigurationTests {
                 "4: an IPv6 address needs an MTU of at least 1280",
                 "6: this is the interface's own public key",
             ])
-        #expect(complaints("") == ["1: the [Interface] section is missing"])
+        #expect(outstandingProblems("") == ["1: the [Interface] section is missing"])
     }
 
     @Test("wg-quick's DNS, Table and hook settings are parsed")
@@ -281,7 +281,7 @@ struct TunnelConfigurationTests {
             "[Interface]\nPrivateKey = KEY\n[Peer]\nPublicKey = xKEY\nEndpoint = KEY:1\n",
         ])
     func aSecretInTheWrongPlaceIsNotShown(text: String) {
-        let found = complaints(text.replacing("KEY", with: privateKey))
+        let found = outstandingProblems(text.replacing("KEY", with: privateKey))
         #expect(!found.isEmpty)
         for start in stride(from: 0, to: 40, by: 8) {
             let part = privateKey.dropFirst(start).prefix(8)
@@ -310,14 +310,15 @@ struct TunnelConfigurationTests {
         var random = SeededGenerator(seed: 7)
         for length in 0..<200 {
             let bytes = random.bytes(length)
-            #expect(throws: ConfigProblems.self) {
+            #expect(throws: ConfigErrors.self) {
                 try TunnelConfiguration(parsing: bytes, path: "t.conf")
             }
         }
         let endless = String(repeating: "[Peer]\n", count: 5000)
-        #expect(complaints("[Interface]\nPrivateKey = \(privateKey)\n" + endless).count == 100)
+        #expect(
+            outstandingProblems("[Interface]\nPrivateKey = \(privateKey)\n" + endless).count == 100)
         let huge = [UInt8](repeating: 35, count: TunnelConfiguration.sizeLimit + 1)
-        #expect(throws: ConfigProblems.self) {
+        #expect(throws: ConfigErrors.self) {
             try TunnelConfiguration(parsing: huge, path: "t.conf")
         }
     }

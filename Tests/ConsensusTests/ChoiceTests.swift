@@ -30,7 +30,7 @@ struct ChoiceTests {
     }
 
     /// Delivers every certificate to every node, as the ledger does.
-    private func showProofs(_ mesh: inout Mesh) {
+    private func deliverCertificates(_ mesh: inout Mesh) {
         let proofs = mesh.nodes.flatMap { mesh.members[$0]?.decided ?? [] }
         for node in mesh.nodes {
             for proof in proofs {
@@ -46,7 +46,7 @@ struct ChoiceTests {
     @Test("A contradiction raises one alarm per node")
     func aContradictionIsToldOnce() {
         var mesh = twoFoundings()
-        showProofs(&mesh)
+        deliverCertificates(&mesh)
         #expect(mesh.nodes.map { mesh.members[$0]?.alarms.count } == [1, 1, 1, 1, 1, 1])
     }
 
@@ -55,11 +55,11 @@ struct ChoiceTests {
         var mesh = twoFoundings()
         let owners = [0, 3].compactMap { mesh.view($0)?.owner }
         try #require(Set(owners).count == 2)
-        showProofs(&mesh)
+        deliverCertificates(&mesh)
         for node in mesh.nodes {
             #expect(mesh.members[node]?.founding.view.alarm?.contains("cluster keep") == true)
         }
-        let choice = FoundingChoice(
+        let choice = SplitBrainChoice(
             generation: 1, founder: owners[1], meshID: testMesh, policyHash: Self.policy.hash,
             sign: KeyedHashSigner(node: testRoot).sign)
         for node in mesh.nodes {
@@ -67,7 +67,7 @@ struct ChoiceTests {
                 founding.resetFound(choice.encoded, at: at, random: &random, into: &actions)
             }
         }
-        showProofs(&mesh)
+        deliverCertificates(&mesh)
         for node in mesh.nodes {
             let view = try #require(mesh.members[node]?.founding.view)
             #expect(view.phase == .ready && view.alarm == nil)
@@ -78,8 +78,8 @@ struct ChoiceTests {
     @Test("A choice that is not signed with the admin key has no effect")
     func aChoiceThatTheRootDidNotSignChangesNothing() {
         var mesh = twoFoundings()
-        showProofs(&mesh)
-        let forged = FoundingChoice(
+        deliverCertificates(&mesh)
+        let forged = SplitBrainChoice(
             generation: 1, founder: nodeID(0), meshID: testMesh, policyHash: Self.policy.hash,
             sign: KeyedHashSigner(node: nodeID(0)).sign)
         let before = mesh.fingerprint(nodeID(4))
@@ -87,7 +87,7 @@ struct ChoiceTests {
             founding.resetFound(forged.encoded, at: at, random: &random, into: &actions)
         }
         #expect(mesh.fingerprint(nodeID(4)) == before)
-        #expect(throws: FoundingRefusal.self) {
+        #expect(throws: FoundingCommandError.self) {
             try mesh.step(nodeID(4)) { founding, at, random, actions in
                 try founding.operatorReset(forged.encoded, at: at, random: &random, into: &actions)
             }

@@ -54,13 +54,13 @@ struct CodingTests {
 
     @Test("Decoding corrupted messages never traps")
     func garbledMessagesNeverTrap() {
-        var dice = SplitMix64(1)
+        var rng = SplitMix64(1)
         for body in Self.bodies {
             let bytes = encode(body)
             for _ in 0..<300 {
                 var garbled = bytes
-                for _ in 0..<dice.pick(1..<4) {
-                    garbled[dice.pick(0..<garbled.count)] = UInt8(dice.pick(0..<256))
+                for _ in 0..<rng.pick(1..<4) {
+                    garbled[rng.pick(0..<garbled.count)] = UInt8(rng.pick(0..<256))
                 }
                 if let message = try? FoundingMessage(decoding: garbled) {
                     #expect((1...0x7FFF_FFFF).contains(message.generation))

@@ -224,7 +224,7 @@ struct FoundingTests {
         }
         mesh.run(seconds: 5)
         #expect(mesh.view(0)?.owner == nodeID(1))
-        #expect(throws: FoundingRefusal.self) {
+        #expect(throws: FoundingCommandError.self) {
             try mesh.step(nodeID(0)) { founding, at, random, actions in
                 try founding.operatorInit(at: at, random: &random, into: &actions)
             }

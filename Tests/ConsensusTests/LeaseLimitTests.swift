@@ -7,7 +7,7 @@ import Testing
 @Suite("Lease limits for non-voters")
 struct LeaseLimitTests {
     private struct Site {
-        private var boards: [LeaseBoard] = []
+        private var boards: [LeaseManager] = []
         private var random = SeededGenerator(seed: 1)
         private var session: UInt64 = 0
         private var voters: [UInt8]?
@@ -27,8 +27,8 @@ struct LeaseLimitTests {
             pass(.seconds(30))
         }
 
-        private func board(_ machine: Int) -> LeaseBoard {
-            LeaseBoard(
+        private func board(_ machine: Int) -> LeaseManager {
+            LeaseManager(
                 configuration: LeaseConfiguration(
                     meshID: testMesh, node: nodeID(machine), mayVote: true),
                 record: machine == 0 ? record : nil, voters: machine == 0 ? voters : nil, at: now,
@@ -74,13 +74,14 @@ struct LeaseLimitTests {
 
         private mutating func step(
             _ machine: Int,
-            _ input: (inout LeaseBoard, BootInstant, inout SeededGenerator, inout [LeaseAction]) ->
+            _ input: (inout LeaseManager, BootInstant, inout SeededGenerator, inout [LeaseAction])
+                ->
                 Void
         ) {
             var actions: [LeaseAction] = []
-            var (board, dice) = (boards[machine], random)
-            input(&board, now, &dice, &actions)
-            (boards[machine], random) = (board, dice)
+            var (board, rng) = (boards[machine], random)
+            input(&board, now, &rng, &actions)
+            (boards[machine], random) = (board, rng)
             for action in actions {
                 switch action {
                 case .persist(let bytes) where machine == 0:

@@ -12,7 +12,7 @@ struct Mesh {
         var deadline: BootInstant?
         var decided: [DecisionCertificate] = []
         var alarms: [String] = []
-        var drops: [FoundingDrop] = []
+        var drops: [FoundingDropReason] = []
         var fenced: [UInt32] = []
         var resets: [FoundingReset] = []
         var starts = 0
@@ -28,7 +28,7 @@ struct Mesh {
     var unreachable: Set<NodeID> = []
     /// Nodes that became voters during the run.
     var voters: Set<NodeID> = []
-    var isNewsOfVoters = false
+    var hasNewVoters = false
     /// Whether started datastores come up at once.
     var hostWorks = true
     /// Every message sent, for inspection.
@@ -143,7 +143,7 @@ struct Mesh {
             }
             members[node]?.founding.setReachable(others)
         }
-        isNewsOfVoters = !voters.isEmpty
+        hasNewVoters = !voters.isEmpty
     }
 
     /// Advances time by `seconds`. Messages are delivered after 10 ms.
@@ -162,7 +162,7 @@ struct Mesh {
                     founding.timeout(at: at, random: &random, into: &actions)
                 }
             }
-            showNewVoters()
+            announceNewVoters()
             let next = nodes.compactMap { members[$0]?.founding.deadline }.min() ?? end
             now =
                 wire.isEmpty ? min(max(next, now + .milliseconds(1)), end) : now + .milliseconds(10)
@@ -170,14 +170,14 @@ struct Mesh {
     }
 
     /// Delivers new voter certificates to reachable nodes, and to others when they reconnect.
-    private mutating func showNewVoters() {
+    private mutating func announceNewVoters() {
         for voter in nodes where members[voter]?.becameVoter == true {
             voters.insert(voter)
             members[voter]?.becameVoter = false
-            isNewsOfVoters = true
+            hasNewVoters = true
         }
-        guard isNewsOfVoters else { return }
-        isNewsOfVoters = false
+        guard hasNewVoters else { return }
+        hasNewVoters = false
         for node in nodes where !unreachable.contains(node) {
             for voter in voters where voter != node && !unreachable.contains(voter) {
                 step(node) { founding, at, random, actions in

@@ -95,7 +95,7 @@ struct ResetTests {
         ]
         for bytes in forged {
             let before = mesh.fingerprint(nodeID(0))
-            #expect(throws: FoundingRefusal.self) {
+            #expect(throws: FoundingCommandError.self) {
                 try mesh.operatorReset(nodeID(0), bytes)
             }
             mesh.step(nodeID(0)) { founding, at, random, actions in
@@ -104,7 +104,7 @@ struct ResetTests {
             #expect(mesh.fingerprint(nodeID(0)) == before)
         }
         try mesh.operatorReset(nodeID(0), Self.reset(to: 2))
-        #expect(throws: FoundingRefusal.self) {
+        #expect(throws: FoundingCommandError.self) {
             try mesh.operatorReset(nodeID(0), Self.reset(to: 2))
         }
     }

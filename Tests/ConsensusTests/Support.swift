@@ -2,7 +2,7 @@ import Consensus
 import MeshBase
 import Simulator
 
-func nodeID(_ number: Int) -> NodeID { FoundingWorld.node(number) }
+func nodeID(_ number: Int) -> NodeID { FoundingSimulation.node(number) }
 
 /// The admin key of the tests.
 let testRoot = nodeID(999)

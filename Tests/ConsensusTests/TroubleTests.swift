@@ -88,7 +88,7 @@ struct TroubleTests {
     func takeoverIsRefusedWhereEverybodyMustAgree() throws {
         var (mesh, owner) = try stuck(Self.three)
         let taker = try #require(mesh.nodes.first { $0 != owner })
-        #expect(throws: FoundingRefusal.self) {
+        #expect(throws: FoundingCommandError.self) {
             try mesh.step(taker) { founding, at, random, actions in
                 try founding.operatorTakeover(at: at, random: &random, into: &actions)
             }
@@ -154,7 +154,7 @@ struct TroubleTests {
     func amnesiacNeverVotesAgain() throws {
         var mesh = Mesh(policy: Self.three)
         mesh.members[nodeID(0)] = nil
-        mesh.add(nodeID(0), policy: Self.three) { $0.isAmnesiac = true }
+        mesh.add(nodeID(0), policy: Self.three) { $0.hasLostVotes = true }
         mesh.announceAll()
         mesh.run(seconds: 60)
         #expect(mesh.view(0)?.phase == .alarm)
@@ -285,12 +285,12 @@ struct TroubleTests {
         mesh.announceAll()
         mesh.run(seconds: 2)
         let genuine = mesh.sent
-        var dice = SplitMix64(5)
+        var rng = SplitMix64(5)
         let victim = nodeID(1)
         for (from, _, bytes) in genuine.prefix(200) where from != victim {
             var garbled = bytes
-            garbled[dice.pick(0..<garbled.count)] ^= UInt8(1 << dice.pick(0..<8))
-            let cut = Array(bytes.prefix(dice.pick(0..<bytes.count)))
+            garbled[rng.pick(0..<garbled.count)] ^= UInt8(1 << rng.pick(0..<8))
+            let cut = Array(bytes.prefix(rng.pick(0..<bytes.count)))
             for hostile in [garbled, cut] {
                 let before = mesh.fingerprint(victim)
                 mesh.members[victim]?.drops = []

@@ -22,7 +22,7 @@ struct AllocationTests {
             let bound = optimised
         #endif
         try #require(allocation_count_works() == 1, "run this test without a sanitizer")
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         var message = DNSMessage(id: 1, flags: .recursionDesired)
         message.questions = [DNSQuestion(try #require(DNSName(name)), .a)]
         message.edns = EDNS()

@@ -11,7 +11,7 @@ struct ForwardedAnswerTests {
             "10.0.0.1", "172.31.0.1", "192.168.1.1", "127.0.0.1", "169.254.1.1", "0.0.0.0",
             "100.64.0.1", "::1", "fd00::1", "fe80::1", "::ffff:192.168.0.1", "64:ff9b::a00:1",
         ] {
-            var bench = try ResolverBench()
+            var bench = try ResolverHarness()
             try bench.query("evil.example", .aaaa)
             let query = try bench.takeUpstreamQuery()
             var reply = try query.positive()
@@ -30,13 +30,13 @@ struct ForwardedAnswerTests {
     @Test("The rebinding filter allows public addresses")
     func publicAddressesStay() throws {
         for text in ["172.32.0.1", "100.128.0.1", "2001:db8::1", "11.0.0.1", "64:ff9b::808:808"] {
-            #expect(!isLocalOnly(try #require(IPAddress(text))), "\(text)")
+            #expect(!isPrivateAddress(try #require(IPAddress(text))), "\(text)")
         }
     }
 
     @Test("HTTPS records with private address hints are removed")
     func addressHintsAreFilteredToo() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("evil.example", .https)
         let query = try bench.takeUpstreamQuery()
         let name = try #require(query.message.questions.first).name
@@ -53,11 +53,11 @@ struct ForwardedAnswerTests {
 
     @Test("Names under a local suffix can resolve to private addresses")
     func exemptSuffixesMayHavePrivateAddresses() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         bench.resolver = Resolver(
             table: try sampleTable(),
             configuration: ResolverConfiguration(
-                upstreams: [ResolverBench.first],
+                upstreams: [ResolverHarness.first],
                 localSuffixes: [try #require(DNSName("home.example"))]))
         for (name, count) in [("tv.home.example", 1), ("tv.example", 0)] {
             try bench.query(name)
@@ -79,7 +79,7 @@ struct ForwardedAnswerTests {
                 ResourceRecord(inner, .cname(alias), ttl: 9),
                 ResourceRecord(alias, .cname(outside), ttl: 9),
             ])
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         bench.resolver.table = table
         try bench.query("www.m.internal", id: 5)
         let query = try bench.takeUpstreamQuery()
@@ -103,7 +103,7 @@ struct ForwardedAnswerTests {
         #expect(reply.code == .nameError)
         #expect(reply.answers.count == 1)
         #expect(reply.authorities.count == 1)
-        var alone = try ResolverBench(upstreams: [])
+        var alone = try ResolverHarness(upstreams: [])
         alone.resolver.table = table
         try alone.query("www.m.internal")
         #expect(try alone.takeReply().answers.count == 2)
@@ -111,7 +111,7 @@ struct ForwardedAnswerTests {
 
     @Test("An ANY query gets a minimal answer and is not forwarded")
     func anyGetsAsLittleAsPossible() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com", .any)
         let foreign = try bench.takeReply()
         #expect(foreign.answers.map(\.type) == [.hinfo])
@@ -127,7 +127,7 @@ struct ForwardedAnswerTests {
 
     @Test("The AD bit is returned only to clients that set it")
     func validationIsPassedOnToThoseWhoAsk() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
         #expect(query.message.flags.contains(.authenticData))
@@ -141,7 +141,7 @@ struct ForwardedAnswerTests {
 
     @Test("A cache hit in the last tenth of the TTL triggers one prefetch")
     func answersInUseAreFetchedBeforeTheyEnd() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.answer(first, try first.positive(ttl: 100))
@@ -164,7 +164,7 @@ struct ForwardedAnswerTests {
 
     @Test("A stale answer is served after 1.8 s with an extended DNS error")
     func staleAnswersComeSoonAndAreMarked() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.answer(first, try first.positive(ttl: 60))
@@ -193,7 +193,7 @@ struct ForwardedAnswerTests {
 
     @Test("A resolution failure is cached for five seconds")
     func failuresAreKeptForFiveSeconds() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         for _ in 0..<5 { bench.pass(.seconds(1)) }
         #expect(try bench.takeReply().code == .serverFailure)
@@ -210,7 +210,7 @@ struct ForwardedAnswerTests {
 
     @Test("Queries are logged only when query logging is enabled")
     func theLogSaysWhoAskedOnlyWhenWanted() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("node-1.mesh.internal")
         #expect(bench.actions.count == 1)
         bench.resolver = Resolver(
@@ -221,6 +221,6 @@ struct ForwardedAnswerTests {
         }
         #expect(logged.map(\.code) == [.nameError])
         #expect(logged.map(\.origin) == [.zone])
-        #expect(logged.map(\.client) == [ResolverBench.client(1000)])
+        #expect(logged.map(\.client) == [ResolverHarness.client(1000)])
     }
 }

@@ -7,14 +7,14 @@ import Testing
 struct ForwardingTests {
     @Test("A forwarded response has the client's query ID and name case")
     func anAnswerComesBackUnderTheClientsIdentifierAndSpelling() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query(
             "ExAmple.com", id: 42, edns: EDNS(dnssecOK: true),
             flags: [
                 .recursionDesired, .checkingDisabled,
             ])
         let upstream = try bench.takeUpstreamQuery()
-        #expect(upstream.upstream == ResolverBench.first)
+        #expect(upstream.upstream == ResolverHarness.first)
         #expect(upstream.transport == .udp)
         #expect(upstream.message.edns == EDNS(dnssecOK: true))
         #expect(
@@ -32,7 +32,7 @@ struct ForwardingTests {
 
     @Test("Cached TTLs count down until the entry expires")
     func lifetimesCountDownAndEnd() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.answer(first, try first.positive(ttl: 300))
@@ -52,7 +52,7 @@ struct ForwardingTests {
 
     @Test("An answer with a TTL of zero is not cached")
     func lifetimeZeroIsNotKept() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.answer(first, try first.positive(ttl: 0))
@@ -63,7 +63,7 @@ struct ForwardingTests {
 
     @Test("The DO and CD bits are part of the cache key")
     func flagsThatChangeTheAnswerArePartOfTheKey() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.answer(first, try first.positive())
@@ -84,7 +84,7 @@ struct ForwardingTests {
         _ ttl: UInt32, _ minimum: UInt32, _ kept: Int
     ) throws {
         for code in [ResponseCode.nameError, .noError] {
-            var bench = try ResolverBench()
+            var bench = try ResolverHarness()
             try bench.query("missing.example")
             let first = try bench.takeUpstreamQuery()
             bench.answer(first, try first.negative(code, soa: (ttl, minimum)))
@@ -102,7 +102,7 @@ struct ForwardingTests {
 
     @Test("A negative answer without an SOA record is not cached")
     func negativeAnswersWithoutAuthorityAreNotKept() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("missing.example")
         let first = try bench.takeUpstreamQuery()
         bench.answer(first, try first.negative(.nameError, soa: nil))
@@ -113,10 +113,10 @@ struct ForwardingTests {
 
     @Test("Identical concurrent queries share one upstream query")
     func identicalQuestionsShareOneExchange() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         for number in 1...5 {
             try bench.query(
-                "Example.com", id: UInt16(number), from: ResolverBench.client(UInt16(number)))
+                "Example.com", id: UInt16(number), from: ResolverHarness.client(UInt16(number)))
         }
         #expect(bench.upstreamQueryCount == 1)
         let upstream = try bench.takeUpstreamQuery()

@@ -156,10 +156,10 @@ func sampleTable() throws -> NameTable {
             try #require(IPPrefix("10.1.0.0/16")), try #require(IPPrefix("fd12:3456:789a::/48")),
         ],
         hosts: [
-            HostNames(name: "node-1", addresses: [.v4(0x0A01_0001), v6(1)]),
-            HostNames(name: "node-2", addresses: [.v4(0x0A01_0002), v6(2)]),
-            HostNames(name: "web.rack2", addresses: [.v4(0x0A01_0003)]),
-            HostNames(name: "bad..name", addresses: [.v4(0x0A01_0004)]),
+            HostEntry(name: "node-1", addresses: [.v4(0x0A01_0001), v6(1)]),
+            HostEntry(name: "node-2", addresses: [.v4(0x0A01_0002), v6(2)]),
+            HostEntry(name: "web.rack2", addresses: [.v4(0x0A01_0003)]),
+            HostEntry(name: "bad..name", addresses: [.v4(0x0A01_0004)]),
         ],
         records: [
             ResourceRecord(try name("www"), .cname(try name("node-2")), ttl: 20),

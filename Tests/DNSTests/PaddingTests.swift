@@ -31,7 +31,7 @@ struct PaddingTests {
     /// Padding would add about sixty bytes and hide nothing.
     @Test("Plaintext queries are not padded")
     func queriesInTheClearAreNotPadded() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("www.example.com")
         let (transport, bytes) = try bench.takeUpstreamBytes()
         #expect(transport == .udp)
@@ -42,7 +42,7 @@ struct PaddingTests {
     @Test("Padding in a client's query is ignored")
     func paddingOfOthersIsPassedOver() throws {
         for count in [0, 1, 127, 400] {
-            var bench = try ResolverBench()
+            var bench = try ResolverHarness()
             var edns = EDNS()
             edns.padding = count
             try bench.query("node-1.mesh.internal", edns: edns)
@@ -53,8 +53,8 @@ struct PaddingTests {
     }
 }
 
-private func secureBench() throws -> ResolverBench {
-    var bench = try ResolverBench()
+private func secureBench() throws -> ResolverHarness {
+    var bench = try ResolverHarness()
     let upstream = SocketAddress(ip: .v4(0xC000_0201), port: 853)
     var configuration = ResolverConfiguration(upstreams: [upstream], queriesPerSecond: 0)
     configuration.secureUpstreams = [upstream]
@@ -62,7 +62,7 @@ private func secureBench() throws -> ResolverBench {
     return bench
 }
 
-extension ResolverBench {
+extension ResolverHarness {
     fileprivate mutating func takeUpstreamBytes() throws -> (DNSTransport, [UInt8]) {
         for action in actions {
             if case .queryUpstream(_, _, let transport, let bytes) = action {

@@ -3,16 +3,16 @@ import NetAddress
 import Testing
 
 @Suite("DNS for a LAN that is advertised under another prefix") struct PrefixMappingTests {
-    private func bench() throws -> ResolverBench {
+    private func bench() throws -> ResolverHarness {
         let mappings = try [("192.168.1.0/25", "10.201.7.128/25"), ("fd01::/64", "fd99::/64")].map {
             PrefixMapping(
                 lan: try #require(IPPrefix($0.0)), advertised: try #require(IPPrefix($0.1)))
         }
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         bench.resolver.setRoutes(
             try ["cell.lan", "7.201.10.in-addr.arpa"].map {
                 ResolverRoute(
-                    suffix: try #require(DNSName($0)), upstreams: [ResolverBench.second],
+                    suffix: try #require(DNSName($0)), upstreams: [ResolverHarness.second],
                     mappings: mappings)
             })
         return bench

@@ -74,7 +74,7 @@ struct PublishedNamesTests {
         ])
     func whatIsNoRecordIsRefused(_ type: String, _ text: String) throws {
         let type = try #require(RecordType(type))
-        #expect(throws: RecordTextProblem.self) {
+        #expect(throws: RecordSyntaxError.self) {
             try RecordData(type, text: text, zone: zone)
         }
     }
@@ -150,7 +150,7 @@ struct PublishedNamesTests {
         let alive = [alpha, beta].filter(\.isAlive)
         let table = NameTable(
             zone: zone, nameServer: "alpha", serial: 1, prefixes: [],
-            hosts: alive.map { HostNames(name: $0.name, addresses: $0.addresses) },
+            hosts: alive.map { HostEntry(name: $0.name, addresses: $0.addresses) },
             records: published.records, patterns: published.patterns)
         return try #require(table.answer(DNSQuestion(try name(question), type)))
     }

@@ -7,7 +7,7 @@ import Testing
 struct QueryCheckTests {
     @Test("Names in the zone get authoritative answers")
     func ownNamesAreAnsweredWithAuthority() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("Node-1.Mesh.internal", id: 99, edns: EDNS(dnssecOK: true))
         let reply = try bench.takeReply()
         #expect(reply.id == 99)
@@ -27,7 +27,7 @@ struct QueryCheckTests {
 
     @Test("Queries for the zone and its reverse zones are never forwarded")
     func ownZonesAreNeverForwarded() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         for name in ["x.mesh.internal", "9.9.1.10.in-addr.arpa", "mesh.internal"] {
             for type in [RecordType.a, .ptr, .mx, .any, .axfr, RecordType(rawValue: 65)] {
                 try bench.query(name, type)
@@ -39,7 +39,7 @@ struct QueryCheckTests {
 
     @Test("An unsupported opcode gets NOTIMP")
     func otherOperationsAreNotImplemented() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("node-1.mesh.internal", flags: DNSFlags(rawValue: 0x2800))
         let reply = try bench.takeReply()
         #expect(reply.code == .notImplemented)
@@ -48,7 +48,7 @@ struct QueryCheckTests {
 
     @Test("A malformed query gets FORMERR")
     func brokenQueriesGetAFormatError() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         var two = DNSMessage(id: 3)
         let question = DNSQuestion(try #require(DNSName("node-1.mesh.internal")), .a)
         two.questions = [question, question]
@@ -66,7 +66,7 @@ struct QueryCheckTests {
 
     @Test("An unsupported EDNS version gets BADVERS")
     func newerOptionsGetBadVersion() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("node-1.mesh.internal", edns: EDNS(version: 1))
         let reply = try bench.takeReply()
         #expect(reply.code == .badVersion)
@@ -76,7 +76,7 @@ struct QueryCheckTests {
 
     @Test("Responses and short messages are dropped without changing the state")
     func responsesAndScrapsAreIgnoredWithoutTrace() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         let before = bench.fingerprint
         var response = DNSMessage(id: 1, flags: .response)
         response.questions = [DNSQuestion(.root, .a)]
@@ -90,10 +90,10 @@ struct QueryCheckTests {
 
     @Test("External names are refused without an upstream or RD, and so are transfers")
     func foreignQuestionsNeedAnUpstreamAndRecursion() throws {
-        var alone = try ResolverBench(upstreams: [])
+        var alone = try ResolverHarness(upstreams: [])
         try alone.query("example.com")
         #expect(try alone.takeReply().code == .refused)
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com", flags: [])
         #expect(try bench.takeReply().code == .refused)
         try bench.query("example.com", .axfr)
@@ -103,14 +103,15 @@ struct QueryCheckTests {
 
     @Test("A client outside the allowed prefixes is refused")
     func strangersAreRefused() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         bench.resolver = Resolver(
             table: try sampleTable(),
             configuration: ResolverConfiguration(
-                upstreams: [ResolverBench.first], clients: [try #require(IPPrefix("10.1.0.0/16"))]))
+                upstreams: [ResolverHarness.first], clients: [try #require(IPPrefix("10.1.0.0/16"))]
+            ))
         try bench.query("node-1.mesh.internal")
         #expect(try bench.takeReply().code == .noError)
-        var stranger = ResolverBench.client(1)
+        var stranger = ResolverHarness.client(1)
         stranger.address.ip = .v4(0xC633_6401)
         try bench.query("node-1.mesh.internal", from: stranger)
         #expect(try bench.takeReply().code == .refused)
@@ -119,8 +120,8 @@ struct QueryCheckTests {
     @Test("A large answer is truncated over plain UDP, but not with EDNS or TCP")
     func answersThatDoNotFitAreCutOverUDPOnly() throws {
         let zone = try #require(DNSName("big.internal"))
-        let hosts = [HostNames(name: "many", addresses: (0..<60).map { .v4($0) })]
-        var bench = try ResolverBench()
+        let hosts = [HostEntry(name: "many", addresses: (0..<60).map { .v4($0) })]
+        var bench = try ResolverHarness()
         bench.resolver.table = NameTable(
             zone: zone, nameServer: "many", serial: 1, prefixes: [], hosts: hosts)
         try bench.query("many.big.internal")
@@ -130,16 +131,16 @@ struct QueryCheckTests {
         #expect(cut.answers.count == (512 - 12 - 23) / 16)
         try bench.query("many.big.internal", edns: EDNS(payloadSize: 4096))
         #expect(try bench.takeReply().answers.count == 60)
-        try bench.query("many.big.internal", from: ResolverBench.client(1, .tcp))
+        try bench.query("many.big.internal", from: ResolverHarness.client(1, .tcp))
         #expect(try bench.takeReply().answers.count == 60)
     }
 
     @Test("Multiple addresses are rotated between responses")
     func manyAddressesTakeTurns() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         bench.resolver.table = NameTable(
             zone: try #require(DNSName("m.internal")), nameServer: "a", serial: 1, prefixes: [],
-            hosts: [HostNames(name: "a", addresses: [.v4(1), .v4(2), .v4(3)])])
+            hosts: [HostEntry(name: "a", addresses: [.v4(1), .v4(2), .v4(3)])])
         var firsts: Set<RecordData> = []
         for id in 0..<6 {
             try bench.query("a.m.internal", id: UInt16(id))

@@ -14,7 +14,7 @@ struct ResolverBoundsTests {
         let template = valid.encoded()
         var answered = 0
         for round in 0..<3_000 {
-            var bench = try ResolverBench(upstreams: [])
+            var bench = try ResolverHarness(upstreams: [])
             var bytes = round.isMultiple(of: 3) ? random.bytes(round % 80) : template
             for _ in 0..<(bytes.isEmpty ? 0 : 3) {
                 let place = Int.random(in: 0..<bytes.count, using: &random)
@@ -34,7 +34,7 @@ struct ResolverBoundsTests {
 
     @Test("A full cache evicts rarely used entries and keeps popular ones")
     func theCacheIsBounded() throws {
-        var bench = try ResolverBench(capacity: 10)
+        var bench = try ResolverHarness(capacity: 10)
         for number in 0..<50 {
             try bench.query("n\(number).example")
             let query = try bench.takeUpstreamQuery()
@@ -52,7 +52,7 @@ struct ResolverBoundsTests {
 
     @Test("Queries beyond the pending limit get SERVFAIL")
     func questionsOnTheirWayAreBounded() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         for number in 0..<600 { try bench.query("n\(number).example") }
         #expect(bench.upstreamQueryCount == Resolver.maximumPending)
         let refused = try bench.takeReplies()
@@ -65,7 +65,7 @@ struct ResolverBoundsTests {
         var random = SeededGenerator(seed: 3)
         var answered = 0
         for round in 0..<2_000 {
-            var bench = try ResolverBench()
+            var bench = try ResolverHarness()
             try bench.query("n\(round).example", edns: EDNS())
             let query = try bench.takeUpstreamQuery()
             var bytes = try query.positive().encoded()
@@ -83,7 +83,9 @@ struct ResolverBoundsTests {
     func sameSeedSameRun() throws {
         var traces: [[ResolverAction]] = []
         for _ in 0..<2 {
-            var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+            var bench = try ResolverHarness(upstreams: [
+                ResolverHarness.first, ResolverHarness.second,
+            ])
             for number in 0..<20 { try bench.query("n\(number).example") }
             for _ in 0..<6 { bench.pass(.seconds(1)) }
             traces.append(bench.actions)

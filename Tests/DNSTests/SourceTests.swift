@@ -71,7 +71,7 @@ struct SourceTests {
 
     @Test("A cookie with an invalid length gets FORMERR", arguments: [1, 7, 9, 15, 41])
     func cookiesOfOtherLengthsAreAFormatError(_ count: Int) throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         var edns = EDNS()
         edns.cookie = [UInt8](repeating: 7, count: count)
         try bench.query("node-1.mesh.internal", edns: edns)
@@ -94,20 +94,20 @@ struct SourceTests {
         try bench.query("node-1.mesh.internal")
         #expect(bench.fingerprint == before)
         bench.actions = []
-        var other = ResolverBench.client(1)
+        var other = ResolverHarness.client(1)
         other.address.ip = .v4(0x0A01_0002)
         try bench.query("node-1.mesh.internal", from: other)
         #expect(try bench.takeReplies().count == 1)
         // A TCP client always gets a response, because it would otherwise wait.
         for _ in 0..<201 {
-            try bench.query("node-1.mesh.internal", from: ResolverBench.client(1, .tcp))
+            try bench.query("node-1.mesh.internal", from: ResolverHarness.client(1, .tcp))
         }
         #expect(try bench.takeReplies().last?.code == .refused)
         bench.pass(.milliseconds(100))
         bench.actions = []
         for _ in 0..<30 { try bench.query("node-1.mesh.internal") }
         #expect(try bench.takeReplies().count { $0.answers.count == 1 } == 20)
-        var local = ResolverBench.client(1)
+        var local = ResolverHarness.client(1)
         local.address.ip = .v4(0x7F00_0001)
         for _ in 0..<300 { try bench.query("node-1.mesh.internal", from: local) }
         #expect(try bench.takeReplies().count == 300)
@@ -118,7 +118,7 @@ struct SourceTests {
         var bench = try limitedBench(rate: 3, clients: ["10.1.0.0/16"])
         let docker = try #require(IPPrefix("172.17.0.0/16"))
         func codes(of source: String, _ count: Int = 1) throws -> Set<ResponseCode> {
-            var client = ResolverBench.client(1)
+            var client = ResolverHarness.client(1)
             client.address.ip = try #require(IPAddress(source))
             for _ in 0..<count { try bench.query("node-1.mesh.internal", from: client) }
             return Set(try bench.takeReplies().map(\.code))
@@ -144,7 +144,7 @@ struct SourceTests {
     func aNetworkOfIPv6IsOneSource() throws {
         var bench = try limitedBench(rate: 5)
         for number in 0..<20 {
-            var client = ResolverBench.client(1)
+            var client = ResolverHarness.client(1)
             client.address.ip = .v6(0x2001_0DB8_0000_0001, UInt64(number))
             try bench.query("node-1.mesh.internal", from: client)
         }
@@ -155,7 +155,7 @@ struct SourceTests {
     func sourcesAreForgottenRatherThanKept() throws {
         var bench = try limitedBench(rate: 1)
         for number in 0..<10_000 {
-            var client = ResolverBench.client(1)
+            var client = ResolverHarness.client(1)
             client.address.ip = .v4(0x0B00_0000 + UInt32(number))
             try bench.query("node-1.mesh.internal", from: client)
         }
@@ -164,8 +164,8 @@ struct SourceTests {
     }
 }
 
-private func limitedBench(rate: Int, clients: [String] = []) throws -> ResolverBench {
-    var bench = try ResolverBench()
+private func limitedBench(rate: Int, clients: [String] = []) throws -> ResolverHarness {
+    var bench = try ResolverHarness()
     bench.resolver = Resolver(
         table: try sampleTable(),
         configuration: ResolverConfiguration(

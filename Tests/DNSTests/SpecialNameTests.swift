@@ -8,7 +8,7 @@ struct SpecialNameTests {
         "localhost and its subdomains resolve to loopback",
         arguments: ["localhost", "LocalHost", "app.localhost"])
     func localhostIsThisMachine(_ name: String) throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query(name, .a)
         let four = try bench.takeReply()
         #expect(four.answers.map(\.data) == [.address(.v4(0x7F00_0001))])
@@ -27,7 +27,7 @@ struct SpecialNameTests {
             "onion", "duckduckgogg42xjoc72x3sjasowoarfbgcmvfimaftt6twagswzczad.ONION", "a.invalid",
         ])
     func namesThatNobodyHasAreDeniedAtOnce(_ name: String) throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         for type in [RecordType.a, .aaaa, .txt, .any] {
             try bench.query(name, type)
             let reply = try bench.takeReply()
@@ -39,7 +39,7 @@ struct SpecialNameTests {
 
     @Test("Names that only resemble special-use names are forwarded")
     func namesThatOnlyLookSpecialAreForwarded() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         for name in ["onion.example", "localhost.example", "notlocalhost", "xonion"] {
             try bench.query(name)
         }
@@ -49,7 +49,7 @@ struct SpecialNameTests {
 
     @Test("A zone transfer of a special-use name is refused")
     func zonesOfSpecialNamesAreNotTransferred() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("localhost", .axfr)
         #expect(try bench.takeReply().code == .refused)
         #expect(bench.upstreamQueryCount == 0)
@@ -58,7 +58,7 @@ struct SpecialNameTests {
     /// Tor's DNS server resolves these names, so an explicit route takes precedence.
     @Test("A configured route for .onion is used")
     func aRouteForOnionIsFollowed() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         let tor = SocketAddress(ip: .v4(0x7F00_0001), port: 9053)
         let onion = try #require(DNSName("onion"))
         bench.resolver.setRoutes([ResolverRoute(suffix: onion, upstreams: [tor])])
@@ -71,7 +71,7 @@ struct SpecialNameTests {
     @Test("Advertised routes cannot override local routes, special-use names or the root")
     func whatTheUserRoutesAndWhatIsNobodysIsNotOffered() throws {
         let route = { (name: String) in
-            ResolverRoute(suffix: try #require(DNSName(name)), upstreams: [ResolverBench.first])
+            ResolverRoute(suffix: try #require(DNSName(name)), upstreams: [ResolverHarness.first])
         }
         let own = [try route("home.lan"), try route("example")]
         let offered = try [

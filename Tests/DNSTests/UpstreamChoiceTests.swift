@@ -7,14 +7,14 @@ import Testing
 struct UpstreamChoiceTests {
     @Test("A second upstream is queried if the first takes 200 ms")
     func aSlowUpstreamIsHedged() throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.pass(.milliseconds(199))
         #expect(bench.upstreamQueryCount == 0)
         bench.pass(.milliseconds(1))
         let second = try bench.takeUpstreamQuery()
-        #expect(second.upstream == ResolverBench.second)
+        #expect(second.upstream == ResolverHarness.second)
         #expect(second.message.id != first.message.id)
         #expect(bench.resolver.counters.hedges == 1)
         bench.answer(second, try second.positive())
@@ -29,7 +29,7 @@ struct UpstreamChoiceTests {
 
     @Test("The first upstream's reply is accepted after a hedged request")
     func theFirstUpstreamMayStillWin() throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.pass(.milliseconds(300))
@@ -40,7 +40,7 @@ struct UpstreamChoiceTests {
 
     @Test("The hedge delay adapts to the upstream's latency")
     func hedgesWaitAsLongAsTheUpstreamUsuallyTakes() throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         for number in 0..<10 {
             try bench.query("n\(number).example")
             let query = try bench.takeUpstreamQuery()
@@ -59,8 +59,8 @@ struct UpstreamChoiceTests {
     @Test("No query fails when two of three upstreams are down")
     func twoDeadUpstreamsOfThreeLoseNoQuery() throws {
         let third = SocketAddress(ip: .v4(0xC000_0203), port: 53)
-        var bench = try ResolverBench(
-            upstreams: [ResolverBench.first, ResolverBench.second, third])
+        var bench = try ResolverHarness(
+            upstreams: [ResolverHarness.first, ResolverHarness.second, third])
         for number in 0..<20 {
             let start = bench.now
             try bench.query("n\(number).example", id: UInt16(number))
@@ -83,7 +83,7 @@ struct UpstreamChoiceTests {
 
     @Test("A much faster upstream is preferred over the configured order")
     func aMuchFasterUpstreamGoesFirst() throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("a.example")
         let first = try bench.takeUpstreamQuery()
         bench.now = bench.now + .milliseconds(150)
@@ -93,12 +93,12 @@ struct UpstreamChoiceTests {
         bench.answer(second, try second.positive())
         bench.actions = []
         try bench.query("b.example")
-        #expect(try bench.takeUpstreamQuery().upstream == ResolverBench.second)
+        #expect(try bench.takeUpstreamQuery().upstream == ResolverHarness.second)
     }
 
     @Test("An upstream in backoff is used again after it responds to a probe")
     func anAvoidedUpstreamReturnsWithItsProbe() throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         for number in 0..<3 {
             try bench.query("n\(number).example")
             bench.pass(.milliseconds(200))
@@ -111,10 +111,10 @@ struct UpstreamChoiceTests {
         for answersProbe in [false, true] {
             try bench.query("after-\(answersProbe).example")
             let query = try bench.takeUpstreamQuery()
-            #expect(query.upstream == ResolverBench.second)
+            #expect(query.upstream == ResolverHarness.second)
             bench.answer(query, try query.positive())
             let probe = try bench.takeUpstreamQuery()
-            #expect(probe.upstream == ResolverBench.first)
+            #expect(probe.upstream == ResolverHarness.first)
             #expect(probe.message.questions.map(\.type) == [.ns])
             if answersProbe { bench.answer(probe, try probe.failure(.refused)) }
             bench.actions = []
@@ -122,7 +122,7 @@ struct UpstreamChoiceTests {
             #expect(bench.resolver.deadline == nil)
         }
         try bench.query("last.example")
-        #expect(try bench.takeUpstreamQuery().upstream == ResolverBench.first)
+        #expect(try bench.takeUpstreamQuery().upstream == ResolverHarness.first)
         #expect(bench.upstreamQueryCount == 0)
     }
 
@@ -130,7 +130,7 @@ struct UpstreamChoiceTests {
         "An upstream that rejects EDNS is queried without it for a while",
         arguments: [ResponseCode.formatError, .notImplemented])
     func serversWithoutEDNSAreAskedWithout(_ code: ResponseCode) throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com", edns: EDNS())
         let first = try bench.takeUpstreamQuery()
         #expect(first.message.edns != nil)
@@ -154,29 +154,29 @@ struct UpstreamChoiceTests {
 
     @Test("The route with the longest matching suffix selects the upstreams")
     func suffixesHaveTheirOwnUpstreams() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         bench.resolver.setRoutes([
             ResolverRoute(
-                suffix: try #require(DNSName("cluster.local")), upstreams: [ResolverBench.second]),
+                suffix: try #require(DNSName("cluster.local")), upstreams: [ResolverHarness.second]),
             ResolverRoute(suffix: try #require(DNSName("secret.cluster.local")), upstreams: []),
         ])
         try bench.query("api.Cluster.Local")
         let routed = try bench.takeUpstreamQuery()
-        #expect(routed.upstream == ResolverBench.second)
+        #expect(routed.upstream == ResolverHarness.second)
         // Routed names can resolve to private addresses.
         bench.answer(routed, try routed.positive(address: 0x0A60_0001))
         #expect(try bench.takeReply().answers.count == 1)
         try bench.query("x.secret.cluster.local")
         #expect(try bench.takeReply().code == .refused)
         try bench.query("notcluster.local")
-        #expect(try bench.takeUpstreamQuery().upstream == ResolverBench.first)
+        #expect(try bench.takeUpstreamQuery().upstream == ResolverHarness.first)
     }
 
     @Test("Without default upstreams, only routed names are forwarded")
     func aRouteAloneForwardsOnlyItsNames() throws {
-        var bench = try ResolverBench(upstreams: [])
+        var bench = try ResolverHarness(upstreams: [])
         bench.resolver.setRoutes([
-            ResolverRoute(suffix: try #require(DNSName("corp")), upstreams: [ResolverBench.first])
+            ResolverRoute(suffix: try #require(DNSName("corp")), upstreams: [ResolverHarness.first])
         ])
         try bench.query("a.corp")
         #expect(bench.upstreamQueryCount == 1)

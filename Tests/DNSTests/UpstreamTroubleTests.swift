@@ -7,7 +7,7 @@ import Testing
 struct UpstreamTroubleTests {
     @Test("A query tries each unresponsive upstream and fails within five seconds")
     func silenceMovesToTheNextUpstreamAndEndsInFailure() throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
         var asked = [try bench.takeUpstreamQuery().upstream]
         while try bench.takeReplies().isEmpty {
@@ -18,7 +18,7 @@ struct UpstreamTroubleTests {
             }
             if bench.resolver.deadline == nil { break }
         }
-        #expect(asked.prefix(2) == [ResolverBench.first, ResolverBench.second])
+        #expect(asked.prefix(2) == [ResolverHarness.first, ResolverHarness.second])
         #expect(asked.count >= 3)
         #expect(bench.resolver.counters.failures == 1)
         #expect(bench.now - BootInstant(nanoseconds: 1_000_000_000_000) < .seconds(5))
@@ -26,7 +26,7 @@ struct UpstreamTroubleTests {
 
     @Test("A query that times out gets SERVFAIL")
     func theLastWordIsServerFailure() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com", id: 77)
         for _ in 0..<10 { bench.pass(.seconds(1)) }
         let reply = try bench.takeReply()
@@ -37,40 +37,40 @@ struct UpstreamTroubleTests {
 
     @Test("SERVFAIL from one upstream fails over to the next")
     func aFailingUpstreamIsPassedOver() throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.answer(first, try first.failure(.serverFailure))
         #expect(try bench.takeReplies().isEmpty)
         let second = try bench.takeUpstreamQuery()
-        #expect(second.upstream == ResolverBench.second)
+        #expect(second.upstream == ResolverHarness.second)
         bench.answer(second, try second.positive())
         #expect(try bench.takeReply().answers.count == 1)
     }
 
     @Test("An upstream is skipped for a while after three timeouts")
     func aSilentUpstreamIsAvoidedForAWhile() throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         for number in 0..<3 {
             try bench.query("n\(number).example")
-            #expect(try bench.takeUpstreamQuery().upstream == ResolverBench.first)
+            #expect(try bench.takeUpstreamQuery().upstream == ResolverHarness.first)
             bench.pass(.seconds(1))
             let second = try bench.takeUpstreamQuery()
             bench.answer(second, try second.positive())
         }
         try bench.query("n3.example")
-        #expect(try bench.takeUpstreamQuery().upstream == ResolverBench.second)
+        #expect(try bench.takeUpstreamQuery().upstream == ResolverHarness.second)
         bench.pass(.seconds(40))
         try bench.query("n4.example")
         let queries = bench.actions.compactMap { action -> SocketAddress? in
             if case .queryUpstream(_, let upstream, _, _) = action { upstream } else { nil }
         }
-        #expect(queries.last == ResolverBench.first)
+        #expect(queries.last == ResolverHarness.first)
     }
 
     @Test("A truncated reply is retried over TCP")
     func truncatedRepliesAreFetchedOverTCP() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         var cut = try first.positive()
@@ -86,7 +86,7 @@ struct UpstreamTroubleTests {
 
     @Test("A reply that does not preserve the name's case is retried over TCP")
     func serversThatLoseTheCaseAreAskedOverTCP() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("abcdefghijklmnopqrstuvwxyz.example")
         let first = try bench.takeUpstreamQuery()
         var reply = try first.positive()
@@ -104,7 +104,7 @@ struct UpstreamTroubleTests {
 
     @Test("Spoofed replies are dropped without changing the state")
     func forgeriesLeaveNoTrace() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
         let before = bench.fingerprint
@@ -114,7 +114,7 @@ struct UpstreamTroubleTests {
         var wrongQuestion = try query.positive()
         wrongQuestion.questions = [DNSQuestion(try #require(DNSName("evil.com")), .a)]
         bench.answer(query, wrongQuestion)
-        bench.deliver(query, try query.positive().encoded(), from: ResolverBench.second)
+        bench.deliver(query, try query.positive().encoded(), from: ResolverHarness.second)
         var noResponse = try query.positive()
         noResponse.flags = .recursionDesired
         bench.answer(query, noResponse)
@@ -133,7 +133,7 @@ struct UpstreamTroubleTests {
 
     @Test("Ten spoofed replies switch the query to TCP")
     func aFloodOfForgeriesMovesTheQuestionToTCP() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
         var forged = try query.positive()
@@ -146,7 +146,7 @@ struct UpstreamTroubleTests {
 
     @Test("Stale answers are served for up to an hour when no upstream responds")
     func staleAnswersServeWhenNobodyAnswers() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let first = try bench.takeUpstreamQuery()
         bench.answer(first, try first.positive(ttl: 60))
@@ -165,7 +165,7 @@ struct UpstreamTroubleTests {
 
     @Test("An OPT record that is not last is removed from the reply")
     func anOptionsRecordInTheMiddleIsTakenOut() throws {
-        var bench = try ResolverBench()
+        var bench = try ResolverHarness()
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
         let name = try #require(query.message.questions.first).name
@@ -186,9 +186,9 @@ struct UpstreamTroubleTests {
     /// OPT belongs in the additional section, which is empty here.
     @Test(
         "A reply with an OPT record outside the additional section is rejected",
-        arguments: [DNSWrongPlace.answers, .authorities])
-    func anOptionsRecordInAnotherSectionIsRefused(_ place: DNSWrongPlace) throws {
-        var bench = try ResolverBench(upstreams: [ResolverBench.first, ResolverBench.second])
+        arguments: [MisplacedOPTSection.answers, .authorities])
+    func anOptionsRecordInAnotherSectionIsRefused(_ place: MisplacedOPTSection) throws {
+        var bench = try ResolverHarness(upstreams: [ResolverHarness.first, ResolverHarness.second])
         try bench.query("example.com")
         let query = try bench.takeUpstreamQuery()
         var reply = try query.positive()
@@ -202,10 +202,10 @@ struct UpstreamTroubleTests {
         bench.answer(query, reply)
         #expect(try bench.takeReplies().isEmpty)
         let second = try bench.takeUpstreamQuery()
-        #expect(second.upstream == ResolverBench.second)
+        #expect(second.upstream == ResolverHarness.second)
         bench.answer(second, try second.positive())
         #expect(try bench.takeReply().answers.count == 1)
     }
 }
 
-enum DNSWrongPlace { case answers, authorities }
+enum MisplacedOPTSection { case answers, authorities }

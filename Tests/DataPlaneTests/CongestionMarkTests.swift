@@ -20,7 +20,7 @@ struct CongestionMarkTests {
             for (outer, expected) in delivered.enumerated() {
                 var packet = marked(PacketTemplate(isIPv6: isIPv6).packet([1, 2]), inner)
                 let isKept = packet.withUnsafeMutableBufferPointer {
-                    $0.baseAddress.map { CongestionMark.decapsulate($0, from: UInt8(outer)) }
+                    $0.baseAddress.map { ECNField.decapsulate($0, from: UInt8(outer)) }
                 }
                 #expect(isKept == (expected != nil), "\(inner) in \(outer)")
                 guard let expected else { continue }
@@ -40,14 +40,14 @@ struct CongestionMarkTests {
 
     @Test("Datagrams to a peer without ECN support are sent as Not-ECT")
     func compatibilityMode() throws {
-        let path = try MarkedPath(propagatesMarks: false)
+        let path = try MarkedPath(propagatesECN: false)
         for mark: UInt8 in [2, 3, 0] { path.submit(mark) }
         #expect(path.arrived(3).map(\.mark) == [0, 0, 0])
     }
 
     @Test("ECN is enabled toward a peer once it sends an ECN-marked datagram")
     func otherImplementations() throws {
-        let path = try MarkedPath(propagatesMarks: false)
+        let path = try MarkedPath(propagatesECN: false)
         path.submit(2)
         #expect(path.arrived(1).map(\.mark) == [0])
         try path.answer(marked: 2)
@@ -84,16 +84,16 @@ private final class MarkedPath {
     private var b: PacketWorker
     private var flows = 0
 
-    init(propagatesMarks: Bool = true, pathLimit: Int? = nil) throws {
+    init(propagatesECN: Bool = true, pathLimit: Int? = nil) throws {
         tunnel = try Tunnel()
         router = try UDPSocket(port: 0)
         var peer = tunnel.peerOfA
         let address = SocketAddress(ip: .v4(0x7F00_0001), port: router.port)
         peer.endpoint = address
         peer.address = address
-        peer.propagatesMarks = propagatesMarks
+        peer.propagatesECN = propagatesECN
         peer.pathLimit = pathLimit
-        peer.joinsPieces = pathLimit != nil
+        peer.reassemblesFragments = pathLimit != nil
         tunnel.a.plane.publish(ForwardingSnapshot(peers: [peer]))
         a = tunnel.a.plane.makeWorker()
         b = tunnel.b.plane.makeWorker()

@@ -6,11 +6,11 @@ import Testing
 
 @Suite("Flood detection")
 struct FloodGateTests {
-    let window = FloodGate.window
+    let window = FloodDetector.window
 
     /// Simulates one window for each element of `counts`: the kernel samples the flood, and the
     /// limiter rejects all but ten datagrams. Returns the shift after each window.
-    func play(_ gate: inout FloodGate, _ counts: [Int], from start: UInt64) -> [Int] {
+    func play(_ gate: inout FloodDetector, _ counts: [Int], from start: UInt64) -> [Int] {
         var now = start
         return counts.map { count in
             for index in 0..<count >> gate.shift {
@@ -24,7 +24,7 @@ struct FloodGateTests {
 
     @Test("The sampling rate tracks the flood's size, and resets when the flood ends")
     func follows() {
-        var gate = FloodGate()
+        var gate = FloodDetector()
         #expect(play(&gate, [5000, 5000, 5000], from: 0) == [6, 6, 6])
         #expect(play(&gate, [40_000, 40_000], from: 10 * window) == [9, 9])
         let opening = play(&gate, [Int](repeating: 0, count: 10), from: 20 * window)
@@ -34,14 +34,14 @@ struct FloodGateTests {
 
     @Test("Sampling stays off for light traffic and for a few rejections")
     func staysOpen() {
-        var gate = FloodGate()
+        var gate = FloodDetector()
         #expect(play(&gate, [10, 59, 30, 0], from: 0) == [0, 0, 0, 0])
         #expect(gate.dueAt == .max)
     }
 
     @Test("The sampling shift is capped at the kernel filter's maximum")
     func bounded() {
-        var gate = FloodGate()
+        var gate = FloodDetector()
         #expect(play(&gate, [10_000_000], from: 0) == [12])
     }
 }
@@ -68,7 +68,7 @@ extension PlaneTests {
         // An unknown source would get at most one datagram in 64 through.
         let honest: [UInt8] = [1, 0, 0, 0] + [UInt8](repeating: 9, count: 144)
         /// Runs the worker until the peer's datagram arrives, which the kernel may delay.
-        func hears() -> Bool {
+        func receivesPeerHandshake() -> Bool {
             while SystemClock.bootNanoseconds() < limit {
                 while b.round() {}
                 let isThere = tunnel.b.events().contains {
@@ -83,7 +83,7 @@ extension PlaneTests {
         for _ in 0..<5 {
             for _ in 0..<64 { stranger.send(bogus, to: tunnel.b.address) }
             tunnel.a.plane.send(datagram: honest, to: tunnel.b.address)
-            try #require(hears())
+            try #require(receivesPeerHandshake())
         }
 
         // The flood has ended, so the worker removes the filter.
@@ -93,6 +93,6 @@ extension PlaneTests {
         }
         #expect(b.gate.shift == 0)
         stranger.send(honest, to: tunnel.b.address)
-        #expect(hears())
+        #expect(receivesPeerHandshake())
     }
 }

@@ -8,7 +8,7 @@ import WireGuard
 /// A guest at 10.0.0.1 and a member at 10.0.0.2, each with a session to the guest's host.
 @Suite("Forwarding of guest packets", .serialized)
 struct GuestPacketTests {
-    private struct Passage {
+    private struct GuestTopology {
         let guest: Endpoint
         let host: Endpoint
         let member: Endpoint
@@ -44,7 +44,7 @@ struct GuestPacketTests {
                         key: Tunnel.keyB, endpoint: member.address,
                         prefixes: isExit
                             ? prefixes("10.9.0.1/32") : prefixes("10.0.0.2/32", "fd00::2/128"),
-                        exitBlocks: isExit ? prefixes("0.0.0.0/0", "::/0") : [],
+                        exitPrefixes: isExit ? prefixes("0.0.0.0/0", "::/0") : [],
                         sending: hostOther, receiving: [hostOther]),
                 ]))
         }
@@ -54,7 +54,7 @@ struct GuestPacketTests {
         "A guest's packets are forwarded to the member without passing the host's kernel",
         arguments: [false, true])
     func passes(isIPv6: Bool) throws {
-        let passage = try Passage(isGuest: true)
+        let passage = try GuestTopology(isGuest: true)
         var guest = passage.guest.plane.makeWorker()
         var host = passage.host.plane.makeWorker()
         var member = passage.member.plane.makeWorker()
@@ -79,7 +79,7 @@ struct GuestPacketTests {
         "Packets are not forwarded between a guest and its host's exit node",
         arguments: [false, true])
     func exitNode(isIPv6: Bool) throws {
-        let passage = try Passage(isGuest: true, isExit: true)
+        let passage = try GuestTopology(isGuest: true, isExit: true)
         var guest = passage.guest.plane.makeWorker()
         var host = passage.host.plane.makeWorker()
         var member = passage.member.plane.makeWorker()
@@ -102,7 +102,7 @@ struct GuestPacketTests {
 
     @Test("A packet between two members goes to the kernel instead of being forwarded")
     func membersStayApart() throws {
-        let passage = try Passage(isGuest: false, destinations: [])
+        let passage = try GuestTopology(isGuest: false, destinations: [])
         var first = passage.guest.plane.makeWorker()
         var host = passage.host.plane.makeWorker()
         let packet = PacketTemplate(isIPv6: false, isTCP: false).packet(pattern(9))
@@ -121,7 +121,7 @@ struct GuestPacketTests {
         "A guest's packet to a forbidden destination is dropped", arguments: [false, true],
         [UInt8(2), 9])
     func forbiddenDestination(isIPv6: Bool, destination: UInt8) throws {
-        let passage = try Passage(
+        let passage = try GuestTopology(
             isGuest: true, destinations: prefixes("10.0.0.8/32", "fd00::8/128"))
         var guest = passage.guest.plane.makeWorker()
         var host = passage.host.plane.makeWorker()
@@ -141,7 +141,7 @@ struct GuestPacketTests {
 
     @Test("A guest's packet with a spoofed source address is dropped")
     func ownSource() throws {
-        let passage = try Passage(isGuest: true)
+        let passage = try GuestTopology(isGuest: true)
         var guest = passage.guest.plane.makeWorker()
         var host = passage.host.plane.makeWorker()
         var packet = PacketTemplate(isIPv6: false, isTCP: false).packet(pattern(9))

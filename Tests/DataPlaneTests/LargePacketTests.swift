@@ -8,11 +8,11 @@ import WireGuard
 
 /// Returns a tunnel whose path from `a` to `b` has an MTU of 1,280, which leaves 1,252 bytes of UDP
 /// payload over IPv4.
-private func narrowTunnel(joinsPieces: Bool) throws -> Tunnel {
+private func narrowTunnel(reassemblesFragments: Bool) throws -> Tunnel {
     let tunnel = try Tunnel()
     var peer = tunnel.peerOfA
     peer.pathLimit = 1252
-    peer.joinsPieces = joinsPieces
+    peer.reassemblesFragments = reassemblesFragments
     tunnel.a.plane.publish(ForwardingSnapshot(peers: [peer]))
     return tunnel
 }
@@ -23,7 +23,7 @@ struct LargePacketTests {
         "A large packet is sent as two fragments if the peer supports reassembly",
         arguments: [false, true])
     func pieces(isIPv6: Bool) throws {
-        let tunnel = try narrowTunnel(joinsPieces: true)
+        let tunnel = try narrowTunnel(reassemblesFragments: true)
         var a = tunnel.a.plane.makeWorker()
         var b = tunnel.b.plane.makeWorker()
         let headers = (isIPv6 ? 40 : 20) + 8
@@ -48,7 +48,7 @@ struct LargePacketTests {
 
     @Test("Oversized TCP segments are delivered, and the sender gets an ICMP error")
     func superPacket() throws {
-        let tunnel = try narrowTunnel(joinsPieces: true)
+        let tunnel = try narrowTunnel(reassemblesFragments: true)
         var a = tunnel.a.plane.makeWorker()
         var b = tunnel.b.plane.makeWorker()
         let template = PacketTemplate()
@@ -72,7 +72,7 @@ struct LargePacketTests {
 
     @Test("A large packet is dropped with an ICMP error if the peer cannot reassemble")
     func refused() throws {
-        let tunnel = try narrowTunnel(joinsPieces: false)
+        let tunnel = try narrowTunnel(reassemblesFragments: false)
         var a = tunnel.a.plane.makeWorker()
         var b = tunnel.b.plane.makeWorker()
         let packet = PacketTemplate(isIPv6: true, isTCP: false).packet(pattern(1300))
@@ -104,7 +104,7 @@ struct LargePacketTests {
 
     @Test("No ICMP error is sent for an ICMP error or a non-initial fragment")
     func noAnswer() throws {
-        let tunnel = try narrowTunnel(joinsPieces: false)
+        let tunnel = try narrowTunnel(reassemblesFragments: false)
         var a = tunnel.a.plane.makeWorker()
         var b = tunnel.b.plane.makeWorker()
         var icmp = PacketTemplate(isTCP: false).packet(pattern(1300))
@@ -121,7 +121,7 @@ struct LargePacketTests {
         "The MSS of a new TCP connection is clamped to the path MTU", arguments: [false, true],
         [false, true])
     func segmentSize(isIPv6: Bool, isOdd: Bool) throws {
-        let tunnel = try narrowTunnel(joinsPieces: true)
+        let tunnel = try narrowTunnel(reassemblesFragments: true)
         var a = tunnel.a.plane.makeWorker()
         var b = tunnel.b.plane.makeWorker()
         var template = PacketTemplate(isIPv6: isIPv6)

@@ -11,20 +11,21 @@ struct MachineCodeTests {
     /// The functions that run for every packet or batch on direct, low-MTU and relayed paths.
     static let loops = [
         "drainDevice", "transmitSegments", "flushOutgoing", "receive", "beginRun", "join",
-        "writeFlow", "writeFlows", "writeAlone",
-        "transmitLarge", "transmitPieces", "tellTooLarge", "deliverOther", "deliverJoined",
-        "forward", "decapsulate", "passOn", "isFromStandby",
+        "writeFlow", "writeFlows", "writeUncoalesced",
+        "transmitLarge", "transmitFragments", "sendTooBigError", "deliverNonIP",
+        "deliverReassembled",
+        "forward", "decapsulate", "forwardGuestTraffic", "isFromStandby",
     ]
 
     /// The allowed callees: each other, system calls, memory copies and slow-path exits. Reference
     /// counting, allocation, locks and exclusivity checks are forbidden. Indirect calls go to the
     /// cipher.
     static let allowed = [
-        "9DataPlane12PacketWorkerV", "9DataPlane12SegmentationV", "9DataPlane11WaitingPoolV",
-        "9DataPlane9FlowTableV6remove", "9DataPlane10PieceTableV4take",
-        "9DataPlane10PieceTableV4find",
-        "9DataPlane14TooLargeAnswerO", "9DataPlane14RelayAllowanceV5spend",
-        "9DataPlane14CongestionMarkO11decapsulate",
+        "9DataPlane12PacketWorkerV", "9DataPlane12SegmentationV", "9DataPlane16StagedPacketPoolV",
+        "9DataPlane9FlowTableV6remove", "9DataPlane15ReassemblyTableV4take",
+        "9DataPlane15ReassemblyTableV4find",
+        "9DataPlane10ICMPTooBigO", "9DataPlane16RelayTokenBucketV5spend",
+        "9DataPlane8ECNFieldO11decapsulate",
         "9WireGuard12ReplayWindowV6accept", "7LinuxIO8TunQueueV", "7LinuxIO11UDPEndpointV",
         "checksum_add_words", "memcpy", "memset", "memmove", "__stack_chk_fail",
     ]

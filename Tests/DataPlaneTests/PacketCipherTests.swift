@@ -89,22 +89,22 @@ struct PacketCipherTests {
 
     @Test("The fastest library for each suite is selected unless one is requested")
     func choice() throws {
-        defer { _ = try? CipherChoice.make() }
-        let all = CipherChoice.measure()
+        defer { _ = try? CipherSelection.make() }
+        let all = CipherSelection.measure()
         #expect(all.allSatisfy { $0.sealing > .zero && $0.opening < .seconds(1) })
-        let chosen = try CipherChoice.make()
+        let chosen = try CipherSelection.make()
         #expect(chosen.map(\.suite) == PacketSuite.allCases.filter(\.isAvailable))
         for library in CipherLibrary.allCases {
             guard all.contains(where: { $0.library == library }) else {
                 #expect(throws: MissingCipherLibrary(library: library)) {
-                    try CipherChoice.make(library)
+                    try CipherSelection.make(library)
                 }
                 continue
             }
-            #expect(try CipherChoice.make(library).allSatisfy { $0.library == library })
+            #expect(try CipherSelection.make(library).allSatisfy { $0.library == library })
             let (initiator, responder) = sessionPair(at: SystemClock.boot())
             // Existing keys keep working after the selection changes.
-            try CipherChoice.make()
+            try CipherSelection.make()
             let datagram = try #require(initiator.seal([1, 2, 3], at: SystemClock.boot()))
             #expect(responder.open(datagram, at: SystemClock.boot())?.prefix(3) == [1, 2, 3])
         }

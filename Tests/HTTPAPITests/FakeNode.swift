@@ -55,15 +55,15 @@ struct Ping: Operation, Codable {
 
     var node: String
 
-    func perform(on node: FakeNode) async throws(ControlFailure) -> Greet.Answer {
+    func perform(on node: FakeNode) async throws(APIError) -> Greet.Answer {
         switch self.node {
         case "c":
             await node.waitForPings()
             return Greet.Answer(hostname: "c")
-        case "dangerous": throw ControlFailure(.refused, "no", fix: "do not")
-        case "busy": throw ControlFailure(.unavailable, "not now", fix: "later")
-        case "": throw ControlFailure(.invalid, "nobody", fix: "name somebody")
-        default: throw ControlFailure(.notFound, "nobody is called so", fix: "see peers")
+        case "dangerous": throw APIError(.refused, "no", fix: "do not")
+        case "busy": throw APIError(.unavailable, "not now", fix: "later")
+        case "": throw APIError(.invalid, "nobody", fix: "name somebody")
+        default: throw APIError(.notFound, "nobody is called so", fix: "see peers")
         }
     }
 }
@@ -94,7 +94,7 @@ struct Write: Operation {
 
     init(_ entry: Entry) { self.entry = entry }
 
-    init(_ arguments: Arguments) throws(ControlFailure) {
+    init(_ arguments: Arguments) throws(APIError) {
         entry = Entry(
             bucket: arguments.path[0], key: arguments.path[1],
             value: try arguments.decodeBody(as: Body.self).value)

@@ -67,10 +67,10 @@ struct ServerTests {
         try await withDirectory { directory in
             try await serving(.unix(path: "\(directory)/api.sock")) { client in
                 for (name, kind) in [
-                    ("dangerous", ControlFailure.Kind.refused), ("busy", .unavailable),
+                    ("dangerous", APIError.Kind.refused), ("busy", .unavailable),
                     ("x", .notFound), ("", .invalid),
                 ] {
-                    let error = await #expect(throws: APIClientFailure.self) {
+                    let error = await #expect(throws: APIClientError.self) {
                         try await client.ask(Ping(node: name))
                     }
                     guard case .answered(let failure) = error else {
@@ -134,7 +134,7 @@ struct ServerTests {
         try await withDirectory { directory in
             let address = APIAddress.unix(path: "\(directory)/api.sock")
             try await serving(address) { client in
-                let failure = await #expect(throws: APIListenFailure.self) {
+                let failure = await #expect(throws: APIListenError.self) {
                     _ = try await APIServer.bind(to: address)
                 }
                 #expect(failure?.fix.contains("--api") == true)
@@ -155,7 +155,7 @@ struct ServerTests {
         try await withDirectory { directory in
             let path = "\(directory)/precious"
             try Data("keep me".utf8).write(to: URL(fileURLWithPath: path))
-            await #expect(throws: APIListenFailure.self) {
+            await #expect(throws: APIListenError.self) {
                 _ = try await APIServer.bind(to: .unix(path: path))
             }
             #expect(try String(contentsOfFile: path, encoding: .utf8) == "keep me")
@@ -168,7 +168,7 @@ struct ServerTests {
         try await serving(.tcp(SocketAddress(ip: loopback, port: 0))) { client in
             let greeting = try await client.ask(Greet())
             #expect(greeting.hostname == "a")
-            let failure = await #expect(throws: APIListenFailure.self) {
+            let failure = await #expect(throws: APIListenError.self) {
                 _ = try await APIServer.bind(to: client.address)
             }
             #expect(failure?.fix.contains("--api") == true)
@@ -327,7 +327,7 @@ struct ServerTests {
     @Test("The client reports an unreachable socket")
     func nobodyThereIsSaidSo() async throws {
         let client = APIClient(.unix(path: "/tmp/nobody-listens-here.sock"))
-        let error = await #expect(throws: APIClientFailure.self) { try await client.ask(Greet()) }
+        let error = await #expect(throws: APIClientError.self) { try await client.ask(Greet()) }
         #expect(error == .unreachable(client.address))
     }
 

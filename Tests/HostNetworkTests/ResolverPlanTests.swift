@@ -47,7 +47,7 @@ import Testing
 
     @Test("A converged host needs no step")
     func converged() {
-        let hosts: [DNSIntegrationChoice: ResolverState] = [
+        let hosts: [DNSIntegrationMode: ResolverState] = [
             .file: Self.host(mounted: Self.mounted),
             .resolvconf: Self.resolvconfHost(record: Self.record),
             .resolved: Self.resolvedHost(Self.link),

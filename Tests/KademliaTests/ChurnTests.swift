@@ -30,7 +30,7 @@ struct ChurnTests {
         let count = ChurnTests.setting("CHURN_NODES", 100)
         let minutes = ChurnTests.setting("CHURN_HOURS", 1) * 60
         var dht = VirtualDHT(seed: 1)
-        dht.isSociable = true
+        dht.connectsOnDiscovery = true
         var live: [SocketAddress] = []
         var born: [SocketAddress: BootInstant] = [:]
         func add(_ dht: inout VirtualDHT) {

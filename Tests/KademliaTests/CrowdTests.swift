@@ -48,7 +48,7 @@ struct CrowdTests {
         for (address, agent) in dht.agents {
             #expect(agent.node.status.isServing)
             #expect(agent.node.nodeCount >= 8, "\(address) knows \(agent.node.nodeCount)")
-            #expect(agent.node.ownID(.v4)?.isEarned(by: address.ip) == true)
+            #expect(agent.node.ownID(.v4)?.isSecured(by: address.ip) == true)
         }
     }
 
@@ -60,10 +60,10 @@ struct CrowdTests {
     func aCrowdAroundATargetHidesNothing(_ seed: UInt64) throws {
         var dht = world(100, seed: seed)
         let target = MutableItem.target(key: signer.publicKey, salt: [])
-        dht.liars = crowd(12, around: target)
-        dht.letLiarsIntroduceThemselves(toEach: 4)
+        dht.sybils = crowd(12, around: target)
+        dht.introduceSybils(toEach: 4)
         let knowing = dht.agents.values.filter { agent in
-            agent.node.contacts(.v4).contains { dht.liars[$0.address] != nil }
+            agent.node.contacts(.v4).contains { dht.sybils[$0.address] != nil }
         }
         #expect(knowing.count >= 20, "the liars are in \(knowing.count) tables")
         let read = { (dht: inout VirtualDHT, index: Int) in
@@ -88,9 +88,9 @@ struct CrowdTests {
     func inventedNodesPushNoHonestOneOutOfAWalk() throws {
         var dht = world(50, seed: 2)
         let target = try #require(KademliaID([UInt8](repeating: 0x55, count: 20)))
-        dht.liars = crowd(4, around: target)
-        dht.letLiarsIntroduceThemselves(toEach: 1)
-        dht.invention = { liar in
+        dht.sybils = crowd(4, around: target)
+        dht.introduceSybils(toEach: 1)
+        dht.fakeContacts = { liar in
             let network = liar.ip.bytes[2]
             return (UInt8(0)..<40).compactMap { number in
                 guard let id = KademliaID(Array(target.bytes.prefix(18)) + [network, number]),
@@ -101,7 +101,7 @@ struct CrowdTests {
         }
         let found = try #require(
             dht.walk(place(7)) { $0.get(target, at: $1, random: &$2, into: &$3) })
-        #expect(found.walk.storers >= 8)
+        #expect(found.walk.storageNodes >= 8)
     }
 
     @Test("A lookup terminates even if every node returns a closer one")
@@ -115,12 +115,12 @@ struct CrowdTests {
                 id: try #require(KademliaID(writer.bytes)),
                 address: SocketAddress(ip: .v4(0x0A09_0001), port: port))
         }
-        for contact in chain { dht.liars[contact.address] = contact.id }
-        dht.invention = { _ in [] }
+        for contact in chain { dht.sybils[contact.address] = contact.id }
+        dht.fakeContacts = { _ in [] }
         dht.add(place(0), rules: .plain, bootstrap: [chain[0].address])
         dht.run(for: .seconds(5))
         var farthest = 0
-        dht.invention = { liar in
+        dht.fakeContacts = { liar in
             farthest = max(farthest, Int(liar.port))
             return Array(chain.dropFirst(Int(liar.port)).prefix(1))
         }

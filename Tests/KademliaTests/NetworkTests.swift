@@ -25,7 +25,7 @@ struct NetworkTests {
     }
 
     private func get(_ dht: inout VirtualDHT, _ index: Int) throws
-        -> (operation: DHTOperation, walk: DHTWalk)
+        -> (operation: DHTOperation, walk: DHTLookupResult)
     {
         let result = dht.walk(place(index)) {
             $0.get(signer.publicKey, salt: [], at: $1, random: &$2, into: &$3)
@@ -35,7 +35,7 @@ struct NetworkTests {
 
     private func put(
         _ value: StoredValue, after operation: DHTOperation, _ dht: inout VirtualDHT, _ index: Int
-    ) throws -> DHTStoring {
+    ) throws -> DHTWriteResult {
         let result = dht.put(value, after: operation, from: place(index))
         return try #require(result)
     }

@@ -91,7 +91,7 @@ struct RendezvousTests {
         }
         dht.run(for: .seconds(120))
         for number in [101, 102, 105, 106] {
-            dht.with(place(number)) { agent, now, _, _ in agent.setAlone(false, at: now.boot) }
+            dht.with(place(number)) { agent, now, _, _ in agent.setIsolated(false, at: now.boot) }
         }
         #expect(!hasFound(dht, 101, 105) && !hasFound(dht, 105, 101))
         dht.run(for: .seconds(1_200))
@@ -115,7 +115,7 @@ struct RendezvousTests {
         }
         dht.run(for: .seconds(60))
         for number in [101, 102] {
-            dht.with(place(number)) { agent, now, _, _ in agent.setAlone(false, at: now.boot) }
+            dht.with(place(number)) { agent, now, _, _ in agent.setIsolated(false, at: now.boot) }
         }
         for hour in 1...3 {
             dht.run(for: .seconds(3_600 + 700 * hour))
@@ -150,7 +150,7 @@ struct RendezvousTests {
                 for case .look(let slot, _, _) in actions {
                     count += 1
                     meeting.read(
-                        slot, item: nil, storers: 0, at: now, random: &random, into: &actions)
+                        slot, item: nil, storageNodes: 0, at: now, random: &random, into: &actions)
                 }
             }
             passed = end
@@ -160,10 +160,10 @@ struct RendezvousTests {
         _ = looks(for: .seconds(1_800))
         let later = looks(for: .seconds(480))
         #expect(first >= 40 && later >= 8 && later <= 48, "\(first), then \(later)")
-        meeting.setAlone(false, at: .zero + passed)
+        meeting.setIsolated(false, at: .zero + passed)
         let inCompany = looks(for: .seconds(60))
         #expect(inCompany <= 8, "\(inCompany)")
-        meeting.setAlone(true, at: .zero + passed)
+        meeting.setIsolated(true, at: .zero + passed)
         let again = looks(for: .seconds(60))
         #expect(again >= 40, "\(again)")
     }
@@ -207,7 +207,7 @@ struct RendezvousTests {
         #expect(!forged.isAuthentic)
         actions = []
         reader.read(
-            slot, item: forged, storers: 0, at: now, random: &random, into: &actions)
+            slot, item: forged, storageNodes: 0, at: now, random: &random, into: &actions)
         #expect(actions.count == 1 && actions[0].isDropped)
         // A value from another epoch is rejected.
         var later = Rendezvous(node: member(200), secret: secret, at: .zero)
@@ -216,7 +216,8 @@ struct RendezvousTests {
         later.timeout(at: nextHour, random: &random, into: &actions)
         actions = []
         later.read(
-            RendezvousSlot(epoch: slot.epoch + 1, index: 3), item: item, storers: 0, at: nextHour,
+            RendezvousSlot(epoch: slot.epoch + 1, index: 3), item: item, storageNodes: 0,
+            at: nextHour,
             random: &random, into: &actions)
         #expect(!actions.contains { !$0.isDropped })
     }
@@ -253,7 +254,7 @@ struct RendezvousTests {
         meeting.timeout(at: now, random: &random, into: &actions)
         actions = []
         meeting.read(
-            slot, item: stored, storers: 8, at: now, random: &random, into: &actions)
+            slot, item: stored, storageNodes: 8, at: now, random: &random, into: &actions)
         for case .write(_, let item) in actions { return item }
         return nil
     }

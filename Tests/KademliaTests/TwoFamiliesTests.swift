@@ -4,7 +4,7 @@ import NetAddress
 import Testing
 
 /// Returns the IPv6 address of machine `index`. Each machine has its own /64.
-private func place6(_ index: Int) -> SocketAddress {
+private func nodeAddress6(_ index: Int) -> SocketAddress {
     SocketAddress(ip: .v6(0x2001_0DB8_0000_0000 + UInt64(index), 1), port: 6_881)
 }
 
@@ -39,7 +39,7 @@ struct TwoFamiliesTests {
         var node = DHTNode(
             configuration: DHTConfiguration(rules: .plain), at: start, random: &random)
         // One node of each family responds to a ping and enters the routing table.
-        for known in [place(1), place6(1)] {
+        for known in [place(1), nodeAddress6(1)] {
             var actions: [DHTAction] = []
             let query = KRPCMessage(
                 transaction: [1],
@@ -70,9 +70,9 @@ struct TwoFamiliesTests {
             return response.nodes.map(\.address)
         }
         #expect(try nodes(from: place(9), want: []) == [place(1)])
-        #expect(try nodes(from: place6(9), want: []) == [place6(1)])
-        #expect(try nodes(from: place(9), want: [.v6]) == [place6(1)])
-        #expect(try nodes(from: place6(9), want: [.v4, .v6]) == [place(1), place6(1)])
+        #expect(try nodes(from: nodeAddress6(9), want: []) == [nodeAddress6(1)])
+        #expect(try nodes(from: place(9), want: [.v6]) == [nodeAddress6(1)])
+        #expect(try nodes(from: nodeAddress6(9), want: [.v4, .v6]) == [place(1), nodeAddress6(1)])
     }
 
     @Test("An IPv6-only DHT converges, uses BEP 42 IDs and stores peers")
@@ -80,7 +80,7 @@ struct TwoFamiliesTests {
         var dht = VirtualDHT(seed: 2)
         for index in 0..<20 {
             dht.add(
-                place6(index), rules: .world, bootstrap: index == 0 ? [] : [place6(0)],
+                nodeAddress6(index), rules: .world, bootstrap: index == 0 ? [] : [nodeAddress6(0)],
                 isPublic: true)
             dht.run(for: .milliseconds(200))
         }
@@ -89,16 +89,16 @@ struct TwoFamiliesTests {
         }
         #expect(hasConverged)
         for (address, agent) in dht.agents {
-            #expect(agent.node.ownID(.v6)?.isEarned(by: address.ip) == true)
+            #expect(agent.node.ownID(.v6)?.isSecured(by: address.ip) == true)
         }
         let infoHash = KademliaID(hashing: Array("something".utf8))
-        _ = dht.walk(place6(3)) {
+        _ = dht.walk(nodeAddress6(3)) {
             $0.findPeers(of: infoHash, announcing: 6_881, at: $1, random: &$2, into: &$3)
         }
         dht.run(for: .seconds(10))
-        let found = dht.walk(place6(17)) {
+        let found = dht.walk(nodeAddress6(17)) {
             $0.findPeers(of: infoHash, at: $1, random: &$2, into: &$3)
         }
-        #expect(found?.walk.peers == [place6(3)])
+        #expect(found?.walk.peers == [nodeAddress6(3)])
     }
 }

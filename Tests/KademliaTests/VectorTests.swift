@@ -23,10 +23,10 @@ struct PublishedVectorTests {
         #expect(id.bytes[1] == expected[1])
         #expect(id.bytes[2] & 0xF8 == expected[2] & 0xF8)
         #expect(id.bytes[19] == seed)
-        #expect(id.isEarned(by: ip))
+        #expect(id.isSecured(by: ip))
         var other = id.bytes
         other[2] ^= 8
-        #expect(KademliaID(other)?.isEarned(by: ip) == false)
+        #expect(KademliaID(other)?.isSecured(by: ip) == false)
     }
 
     @Test(
@@ -36,7 +36,7 @@ struct PublishedVectorTests {
         ])
     func addressesThatNobodyReachesMayBearAnyName(_ text: String) throws {
         var random = SeededGenerator(seed: 2)
-        #expect(KademliaID(random: &random).isEarned(by: try #require(IPAddress(text))))
+        #expect(KademliaID(random: &random).isSecured(by: try #require(IPAddress(text))))
     }
 
     @Test("The node ID of an IPv6 address depends only on its /64")
@@ -46,7 +46,7 @@ struct PublishedVectorTests {
         let stranger = try #require(IPAddress("2001:db8:1:3::99"))
         var random = SeededGenerator(seed: 3)
         let id = KademliaID(for: ip, seed: 7, random: &random)
-        #expect(id.isEarned(by: ip) && id.isEarned(by: sibling) && !id.isEarned(by: stranger))
+        #expect(id.isSecured(by: ip) && id.isSecured(by: sibling) && !id.isSecured(by: stranger))
     }
 
     /// RFC 3720 appendix B.4, in the byte order of the register.

@@ -13,24 +13,24 @@ struct VirtualDHT {
     var loss = 0.0
     /// The machines on the far side of a network partition.
     var farSide: Set<SocketAddress> = []
-    var walks: [SocketAddress: [DHTOperation: DHTWalk]] = [:]
-    var writes: [SocketAddress: [DHTOperation: DHTStoring]] = [:]
+    var walks: [SocketAddress: [DHTOperation: DHTLookupResult]] = [:]
+    var writes: [SocketAddress: [DHTOperation: DHTWriteResult]] = [:]
     var found: [SocketAddress: Set<UInt64>] = [:]
     var peers: [SocketAddress: Set<SocketAddress>] = [:]
     var drops: [DHTDropReason: Int] = [:]
     var sentBytes = 0
     /// Whether a member that finds another one counts as connected from then on.
-    var isSociable = false
+    var connectsOnDiscovery = false
     /// Nodes that ignore `get`, like clients that support only BEP 5.
     var withoutGet: Set<SocketAddress> = []
     /// Sybil nodes, which refer to each other and accept writes but return no values.
-    var liars: [SocketAddress: KademliaID] = [:]
+    var sybils: [SocketAddress: KademliaID] = [:]
     /// The contacts that a Sybil node returns instead of the other Sybil nodes.
-    var invention: ((_ liar: SocketAddress) -> [NodeContact])?
+    var fakeContacts: ((_ liar: SocketAddress) -> [NodeContact])?
     private var deadlines: [SocketAddress: BootInstant] = [:]
     /// A min-heap of timers, some of which are stale.
     private var alarms: [Alarm] = []
-    private var flying: [Datagram] = []
+    private var inFlight: [Datagram] = []
     private var order = 0
 
     private struct Alarm {
@@ -111,7 +111,7 @@ struct VirtualDHT {
         let clock = clock(of: address)
         let result = body(&agents.values[index], clock, &random, &actions)
         setAlarm(address, agents.values[index].deadline)
-        carryOut(actions, of: address)
+        perform(actions, of: address)
         return result
     }
 
@@ -120,7 +120,7 @@ struct VirtualDHT {
         _ address: SocketAddress,
         _ begin: (inout DHTNode, BootInstant, inout SeededGenerator, inout [DHTAction])
             -> DHTOperation?
-    ) -> (operation: DHTOperation, walk: DHTWalk)? {
+    ) -> (operation: DHTOperation, walk: DHTLookupResult)? {
         let begun = with(address) { agent, now, random, actions in
             agent.with(at: now, random: &random, into: &actions) { node, random, actions in
                 begin(&node, now.boot, &random, &actions)
@@ -134,7 +134,7 @@ struct VirtualDHT {
     /// Runs a write after a lookup to completion.
     mutating func put(
         _ value: StoredValue, after operation: DHTOperation, from address: SocketAddress
-    ) -> DHTStoring? {
+    ) -> DHTWriteResult? {
         let isBegun = with(address) { agent, now, random, actions in
             agent.with(at: now, random: &random, into: &actions) { node, random, actions in
                 node.put(value, after: operation, at: now.boot, random: &random, into: &actions)
@@ -156,14 +156,14 @@ struct VirtualDHT {
     mutating func run(until end: BootInstant, _ isDone: (VirtualDHT) -> Bool) -> Bool {
         while !isDone(self) {
             let timer = nextAlarm?.time ?? .distantFuture
-            let next = min(flying.last?.arrival ?? .distantFuture, timer)
+            let next = min(inFlight.last?.arrival ?? .distantFuture, timer)
             guard next <= end else {
                 now = end
                 return isDone(self)
             }
             now = max(now, next)
-            if let datagram = flying.last, datagram.arrival <= now {
-                flying.removeLast()
+            if let datagram = inFlight.last, datagram.arrival <= now {
+                inFlight.removeLast()
                 deliver(datagram)
             } else if let alarm = nextAlarm {
                 with(alarm.address) { $0.timeout(at: $1, random: &$2, into: &$3) }
@@ -173,7 +173,7 @@ struct VirtualDHT {
     }
 
     private mutating func deliver(_ datagram: Datagram) {
-        if liars[datagram.target] != nil { return lie(datagram) }
+        if sybils[datagram.target] != nil { return lie(datagram) }
         if withoutGet.contains(datagram.target), datagram.isGet { return }
         with(datagram.target) {
             $0.receive(
@@ -215,26 +215,26 @@ struct VirtualDHT {
         }
     }
 
-    private mutating func carryOut(_ actions: [DHTAction], of address: SocketAddress) {
+    private mutating func perform(_ actions: [DHTAction], of address: SocketAddress) {
         for action in actions {
             switch action {
             case .send(let bytes, let target, let room):
                 send(bytes, room: max(room, bytes.count), from: address, to: target)
-            case .walked(let operation, let walk):
+            case .lookupFinished(let operation, let walk):
                 walks[address, default: [:]][operation] = walk
             case .stored(let operation, let storing):
                 writes[address, default: [:]][operation] = storing
             case .found(let records):
                 found[address, default: []].formUnion(records.map(\.tag))
-                if isSociable {
-                    agents[address]?.setAlone(false, at: now)
+                if connectsOnDiscovery {
+                    agents[address]?.setIsolated(false, at: now)
                     setAlarm(address, agents[address]?.deadline)
                 }
             case .dropped(let reason):
                 drops[reason, default: 0] += 1
             case .foundPeers(let addresses):
                 peers[address, default: []].formUnion(addresses)
-            case .observed, .met, .foundEarly:
+            case .observed, .met, .earlyResult:
                 break
             }
         }
@@ -242,8 +242,8 @@ struct VirtualDHT {
 
     /// Has each Sybil node ping every `step`-th honest node to enter its routing table. In a large
     /// DHT, most tables would have no room for them.
-    mutating func letLiarsIntroduceThemselves(toEach step: Int) {
-        for (liar, id) in liars.sorted(by: { $0.value < $1.value }) {
+    mutating func introduceSybils(toEach step: Int) {
+        for (liar, id) in sybils.sorted(by: { $0.value < $1.value }) {
             let honest = agents.keys.sorted { $0.description < $1.description }
             for target in stride(from: 0, to: honest.count, by: step).map({ honest[$0] }) {
                 let ping = KRPCMessage(
@@ -256,14 +256,14 @@ struct VirtualDHT {
 
     private mutating func lie(_ datagram: Datagram) {
         guard let message = try? KRPCMessage(decoding: datagram.bytes),
-            case .query(let query) = message.body, let id = liars[datagram.target]
+            case .query(let query) = message.body, let id = sybils[datagram.target]
         else { return }
         var response = KRPCResponse(sender: id)
         response.token = [1, 2, 3, 4]
-        response.nodes = liars.sorted { $0.value < $1.value }.prefix(8).map {
+        response.nodes = sybils.sorted { $0.value < $1.value }.prefix(8).map {
             NodeContact(id: $0.value, address: $0.key)
         }
-        if let invention { response.nodes = invention(datagram.target) }
+        if let fakeContacts { response.nodes = fakeContacts(datagram.target) }
         if case .ping = query.method { response = KRPCResponse(sender: id) }
         let answer = KRPCMessage(transaction: message.transaction, body: .response(response))
         send(answer.encoded, room: 0, from: datagram.target, to: datagram.source)
@@ -273,20 +273,20 @@ struct VirtualDHT {
         _ bytes: [UInt8], room: Int, from source: SocketAddress, to target: SocketAddress
     ) {
         sentBytes += bytes.count
-        guard agents[target] != nil || liars[target] != nil,
+        guard agents[target] != nil || sybils[target] != nil,
             farSide.contains(source) == farSide.contains(target),
             Double(random.next() >> 11) / Double(1 << 53) >= loss
         else { return }
         order += 1
         let arrival = now + random.duration(in: .milliseconds(5)...(.milliseconds(60)))
         // Sorted with the earliest at the end.
-        var (low, high) = (0, flying.count)
+        var (low, high) = (0, inFlight.count)
         while low < high {
             let middle = (low + high) / 2
-            let isLater = (flying[middle].arrival, flying[middle].order) > (arrival, order)
+            let isLater = (inFlight[middle].arrival, inFlight[middle].order) > (arrival, order)
             if isLater { low = middle + 1 } else { high = middle }
         }
-        flying.insert(
+        inFlight.insert(
             Datagram(
                 arrival: arrival, order: order, bytes: bytes, room: room, source: source,
                 target: target), at: low)

@@ -35,7 +35,7 @@ private func settings(_ texts: String..., hasK3s: Bool = true, hasK0s: Bool = fa
 }
 
 private func problems(_ texts: String...) -> [String] {
-    do throws(ConfigProblems) {
+    do throws(ConfigErrors) {
         let files = texts.enumerated().map { CloudConfigFile(name: "\($0).yaml", text: $1) }
         _ = try KairosSettings(
             try CloudConfig(files), on: KairosMachine(hasK3s: true, hasK0s: false, hasAgent: true))
@@ -71,7 +71,7 @@ struct CloudConfigTests {
         #expect(settings.said(.role) == nil && settings.warnings.isEmpty)
         #expect(settings.plainK3s == nil)
         // Every machine with this edgevpn token derives the same mesh.
-        #expect(try PredecessorToken.token(from: networkToken)?.meshID == token.meshID)
+        #expect(try EdgevpnToken.token(from: networkToken)?.meshID == token.meshID)
     }
 
     @Test("master_nodes sets the number of servers and the minimum number of voters")
@@ -141,7 +141,7 @@ struct CloudConfigTests {
         #expect(settings.options[.dht]?.line == 11)
         #expect(settings.warnings.map(\.description).count == 1)
         #expect(settings.warnings.first?.line == 9)
-        let config = try NodeConfig.resolve(
+        let config = try DaemonOptions.resolve(
             {
                 var sources = ConfigSources()
                 sources.presets = settings.options

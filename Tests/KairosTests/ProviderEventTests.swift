@@ -20,19 +20,19 @@ struct ProviderEventTests {
     @Test("Every event except bootstrap and provider info has a static response without an error")
     func answers() {
         for name in ProviderEventName.allCases {
-            let answer = ProviderAnswer(to: name, hasK3s: true) { "new" }
+            let answer = ProviderResponse(to: name, hasK3s: true) { "new" }
             #expect((answer == nil) == [.bootstrap, .providerInfo].contains(name), "\(name)")
             #expect(answer?.error.isEmpty ?? true)
         }
         #expect(
-            ProviderAnswer(state: "a", log: "b").json
+            ProviderResponse(state: "a", log: "b").json
                 == Array(#"{"data":"","error":"","log":"b","state":"a"}"#.utf8))
     }
 
     @Test("The installer prompts for a token, and for K3s if it is installed")
     func prompts() throws {
-        let with = ProviderAnswer(to: .interactiveInstall, hasK3s: true) { "new" }?.data ?? ""
-        let without = ProviderAnswer(to: .interactiveInstall, hasK3s: false) { "new" }?.data ?? ""
+        let with = ProviderResponse(to: .interactiveInstall, hasK3s: true) { "new" }?.data ?? ""
+        let without = ProviderResponse(to: .interactiveInstall, hasK3s: false) { "new" }?.data ?? ""
         #expect(
             with.contains(#""YAMLSection":"k3s.enabled""#) && with.contains(#""IfEmpty":"new""#))
         #expect(!without.contains("k3s.enabled") && without.contains("p2p.network_token"))

@@ -14,7 +14,7 @@ import Testing
 
     /// What only tests use, since they cannot see or do it otherwise.
     private static let forTests: Set<String> = [
-        "knownSources", "knownOwners", "everyMemberSpeaks", "skipsUnknown", "enterNew", "inject",
+        "knownSources", "knownOwners", "everyMemberSupports", "skipsUnknown", "enterNew", "inject",
         "recordedDatagrams",
     ]
 

@@ -66,7 +66,7 @@ struct EarlierLifeTests {
         network.connect(0, 1)
         network.run(for: .seconds(2))
         // The clone uses node 0's key and sends over node 1's link.
-        var clone = Author(54 << 32)
+        var clone = TestLedger(54 << 32)
         var writes = 0
         for round in 0..<400 {
             guard let entry = try? clone.put("dns", "host", [UInt8(round & 255), 1]) else { break }
@@ -87,9 +87,9 @@ struct EarlierLifeTests {
 
     @Test("Restoring from disk discards entries signed for another mesh")
     func restore() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         let good = try author.put("dns", "host", [1])
-        var foreigner = Author(2, meshID: [UInt8](repeating: 8, count: 16))
+        var foreigner = TestLedger(2, meshID: [UInt8](repeating: 8, count: 16))
         let foreign = [foreigner.certificate, try foreigner.put("dns", "x", [2])]
         let state = LedgerState(
             configuration: ledgerConfiguration(ledgerKey(1)),

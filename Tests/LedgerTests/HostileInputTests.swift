@@ -6,11 +6,11 @@ import Testing
 @Suite("Hostile input")
 struct HostileInputTests {
     /// A ledger with two owners, connected to `peer`.
-    static func victim(peer: NodeID) throws -> (Author, [UInt8]) {
-        var victim = Author(1)
+    static func victim(peer: NodeID) throws -> (TestLedger, [UInt8]) {
+        var victim = TestLedger(1)
         try victim.put("dns", "mine", [1])
         victim.connect(peer)
-        var other = Author(2)
+        var other = TestLedger(2)
         other.connect(victim.state.local)
         try other.put("dns", "theirs", [2])
         let rumor = other.sends.last ?? []
@@ -63,7 +63,7 @@ struct HostileInputTests {
     func noCertificate() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
-        var stranger = Author(3)
+        var stranger = TestLedger(3)
         let entry = try stranger.put("dns", "x", [1])
         let before = victim.fingerprint
         victim.actions = []
@@ -76,7 +76,7 @@ struct HostileInputTests {
     func borrowedCertificate() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
-        var thief = Author(3) { _ in ledgerKey(3).publicKey }
+        var thief = TestLedger(3) { _ in ledgerKey(3).publicKey }
         let entry = try thief.put(
             "members", "certificate", ledgerCertificate(ledgerKey(2).publicKey))
         let before = victim.fingerprint
@@ -90,7 +90,7 @@ struct HostileInputTests {
     func otherMesh() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
-        var foreigner = Author(4, meshID: [UInt8](repeating: 8, count: 16))
+        var foreigner = TestLedger(4, meshID: [UInt8](repeating: 8, count: 16))
         let certificate = try foreigner.put(
             "members", "certificate", ledgerCertificate(ledgerKey(4).publicKey))
         let before = victim.fingerprint
@@ -114,7 +114,7 @@ struct HostileInputTests {
     func poisonedCounter() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
-        var poisoner = Author(5)
+        var poisoner = TestLedger(5)
         for _ in 0..<3 { try poisoner.put("dns", "mine", [9]) }
         victim.receive([6] + framed(poisoner.certificate), from: peer)
         let counter = victim.state.counter
@@ -129,7 +129,7 @@ struct HostileInputTests {
     func rate() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
-        var flooder = Author(6)
+        var flooder = TestLedger(6)
         victim.receive([6] + framed(flooder.certificate), from: peer)
         victim.actions = []
         for number in 0..<200 {
@@ -149,11 +149,11 @@ struct HostileInputTests {
     @Test("The entries kept for an owner over its quota do not depend on arrival order")
     func retention() throws {
         // Two ledgers with the same key together sign more than the owner's quota.
-        var first = Author(7)
+        var first = TestLedger(7)
         for number in 0..<60 { try first.put("dns", "a\(number)", [1]) }
         for number in 0..<6 { try first.delete("dns", "a\(number)") }
         let latest = first.state.allEntries.filter { $0.version == first.state.counter }
-        var second = Author(7, restored: [first.certificate] + latest)
+        var second = TestLedger(7, restored: [first.certificate] + latest)
         for number in 0..<40 { try second.put("notes", "b\(number)", [2]) }
         let all = Set(first.state.allEntries + second.state.allEntries)
             .filter { !$0.id.isCertificate }
@@ -179,8 +179,8 @@ struct HostileInputTests {
 
     @Test("Two writes with the same version resolve the same way in any order")
     func twins() throws {
-        var original = Author(7)
-        var clone = Author(7)
+        var original = TestLedger(7)
+        var clone = TestLedger(7)
         let twins = [
             try original.put("dns", "host", [1]), try clone.put("dns", "host", [2]),
         ]
@@ -201,7 +201,7 @@ struct HostileInputTests {
     func falseChunks() throws {
         let peer = ledgerKey(9).publicKey
         var (victim, _) = try Self.victim(peer: peer)
-        var other = Author(2)
+        var other = TestLedger(2)
         let large = try other.put("notes", "big", [UInt8](repeating: 5, count: 3_000)).encode()
         var offer = ByteWriter()
         offer.write(UInt8(8))

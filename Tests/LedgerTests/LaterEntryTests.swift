@@ -20,14 +20,14 @@ struct LaterEntryTests {
 
     @Test("An entry with unknown flags and fields is accepted and forwarded unchanged")
     func passedOn() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         let bytes = later(try author.put("machines", "self", [1, 2]), by: ledgerKey(1))
         let entry = try LedgerEntry(decoding: bytes)
         #expect(entry.value == [1, 2] && !entry.isTombstone)
         #expect(entry.isSigned(meshID: LedgerNetwork.meshID))
         #expect(entry.encode() == bytes && entry.encodedCount == bytes.count)
 
-        var other = Author(2)
+        var other = TestLedger(2)
         other.connect(author.state.local)
         other.connect(ledgerKey(3).publicKey)
         other.actions = []
@@ -38,11 +38,11 @@ struct LaterEntryTests {
 
     @Test("An entry with an unknown layout does not affect others in the same message")
     func neighbours() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         let entry = try author.put("dns", "host", [1])
         var unknown = ByteWriter()
         unknown.write(long: [2, 9, 9])
-        var other = Author(2)
+        var other = TestLedger(2)
         other.connect(author.state.local)
         other.receive(
             [6] + framed(author.certificate) + unknown.bytes + framed(entry),

@@ -7,7 +7,7 @@ import Testing
 struct LedgerEntryTests {
     @Test("An entry round-trips through its encoding and reports its encoded size")
     func roundTrip() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         for value in [[], [1], [UInt8](repeating: 3, count: 4_096)] {
             let entry = try author.put("dns", "höst", value)
             let bytes = entry.encode()
@@ -21,7 +21,7 @@ struct LedgerEntryTests {
 
     @Test("Every flipped bit and truncation of an entry is detected")
     func damage() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         let bytes = try author.put("dns", "host", [1, 2, 3]).encode()
         for index in bytes.indices {
             for bit in 0..<8 {
@@ -52,7 +52,7 @@ struct LedgerEntryTests {
 struct LocalWriteTests {
     @Test("A write is persisted before it is sent")
     func order() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         author.connect(ledgerKey(2).publicKey)
         author.actions = []
         let entry = try author.put("dns", "host", [1])
@@ -71,7 +71,7 @@ struct LocalWriteTests {
         var actions: [LedgerAction] = []
         let other = ledgerCertificate(ledgerKey(2).publicKey)
         for (bucket, key, value) in [("dns", "a", [1]), ("members", "certificate", other)] {
-            #expect(throws: LedgerProblem.certificate) {
+            #expect(throws: LedgerWriteError.certificate) {
                 try state.put(
                     bucket: bucket, key: key, value: value, at: .zero, random: &random,
                     into: &actions)
@@ -82,13 +82,15 @@ struct LocalWriteTests {
 
     @Test("An invalid bucket, key or value is rejected")
     func bounds() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         let long = String(repeating: "x", count: 129)
-        #expect(throws: LedgerProblem.bucket) { try author.put("", "a", []) }
-        #expect(throws: LedgerProblem.bucket) { try author.put(String(long.prefix(33)), "a", []) }
-        #expect(throws: LedgerProblem.key) { try author.put("dns", long, []) }
-        #expect(throws: LedgerProblem.key) { try author.put("dns", "a\u{0}", []) }
-        #expect(throws: LedgerProblem.value) {
+        #expect(throws: LedgerWriteError.bucket) { try author.put("", "a", []) }
+        #expect(throws: LedgerWriteError.bucket) {
+            try author.put(String(long.prefix(33)), "a", [])
+        }
+        #expect(throws: LedgerWriteError.key) { try author.put("dns", long, []) }
+        #expect(throws: LedgerWriteError.key) { try author.put("dns", "a\u{0}", []) }
+        #expect(throws: LedgerWriteError.value) {
             try author.put("dns", "a", [UInt8](repeating: 0, count: 4_097))
         }
         try author.put("dns", String(long.prefix(128)), [])
@@ -96,7 +98,7 @@ struct LocalWriteTests {
 
     @Test("Writing an unchanged value is a no-op")
     func idempotent() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         let first = try author.put("dns", "host", [1])
         author.actions = []
         #expect(try author.put("dns", "host", [1]) == first)
@@ -106,9 +108,9 @@ struct LocalWriteTests {
 
     @Test("An owner is limited to 64 entries, and tombstones are evicted to make room")
     func ownerFull() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         for number in 0..<64 { try author.put("dns", "h\(number)", [1]) }
-        #expect(throws: LedgerProblem.ownerFull) { try author.put("dns", "more", [1]) }
+        #expect(throws: LedgerWriteError.ownerFull) { try author.put("dns", "more", [1]) }
         try author.put("dns", "h5", [2])
         try author.delete("dns", "h7")
         #expect(author.state.entries(bucket: "dns").count == 63)
@@ -121,10 +123,10 @@ struct LocalWriteTests {
 
     @Test("An owner is limited to 64 KiB")
     func ownerBytes() throws {
-        var author = Author(1)
+        var author = TestLedger(1)
         let value = [UInt8](repeating: 1, count: 4_000)
         for number in 0..<15 { try author.put("notes", "f\(number)", value) }
-        #expect(throws: LedgerProblem.ownerFull) {
+        #expect(throws: LedgerWriteError.ownerFull) {
             for number in 15..<18 { try author.put("notes", "f\(number)", value) }
         }
         #expect(author.state.entries(bucket: "notes").count == 15)

@@ -9,8 +9,8 @@ struct PolicyTests {
     static let root = ledgerKey(777)
 
     /// Creates a ledger that trusts the admin key and accepts policy values that start with 1.
-    static func author(_ number: UInt64) -> Author {
-        var author = Author(number)
+    static func author(_ number: UInt64) -> TestLedger {
+        var author = TestLedger(number)
         var configuration = ledgerConfiguration(ledgerKey(number))
         configuration.root = root.publicKey
         configuration.policyVerifier = { $1.first == 1 }
@@ -26,13 +26,13 @@ struct PolicyTests {
 
     @Test("A local write must respect its bucket's size limit and writer")
     func sizes() throws {
-        var author = Author(2)
-        #expect(throws: LedgerProblem.policy) {
+        var author = TestLedger(2)
+        #expect(throws: LedgerWriteError.policy) {
             try author.put("egress", "exit", [UInt8](repeating: 0, count: 257))
         }
         try author.put("egress", "exit", [UInt8](repeating: 0, count: 256))
         try author.put("members", "other", [1])
-        #expect(throws: LedgerProblem.policy) { try author.put("policy", "word", [1]) }
+        #expect(throws: LedgerWriteError.policy) { try author.put("policy", "word", [1]) }
     }
 
     @Test("Only the admin key's policy entries are accepted, and they need no certificate")
@@ -88,11 +88,11 @@ struct PolicyTests {
     @Test("A quarantined entry is rejected from disk and from peers, but a newer write is not")
     func quarantine() throws {
         let peer = ledgerKey(9).publicKey
-        var other = Author(2)
+        var other = TestLedger(2)
         let entry = try other.put("notes", "k", [1])
         var configuration = ledgerConfiguration(ledgerKey(1))
         configuration.quarantine = [sha256(entry.encode())]
-        var victim = Author(1)
+        var victim = TestLedger(1)
         victim.state = LedgerState(
             configuration: configuration, restored: [other.certificate, entry], at: victim.now)
         #expect(victim.state.discardedAtRestore == 1)
@@ -108,14 +108,14 @@ struct PolicyTests {
     @Test("User buckets cannot use up the space that machines need")
     func quotas() throws {
         let peer = ledgerKey(9).publicKey
-        var victim = Author(1)
+        var victim = TestLedger(1)
         victim.connect(peer)
         let value = [UInt8](repeating: 7, count: 600)
         var number: UInt64 = 100
         var isFull = false
         while !isFull, number < 300 {
             number += 1
-            var other = Author(number)
+            var other = TestLedger(number)
             victim.receive([6] + framed(other.certificate), from: peer)
             for key in 0..<60 {
                 victim.actions = []
@@ -127,9 +127,9 @@ struct PolicyTests {
         #expect(isFull)
         #expect(victim.state.byteCount <= LedgerLimits.bytes)
         #expect(victim.state.userByteCount <= LedgerLimits.userBytes)
-        #expect(throws: LedgerProblem.ledgerFull) { try victim.put("notes", "mine", value) }
+        #expect(throws: LedgerWriteError.ledgerFull) { try victim.put("notes", "mine", value) }
         // A new node's certificate and machine record still fit.
-        var newcomer = Author(999)
+        var newcomer = TestLedger(999)
         victim.receive([6] + framed(newcomer.certificate), from: peer)
         victim.receive([6] + framed(try newcomer.put("machines", "self", [1])), from: peer)
         #expect(
@@ -150,34 +150,34 @@ struct PolicyTests {
     @Test("Owners that were never seen alive are evicted to make room for live ones")
     func madeUpIdentities() throws {
         let peer = ledgerKey(9).publicKey
-        var victim = Author(1)
+        var victim = TestLedger(1)
         victim.connect(peer)
         let value = [UInt8](repeating: 7, count: 1_000)
         var number: UInt64 = 100
         func isFull() -> Bool { victim.actions.contains(.dropped(.ledgerFull)) }
         while !isFull(), number < 300 {
             number += 1
-            var other = Author(number)
+            var other = TestLedger(number)
             victim.receive([6] + framed(other.certificate), from: peer)
             for key in 0..<55 {
                 victim.receive([6] + framed(try other.put("cluster", "\(key)", value)), from: peer)
             }
         }
         #expect(isFull())
-        var member = Author(999)
+        var member = TestLedger(999)
         let record = try member.put("machines", "self", value)
         victim.receive([6] + framed(member.certificate), from: peer)
         victim.receive([6] + framed(record), from: peer)
         #expect(victim.state.entries(bucket: "machines").isEmpty)
 
-        victim.state.noteHeard(member.state.local)
+        victim.state.markSeenAlive(member.state.local)
         victim.receive([6] + framed(member.certificate), from: peer)
         victim.receive([6] + framed(record), from: peer)
         #expect(victim.state.entries(bucket: "machines") == [record])
         try victim.put("cluster", "mine", value)
         // More fake identities do not evict it.
         for number in UInt64(400)..<410 {
-            var other = Author(number)
+            var other = TestLedger(number)
             victim.receive([6] + framed(other.certificate), from: peer)
             for key in 0..<55 {
                 victim.receive([6] + framed(try other.put("cluster", "\(key)", value)), from: peer)
@@ -192,7 +192,7 @@ struct PolicyTests {
     @Test("Peers that missed a rumor get an offer of the write")
     func offers() throws {
         // Five peers, three of which get the rumor.
-        var writer = Author(1)
+        var writer = TestLedger(1)
         let peers = (10..<15).map { ledgerKey(UInt64($0)).publicKey }
         for peer in peers { writer.connect(peer) }
         writer.actions = []

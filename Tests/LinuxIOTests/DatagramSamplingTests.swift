@@ -13,7 +13,7 @@ struct DatagramSamplingTests {
         receiver = try UDPSocket(port: 0)
     }
 
-    func attach(_ sampling: inout DatagramSampling, shift: Int) throws {
+    func attach(_ sampling: inout DatagramSamplingFilter, shift: Int) throws {
         let isTaken = sampling.attach(to: receiver.endpoint, shift: shift, wanted: wanted)
         try #require(isTaken)
     }
@@ -26,7 +26,7 @@ struct DatagramSamplingTests {
         let sender = try DatagramSocket(boundTo: SocketAddress(ip: ip, port: port))
         let home: IPAddress = source.contains(":") ? .v6(0, 1) : .v4(0x7F00_0001)
         let target = SocketAddress(ip: home, port: receiver.port)
-        let room = IncomingRoom()
+        let room = ReceiveBuffers()
         defer { withExtendedLifetime(room) {} }
         var received = 0
         // On loopback, the datagram is already in the receive buffer when the send returns.
@@ -44,10 +44,10 @@ struct DatagramSamplingTests {
         "Transport packets and known sources pass, and other datagrams are sampled",
         arguments: [("127.0.0.2", "127.0.0.3"), ("::1", "127.0.0.3"), ("127.0.0.2", "::1")])
     func parts(known: String, unknown: String) throws {
-        var sampling = DatagramSampling()
+        var sampling = DatagramSamplingFilter()
         let ip = try #require(IPAddress(known))
         let port = try freePort(of: ip)
-        sampling.know(clinux_address(SocketAddress(ip: ip, port: port)))
+        sampling.addKnownSource(clinux_address(SocketAddress(ip: ip, port: port)))
         try attach(&sampling, shift: 2)
         #expect(try received(of: 300, from: known, port: port, [1, 0, 0, 0, 5]) == 300)
         #expect(try received(of: 300, from: known, [1, 0, 0, 0, 5]) < 200)
@@ -57,20 +57,20 @@ struct DatagramSamplingTests {
         let sampled = try received(of: 4000, from: unknown, [1, 0, 0, 0, 5])
         #expect((800...1200).contains(sampled))
 
-        DatagramSampling.detach(from: receiver.endpoint)
+        DatagramSamplingFilter.detach(from: receiver.endpoint)
         #expect(try received(of: 300, from: unknown, [1, 0, 0, 0, 5]) == 300)
     }
 
     @Test("The filter recognizes known sources up to its full capacity")
     func many() throws {
-        var sampling = DatagramSampling()
-        let ports = try (0..<UInt32(DatagramSampling.knownCapacity)).map { number in
+        var sampling = DatagramSamplingFilter()
+        let ports = try (0..<UInt32(DatagramSamplingFilter.knownCapacity)).map { number in
             let ip = IPAddress.v4(0x7F01_0000 + number)
             let port = try freePort(of: ip)
-            sampling.know(clinux_address(SocketAddress(ip: ip, port: port)))
+            sampling.addKnownSource(clinux_address(SocketAddress(ip: ip, port: port)))
             return port
         }
-        try attach(&sampling, shift: DatagramSampling.greatestShift)
+        try attach(&sampling, shift: DatagramSamplingFilter.maximumShift)
         for number in [0, 1, 249, 250, 251, 499, 500, 511] {
             let source = "127.1.\(number / 256).\(number % 256)"
             let through = try received(of: 5, from: source, port: ports[number], [1, 0, 0, 0])
@@ -78,8 +78,8 @@ struct DatagramSamplingTests {
         }
         #expect(try received(of: 1000, from: "127.0.0.1", [1, 0, 0, 0]) < 20)
 
-        sampling.forgetSources()
-        try attach(&sampling, shift: DatagramSampling.greatestShift)
+        sampling.removeKnownSources()
+        try attach(&sampling, shift: DatagramSamplingFilter.maximumShift)
         #expect(try received(of: 1000, from: "127.1.0.0", port: ports[0], [1, 0, 0, 0]) < 20)
     }
 

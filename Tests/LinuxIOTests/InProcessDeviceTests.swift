@@ -7,7 +7,7 @@ struct InProcessDeviceTests {
     @Test("Packet boundaries are preserved, and the queue is bounded")
     func packetsKeepTheirBoundsAndTheirNumberIsBounded() throws {
         let pair = try InProcessDevice(name: "none")
-        #expect(!pair.device.takesJoinedPackets && !pair.device.offloadsUDP)
+        #expect(!pair.device.acceptsCoalescedPackets && !pair.device.offloadsUDP)
         let queue = pair.device.queue
         var packet = [UInt8](repeating: 7, count: 1400)
         let write = { (count: Int) in

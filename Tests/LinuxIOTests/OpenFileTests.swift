@@ -28,7 +28,7 @@ struct OpenFileTests {
         defer { for descriptor in many { close(descriptor) } }
         #expect(many.allSatisfy { $0 > 0 })
         let question = ["/bin/sh", "-c", "echo; test $(ulimit -Sn) -eq 1024"]
-        #expect(try ChildProgram.run(question) == 0)
+        #expect(try ChildCommand.run(question) == 0)
         var result = cprocess_result()
         var output = [CChar](repeating: 0, count: 16)
         var words = question.map { strdup($0) } + [nil]
@@ -48,14 +48,14 @@ struct OpenFileTests {
                 if close(dup(0)) != 0 { refused.withLock { $0 += 1 } }
             }
         }
-        for _ in 0..<50 { #expect(try ChildProgram.run(["/bin/true"]) == 0) }
+        for _ in 0..<50 { #expect(try ChildCommand.run(["/bin/true"]) == 0) }
         isOver.withLock { $0 = true }
         opener.join()
         return refused.withLock { $0 }
     }
 
     /// The observed behavior of a listener when descriptors run out.
-    private struct Rest: Sendable {
+    private struct Observed: Sendable {
         var hasThrown = false
         var wakesWhilePaused = 0
         var wakesAfterwards = 0
@@ -64,9 +64,9 @@ struct OpenFileTests {
 
     @Test("A listener pauses when descriptors run out, and accepts after it resumes")
     func exhausted() throws {
-        let outcome = Mutex(Rest())
+        let outcome = Mutex(Observed())
         try WorkerThread(name: "test") {
-            outcome.withLock { $0 = (try? OpenFileTests.exhaust()) ?? Rest() }
+            outcome.withLock { $0 = (try? OpenFileTests.exhaust()) ?? Observed() }
         }.join()
         let rest = outcome.withLock { $0 }
         #expect(rest.hasThrown)
@@ -75,10 +75,10 @@ struct OpenFileTests {
         #expect(rest.isAccepted)
     }
 
-    private static func exhaust() throws -> Rest {
+    private static func exhaust() throws -> Observed {
         // Unshare the descriptor table (CLONE_FILES), so that other tests are not affected.
-        guard unshare(0x400) == 0 else { return Rest() }
-        var rest = Rest()
+        guard unshare(0x400) == 0 else { return Observed() }
+        var rest = Observed()
         let home = SocketAddress(ip: .v4(0x7F00_0001), port: 0)
         let listener = try StreamListener(boundTo: home)
         let client = try StreamSocket(connectingTo: listener.localAddress)

@@ -12,7 +12,7 @@ struct SocketTests {
     func receive(_ socket: UDPSocket, bytes expected: Int) -> [(
         bytes: [UInt8], from: SocketAddress
     )] {
-        let room = IncomingRoom()
+        let room = ReceiveBuffers()
         defer { withExtendedLifetime(room) {} }
         var received: [(bytes: [UInt8], from: SocketAddress)] = []
         var total = 0

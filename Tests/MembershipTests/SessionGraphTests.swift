@@ -9,10 +9,10 @@ func neighboursOnTheRing(members: Int) {
     let ids = (0..<members).map { _ in NodeID(random.bytes32()) }.sorted()
     for own in ids {
         let ring = ids.filter { $0 != own }
-        let neighbours = SessionGraph.ringNeighbours(of: own, in: ring)
+        let neighbours = SessionGraph.ringNeighbors(of: own, in: ring)
         for other in ring {
             #expect(
-                SessionGraph.areRingNeighbours(own, other, among: ring)
+                SessionGraph.areRingNeighbors(own, other, among: ring)
                     == neighbours.contains(other))
         }
     }

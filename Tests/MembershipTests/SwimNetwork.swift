@@ -128,7 +128,7 @@ struct SwimNetwork {
         if !done(self) { now = max(now, end) }
     }
 
-    func everybody(_ observers: some Sequence<Int>, sees subject: Int, as state: MemberState)
+    func allObservers(_ observers: some Sequence<Int>, sees subject: Int, as state: MemberState)
         -> Bool
     {
         observers.allSatisfy {

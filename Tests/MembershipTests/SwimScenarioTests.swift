@@ -11,8 +11,8 @@ struct SwimScenarioTests {
         #expect(network.changes.isEmpty, "a healthy mesh has no news")
         let death = network.now
         network.running.remove(7)
-        network.run(for: .seconds(60)) { $0.everybody($0.running, sees: 7, as: .dead) }
-        #expect(network.everybody(network.running, sees: 7, as: .dead))
+        network.run(for: .seconds(60)) { $0.allObservers($0.running, sees: 7, as: .dead) }
+        #expect(network.allObservers(network.running, sees: 7, as: .dead))
         #expect(network.now - death <= .seconds(15), "took \(network.now - death)")
         let others = network.changes.filter { $0.subject != 7 }
         #expect(others.isEmpty, "nobody else was accused: \(others)")
@@ -26,7 +26,7 @@ struct SwimScenarioTests {
         network.run(for: .seconds(30))
         let death = network.now
         network.running.remove(3)
-        network.run(for: .seconds(60)) { $0.everybody($0.running, sees: 3, as: .dead) }
+        network.run(for: .seconds(60)) { $0.allObservers($0.running, sees: 3, as: .dead) }
         #expect(network.now - death <= .seconds(30), "took \(network.now - death)")
         #expect(network.changes.allSatisfy { $0.state != .dead || $0.subject == 3 })
     }
@@ -48,13 +48,13 @@ struct SwimScenarioTests {
         network.run(for: .seconds(5))
         let goodbye = network.now
         network.input(4) { $0.leave(at: $1, into: &$2) }
-        network.run(for: .seconds(10)) { $0.everybody($0.running, sees: 4, as: .left) }
+        network.run(for: .seconds(10)) { $0.allObservers($0.running, sees: 4, as: .left) }
         #expect(network.now - goodbye <= .seconds(2), "took \(network.now - goodbye)")
         network.run(for: .seconds(2))
         #expect(network.nodes[4].deadline == nil, "a node that left falls silent")
         network.running.remove(4)
         network.run(for: .seconds(60))
-        #expect(network.everybody(network.running, sees: 4, as: .left))
+        #expect(network.allObservers(network.running, sees: 4, as: .left))
         #expect(!network.changes.contains { $0.state == .dead })
     }
 
@@ -67,7 +67,7 @@ struct SwimScenarioTests {
         network.running.remove(4)
         network.run(for: .seconds(40))
         let gone: MemberState = politely ? .left : .dead
-        #expect(network.everybody(network.running, sees: 4, as: gone))
+        #expect(network.allObservers(network.running, sees: 4, as: gone))
 
         var fresh = SwimInstance(local: network.ids[4], at: network.now)
         for (other, id) in network.ids.enumerated() where other != 4 { fresh.admit(id) }
@@ -78,12 +78,12 @@ struct SwimScenarioTests {
         network.input(4) { $0.heard(from: contact, at: $1, into: &$2) }
         network.input(9) { $0.heard(from: newcomer, at: $1, into: &$2) }
         network.run(for: .seconds(30)) { net in
-            net.everybody(net.running, sees: 4, as: .alive)
-                && net.running.allSatisfy { net.everybody([4], sees: $0, as: .alive) }
+            net.allObservers(net.running, sees: 4, as: .alive)
+                && net.running.allSatisfy { net.allObservers([4], sees: $0, as: .alive) }
         }
-        #expect(network.everybody(network.running, sees: 4, as: .alive))
+        #expect(network.allObservers(network.running, sees: 4, as: .alive))
         for other in network.running {
-            #expect(network.everybody([4], sees: other, as: .alive), "it sees \(other)")
+            #expect(network.allObservers([4], sees: other, as: .alive), "it sees \(other)")
         }
     }
 
@@ -98,7 +98,7 @@ struct SwimScenarioTests {
         }
         network.run(for: .seconds(20))
         for node in 0..<15 {
-            #expect(network.everybody(0..<15, sees: node, as: .alive))
+            #expect(network.allObservers(0..<15, sees: node, as: .alive))
         }
     }
 
@@ -112,7 +112,7 @@ struct SwimScenarioTests {
         let contact = network.ids[9]
         network.input(4) { $0.heard(from: contact, at: $1, into: &$2) }
         network.run(for: .seconds(30))
-        let unseen = (0..<40).filter { !network.everybody([4], sees: $0, as: .alive) }
+        let unseen = (0..<40).filter { !network.allObservers([4], sees: $0, as: .alive) }
         #expect(unseen.isEmpty)
     }
 
@@ -122,12 +122,12 @@ struct SwimScenarioTests {
         network.run(for: .seconds(5))
         for node in 5..<10 { network.group[node] = 1 }
         network.run(for: .seconds(120))
-        #expect(network.everybody(0..<5, sees: 8, as: .dead))
-        #expect(network.everybody(5..<10, sees: 2, as: .dead))
-        #expect(network.everybody(0..<5, sees: 3, as: .alive))
+        #expect(network.allObservers(0..<5, sees: 8, as: .dead))
+        #expect(network.allObservers(5..<10, sees: 2, as: .dead))
+        #expect(network.allObservers(0..<5, sees: 3, as: .alive))
         for node in 5..<10 { network.group[node] = 0 }
         network.run(for: .seconds(90))
-        for node in 0..<10 { #expect(network.everybody(0..<10, sees: node, as: .alive)) }
+        for node in 0..<10 { #expect(network.allObservers(0..<10, sees: node, as: .alive)) }
     }
 
     @Test("Indirect probes prevent suspicion when one link is down")
@@ -150,7 +150,7 @@ struct SwimScenarioTests {
         network.run(for: .seconds(30))
         let buried = network.changes.filter { $0.observer == 2 && $0.state == .dead }
         #expect(buried.isEmpty)
-        #expect(network.everybody(0..<6, sees: 2, as: .alive))
+        #expect(network.allObservers(0..<6, sees: 2, as: .alive))
     }
 
     @Test("Peers with recent traffic are not probed")

@@ -4,7 +4,7 @@ import Testing
 @Suite("Text file normalization")
 struct SavedTextTests {
     private func read(_ bytes: [UInt8]) -> String {
-        String(decoding: savedText(bytes), as: UTF8.self)
+        String(decoding: normalizedText(bytes), as: UTF8.self)
     }
 
     @Test("CR and CRLF line endings become LF")
@@ -33,7 +33,7 @@ struct SavedTextTests {
     @Test("Bytes that are not valid text are left unchanged")
     func otherBytesStay() {
         for bytes: [UInt8] in [[], [0], [0xFF], [0xE2], [0xC2], [0xFF, 0xFE], [0xE4, 10, 0x80]] {
-            #expect(savedText(bytes) == bytes)
+            #expect(normalizedText(bytes) == bytes)
         }
     }
 }

@@ -21,26 +21,26 @@ struct AddressPlanTests {
     @Test("All nodes derive the same fallback ranges, distinct from the token's")
     func candidates() throws {
         let token = try token("10.57.0.0/20")
-        let plans = AddressPlans(token).candidates
-        #expect(plans == AddressPlans(try NetworkToken(parsing: token.text)).candidates)
+        let plans = MeshAddressRanges(token).candidates
+        #expect(plans == MeshAddressRanges(try NetworkToken(parsing: token.text)).candidates)
         #expect(plans.count == 8)
-        #expect(plans.first == token.ipv4Plan)
+        #expect(plans.first == token.ipv4Range)
         #expect(Set(plans).count == 8)
         #expect(plans.allSatisfy { $0.length == 20 })
-        #expect(plans != AddressPlans(try self.token("10.57.0.0/20", seed: 2)).candidates)
-        #expect(AddressPlans(try self.token("10.0.0.0/12")).candidates.count == 1)
+        #expect(plans != MeshAddressRanges(try self.token("10.57.0.0/20", seed: 2)).candidates)
+        #expect(MeshAddressRanges(try self.token("10.0.0.0/12")).candidates.count == 1)
     }
 
     @Test("Local networks and a static address mark ranges as unusable")
     func unusable() throws {
         let token = try token("10.1.0.0/16")
-        let third = AddressPlans(token).candidates[2]
+        let third = MeshAddressRanges(token).candidates[2]
         let networks = [try network("10.0.0.0/8"), OutsideNetwork(third, interface: "eth0")]
-        let plans = AddressPlans(token, outside: networks)
+        let plans = MeshAddressRanges(token, outside: networks)
         #expect(plans.unusable() == 0b100)
         #expect(plans.unusable(fixed: IPAddress("10.1.0.5")) == 0b1111_1110)
         #expect(plans.conflicts.isEmpty)
-        #expect(AddressPlans(token).unusable() == 0)
+        #expect(MeshAddressRanges(token).unusable() == 0)
     }
 
     @Test(
@@ -52,7 +52,7 @@ struct AddressPlanTests {
             (0b10, 0b1111_1111, true, 0), (0b1111_1111, 0, true, nil),
         ] as [(UInt8, UInt8, Bool, Int?)])
     func choice(own: UInt8, others: UInt8, canMove: Bool, chosen: Int?) throws {
-        var plans = AddressPlans(try token("10.1.0.0/16"))
+        var plans = MeshAddressRanges(try token("10.1.0.0/16"))
         plans.index = 1
         #expect(plans.choice(own: own, others: others, canMove: canMove) == chosen)
     }
@@ -60,13 +60,14 @@ struct AddressPlanTests {
     @Test("A new mesh gets a range that is free on the machine that creates the token")
     func draw() throws {
         var random = SeededGenerator(seed: 1)
-        let free = try #require(AddressPlans.rarelyUsed.first)
-        let outside = AddressPlans.rarelyUsed.dropFirst().map {
+        let free = try #require(MeshAddressRanges.rarelyUsed.first)
+        let outside = MeshAddressRanges.rarelyUsed.dropFirst().map {
             OutsideNetwork($0, interface: "eth0")
         }
-        #expect(AddressPlans.draw(besides: outside, random: &random) == free)
+        #expect(MeshAddressRanges.draw(besides: outside, random: &random) == free)
         let company = [try network("10.0.0.0/8")]
-        let drawn = Set((0..<50).map { _ in AddressPlans.draw(besides: company, random: &random) })
+        let drawn = Set(
+            (0..<50).map { _ in MeshAddressRanges.draw(besides: company, random: &random) })
         #expect(drawn.count > 10)
     }
 
@@ -76,7 +77,7 @@ struct AddressPlanTests {
 
     private func token(_ plan: String, seed: UInt64 = 1) throws -> NetworkToken {
         var request = TokenRequest()
-        request.ipv4Plan = IPPrefix(plan)
+        request.ipv4Range = IPPrefix(plan)
         var random = SeededGenerator(seed: seed)
         return try NetworkToken.make(request, random: &random).token
     }

@@ -44,13 +44,13 @@ struct EvolutionTests {
     @Test("Members learn each other's protocol version and drop unknown frame kinds")
     func members() throws {
         let world = Simulation(options: SimulationOptions(seed: 3, machines: 3))
-        #expect(world.run(until: world.now + .seconds(60)) { $0.complaints.isEmpty })
+        #expect(world.run(until: world.now + .seconds(60)) { $0.outstandingProblems.isEmpty })
         var node = try #require(world.node(of: 0))
         let now = world.clock(of: 0)
         #expect(node.members.count == 2)
         #expect(node.members.keys.allSatisfy { node.facts(of: $0).release == .current })
-        #expect(node.everyMemberSpeaks(.current, at: now))
-        #expect(!node.everyMemberSpeaks(ProtocolRelease(rawValue: .max), at: now))
+        #expect(node.everyMemberSupports(.current, at: now))
+        #expect(!node.everyMemberSupports(ProtocolRelease(rawValue: .max), at: now))
 
         let key = try #require(node.forwarding.first?.key)
         var actions: [NodeAction] = []

@@ -81,7 +81,7 @@ private struct Liar {
 }
 
 /// Delivers ledger entries to machine `index` as if a connected peer had sent them.
-private func tell(_ entries: [LedgerEntry], to index: Int, in world: Simulation) throws {
+private func deliver(_ entries: [LedgerEntry], to index: Int, in world: Simulation) throws {
     let connected = try #require(
         world.node(of: index)?.members.values.first { $0.isConnected })
     let frame = ControlFrame(kind: .ledger, body: LedgerMessage.rumor(entries).encode())
@@ -107,7 +107,7 @@ struct FalseClaimTests {
         Simulation, NetworkToken
     ) {
         var options = SimulationOptions(seed: seed, machines: 2)
-        options.ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: planLength)
+        options.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: planLength)
         let world = Simulation(options: options)
         try #require(world.run(until: world.now + .seconds(30)) { $0.isFullyConnected })
         return (world, try #require(world.node(of: 0)).configuration.token)
@@ -118,7 +118,7 @@ struct FalseClaimTests {
         let (world, token) = try connectedPair(seed: 12)
         let key = try #require(world.node(of: 1)).configuration.identity.staticKey.publicKey
         var liar = try Liar(1, token: token)
-        try tell(liar.entries(claiming: nil) + [liar.guest(key)], to: 0, in: world)
+        try deliver(liar.entries(claiming: nil) + [liar.guest(key)], to: 0, in: world)
         world.crash(1, downTime: .seconds(1))
         world.run(until: world.now + .seconds(30))
         let peers = try #require(world.node(of: 0)).forwarding.filter { $0.key == key }
@@ -133,7 +133,7 @@ struct FalseClaimTests {
             try $0.addGuest("phone", key: key.publicKey, at: $1, into: &$2)
         }
         var liar = try Liar(1, token: token, tunnelKey: key.publicKey)
-        try tell(liar.entries(claiming: nil), to: 0, in: world)
+        try deliver(liar.entries(claiming: nil), to: 0, in: world)
         try withdraw(liar.node, in: world)
 
         var node = try #require(world.node(of: 0))
@@ -225,8 +225,8 @@ struct FalseClaimTests {
         var liars = try (UInt64(1)...60).map { try Liar($0, token: token) }
         for index in liars.indices {
             let entries = try liars[index].entries(claiming: .v4(0x0A01_0900 + UInt32(index)))
-            try tell(entries, to: 0, in: world)
-            try tell([liars[index].write("dns", "x\(index)", lines)], to: 0, in: world)
+            try deliver(entries, to: 0, in: world)
+            try deliver([liars[index].write("dns", "x\(index)", lines)], to: 0, in: world)
         }
         world.run(until: world.now + .seconds(5))
         let full = try #require(world.node(of: 0))
@@ -236,7 +236,7 @@ struct FalseClaimTests {
 
         let served = Set(full.nameRecords.map(\.author))
         for index in liars.indices where served.contains(liars[index].node) {
-            try tell(
+            try deliver(
                 [liars[index].write("dns", "x\(index)", Array("TXT a".utf8))], to: 0, in: world)
         }
         world.run(until: world.now + .seconds(5))
@@ -247,7 +247,7 @@ struct FalseClaimTests {
 
     /// Makes machine 1 give up its IPv4 address and choose one again.
     private func renewAddress(in world: Simulation) throws {
-        let plan = try #require(world.node(of: 1)).ipv4Plan
+        let plan = try #require(world.node(of: 1)).ipv4Range
         world.setOutsideNetworks([OutsideNetwork(plan, interface: "eth1")], of: 1)
         world.run(until: world.now + .seconds(5))
         try #require(world.node(of: 1)?.ipv4 == nil)
@@ -262,7 +262,7 @@ struct FalseClaimTests {
         for host: UInt32 in 1...13 {
             var liar = try Liar(UInt64(host), token: token)
             claimants[.v4(0x0A01_0000 + host)] = liar.node
-            try tell(liar.entries(claiming: .v4(0x0A01_0000 + host)), to: 0, in: world)
+            try deliver(liar.entries(claiming: .v4(0x0A01_0000 + host)), to: 0, in: world)
         }
         world.run(until: world.now + .seconds(10))
         let former = try #require(world.node(of: 1)?.ipv4)
@@ -279,11 +279,11 @@ struct FalseClaimTests {
         let (world, token) = try connectedPair(seed: 15, planLength: 28)
         let addresses = [0, 1].compactMap { world.node(of: $0)?.ipv4 }
         var liar = try Liar(1, token: token)
-        try tell(liar.entries(claiming: nil), to: 0, in: world)
+        try deliver(liar.entries(claiming: nil), to: 0, in: world)
         // Two guests for each address.
         for number: UInt32 in 0..<32 {
             let key = StaticPublicKey(Bytes32(word0: UInt64(number), word1: 1, word2: 1, word3: 1))
-            try tell([liar.guest(key, ipv4: .v4(0x0A01_0000 + number / 2))], to: 0, in: world)
+            try deliver([liar.guest(key, ipv4: .v4(0x0A01_0000 + number / 2))], to: 0, in: world)
         }
         func check(_ moment: Comment) throws {
             for index in [0, 1] {
@@ -320,7 +320,7 @@ struct FalseClaimTests {
         #expect(!isServer || world.clusterMembers.servers == 3)
         var liar = try Liar.winning(
             address, against: victimID, token: victim.configuration.token)
-        try tell(liar.entries(claiming: address), to: 0, in: world)
+        try deliver(liar.entries(claiming: address), to: 0, in: world)
         world.run(until: world.now + .seconds(30))
         #expect(world.node(of: 2)?.members[liar.node]?.record?.ipv4 == address, "it is heard of")
         #expect(world.node(of: 1)?.ipv4 == address)
@@ -335,7 +335,7 @@ struct FalseClaimTests {
     @Test("A new machine with a duplicate static address is not assigned that address")
     func aNewcomerWithTheSameAddressHasNone() throws {
         var options = SimulationOptions(seed: 11, machines: 4)
-        options.latecomers = [3: .seconds(200)]
+        options.startDelays = [3: .seconds(200)]
         let before = Simulation(options: options)
         before.run(until: before.now + .seconds(60))
         let address = try #require(before.node(of: 1)?.ipv4)
@@ -374,7 +374,7 @@ struct FalseClaimTests {
         var liar = try Liar.winning(
             address, against: victim.configuration.identity.node,
             token: victim.configuration.token)
-        try tell(liar.entries(claiming: address), to: 0, in: world)
+        try deliver(liar.entries(claiming: address), to: 0, in: world)
         world.run(until: world.now + .seconds(10))
         #expect(world.node(of: 1)?.ipv4 == address)
         #expect(

@@ -20,8 +20,8 @@ private struct Stage {
         let world = Simulation(
             options: SimulationOptions(
                 seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
-        let isReady = world.run(until: world.now + .seconds(60)) { $0.complaints.isEmpty }
-        try #require(isReady, "\(world.storyTail())")
+        let isReady = world.run(until: world.now + .seconds(60)) { $0.outstandingProblems.isEmpty }
+        try #require(isReady, "\(world.traceTail())")
         let node = try #require(world.node(of: 0))
         let route = try #require(node.forwarding.first)
         member = route.key
@@ -37,7 +37,7 @@ private struct Stage {
     }
 
     /// Whether an input leaves a copy of the victim unchanged and causes no side effects.
-    func isUnmoved(by input: NodeInput) -> Bool {
+    func isUnchanged(by input: NodeInput) -> Bool {
         var node = victim
         var actions: [NodeAction] = []
         node.receive(input, at: now, into: &actions)
@@ -56,7 +56,7 @@ extension NodeAction {
     fileprivate var isHarmless: Bool {
         switch self {
         case .log(let level, _): level == .debug
-        case .send, .sendShort, .sendUnfragmented, .sendJoined, .sendMulticast, .persist,
+        case .send, .sendWithTTL, .sendUnfragmented, .sendSegmented, .sendMulticast, .persist,
             .forwardingChanged, .addressesChanged, .namesChanged, .host, .pong, .socket, .gateway,
             .record:
             false
@@ -75,7 +75,7 @@ func randomDatagramsOfEveryFirstByteChangeNothing() throws {
             var datagram = random.bytes(Int(random.next() % 300) + 1)
             datagram[0] = first
             #expect(
-                stage.isUnmoved(by: .datagram(datagram, from: source)), "\(datagram.hex)")
+                stage.isUnchanged(by: .datagram(datagram, from: source)), "\(datagram.hex)")
         }
     }
 }
@@ -93,7 +93,7 @@ func randomDatagramsOfEveryLengthChangeNothing() throws {
         for head in heads {
             let datagram = Array((head + random.bytes(max(0, count - head.count))).prefix(count))
             #expect(
-                stage.isUnmoved(by: .datagram(datagram, from: stranger)),
+                stage.isUnchanged(by: .datagram(datagram, from: stranger)),
                 "\(count) bytes after \(head)")
         }
     }
@@ -105,7 +105,7 @@ func randomFramesOfAMemberChangeNothing() throws {
     var random = SeededGenerator(seed: 3)
     for first in UInt8.min...UInt8.max where first != 0x13 && first != 0x15 {
         let payload = [first] + random.bytes(Int(random.next() % 200))
-        #expect(stage.isUnmoved(by: .controlFrame(payload, from: stage.member)), "\(payload.hex)")
+        #expect(stage.isUnchanged(by: .controlFrame(payload, from: stage.member)), "\(payload.hex)")
     }
     for kind in ControlFrame.Kind.allCases where kind != .ping && kind != .pathProbe {
         for round in 0..<300 {
@@ -116,7 +116,7 @@ func randomFramesOfAMemberChangeNothing() throws {
             if kind == .ledger, body.count % 8 == 1 { continue }
             let frame = ControlFrame(kind: kind, requestID: 7, body: body)
             #expect(
-                stage.isUnmoved(by: .controlFrame(frame.encode(), from: stage.member)),
+                stage.isUnchanged(by: .controlFrame(frame.encode(), from: stage.member)),
                 "\(kind) \(body.hex)")
         }
     }
@@ -129,10 +129,10 @@ func framesOfStrangersChangeNothing() throws {
         .publicKey
     for kind in ControlFrame.Kind.allCases {
         let frame = ControlFrame(kind: kind, requestID: 7, body: [1, 2, 3])
-        #expect(stage.isUnmoved(by: .controlFrame(frame.encode(), from: key)), "\(kind)")
+        #expect(stage.isUnchanged(by: .controlFrame(frame.encode(), from: key)), "\(kind)")
     }
-    #expect(stage.isUnmoved(by: .sessionWanted(key)))
-    #expect(stage.isUnmoved(by: .sessionConfirmed(localIndex: 0x1234_5678)))
+    #expect(stage.isUnchanged(by: .sessionWanted(key)))
+    #expect(stage.isUnchanged(by: .sessionConfirmed(localIndex: 0x1234_5678)))
 }
 
 @Test("Random multicast DNS packets do not change a node")
@@ -147,7 +147,7 @@ func randomMulticastChangesNothing() throws {
             bytes.insert(contentsOf: [0, 1, 0, 1, 0, 0, 0, 0], at: 4)
         }
         #expect(
-            stage.isUnmoved(
+            stage.isUnchanged(
                 by: .multicast(bytes, from: stranger, interface: 1, toGroup: true)),
             "\(bytes.hex)")
     }
@@ -165,7 +165,7 @@ func lateReportsOfTheHostChangeNothing() throws {
         .admitted(joiner: nobody, nonce: [], role: .server, sealed: []),
         .refused(joiner: nobody, nonce: [], .wrongCluster),
     ]
-    for report in reports { #expect(stage.isUnmoved(by: .host(report)), "\(report)") }
+    for report in reports { #expect(stage.isUnchanged(by: .host(report)), "\(report)") }
 }
 
 @Test("Replayed handshakes and envelopes do not change any endpoint")

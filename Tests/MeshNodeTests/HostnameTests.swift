@@ -39,7 +39,7 @@ struct HostnameTests {
         restored.ledgerEntries = entries
         var actions: [NodeAction] = []
         let node = Node(
-            configuration: NodeConfiguration(
+            configuration: NodeParameters(
                 token: token, identity: identity, certificate: certificate, hostname: hostname,
                 listenPort: 1),
             restored: restored, seed: .zero, at: now, into: &actions)

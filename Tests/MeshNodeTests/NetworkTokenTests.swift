@@ -33,7 +33,7 @@ func aTokenComesBackFromItsText() throws {
     #expect(parsed.dht == .private)
     #expect(parsed.peerHints == ["vpn.example:41641", "[fd00::1]:7"])
     #expect(parsed.policy == GenesisPolicy(voterLimit: 3))
-    #expect(parsed.ipv4Plan.description == "10.1.0.0/16")
+    #expect(parsed.ipv4Range.description == "10.1.0.0/16")
     #expect(parsed.discoverySecret.exposedCopy() == token.discoverySecret.exposedCopy())
     #expect(parsed.admissionSecret.exposedCopy() == token.admissionSecret.exposedCopy())
     #expect(try NetworkToken(parsing: "\n \(text)\t\n").text == text)
@@ -212,9 +212,9 @@ func impossibleRequestsAreRefused() {
         #expect(problem { $0.name = name } == .badField("name"), "\(name)")
     }
     for plan in ["10.0.0.0/7", "10.0.0.0/29", "fd00::/16", "127.0.0.0/8", "224.0.0.0/8"] {
-        #expect(problem { $0.ipv4Plan = IPPrefix(plan) } == .badField("IPv4 range"), "\(plan)")
+        #expect(problem { $0.ipv4Range = IPPrefix(plan) } == .badField("IPv4 range"), "\(plan)")
     }
-    #expect(problem { $0.ipv4Plan = nil } == .badField("IPv4 range"))
+    #expect(problem { $0.ipv4Range = nil } == .badField("IPv4 range"))
     for mtu in [UInt16(0), 1_279, 9_001, .max] {
         #expect(problem { $0.mtu = mtu } == .badField("MTU"), "\(mtu)")
     }

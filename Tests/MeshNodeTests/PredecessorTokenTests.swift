@@ -29,7 +29,7 @@ struct PredecessorTokenTests {
     /// Every release must derive the same mesh, so these values must never change.
     @Test("Every machine derives the same mesh from an edgevpn token")
     func everyMachineDerivesTheSameMesh() throws {
-        let token = try #require(try PredecessorToken.token(from: text))
+        let token = try #require(try EdgevpnToken.token(from: text))
         #expect(token.isDerived)
         #expect(token.meshID.hex == "92abbb9f17396d2f869b53336972ef61")
         #expect(
@@ -37,7 +37,7 @@ struct PredecessorTokenTests {
         #expect(token.policy == nil && token.grantsVoters)
         var wrapped = text
         wrapped.insert("\n", at: wrapped.index(wrapped.startIndex, offsetBy: 76))
-        #expect(try PredecessorToken.token(from: " \(wrapped)\n")?.text == token.text)
+        #expect(try EdgevpnToken.token(from: " \(wrapped)\n")?.text == token.text)
         // The result is an ordinary token.
         #expect(try NetworkToken(parsing: token.text).text == token.text)
     }
@@ -50,26 +50,26 @@ struct PredecessorTokenTests {
             guard let space = line.range(of: ": ") else { return line }
             return line.replacingCharacters(in: space, with: ": \"") + "\"  # ours"
         }
-        let mesh = try #require(try PredecessorToken.token(from: text)).meshID
+        let mesh = try #require(try EdgevpnToken.token(from: text)).meshID
         for saved in [
             lines.joined(separator: "\n"), yaml + "\n", lines.joined(separator: "\r\n"),
             "\u{FEFF}" + yaml, "---\n# of the north\n" + yaml, quoted.joined(separator: "\n"),
             (lines[9...] + lines[..<9]).joined(separator: "\n"),
         ] {
-            let token = try PredecessorToken.token(from: Array(saved.utf8).base64)
+            let token = try EdgevpnToken.token(from: Array(saved.utf8).base64)
             #expect(token?.meshID == mesh, "\(saved)")
         }
         let longer = Array((yaml + "other: 1\n").utf8).base64
-        #expect(try PredecessorToken.token(from: longer)?.meshID != mesh)
+        #expect(try EdgevpnToken.token(from: longer)?.meshID != mesh)
     }
 
     @Test("The request changes the derived token's policy but not its mesh")
     func thePolicyIsTheRequestsAndTheMeshIsNot() throws {
         var request = TokenRequest()
         request.policy = GenesisPolicy(voterLimit: 3)
-        let three = try #require(try PredecessorToken.token(from: text, request: request))
+        let three = try #require(try EdgevpnToken.token(from: text, request: request))
         request.policy = GenesisPolicy(voterLimit: 5)
-        let five = try #require(try PredecessorToken.token(from: text, request: request))
+        let five = try #require(try EdgevpnToken.token(from: text, request: request))
         #expect(three.policy == GenesisPolicy(voterLimit: 3))
         #expect(three.meshID == five.meshID && three.root == five.root)
         #expect(three.discoverySecret.exposedCopy() == five.discoverySecret.exposedCopy())
@@ -79,8 +79,8 @@ struct PredecessorTokenTests {
     @Test("A different edgevpn token yields a different mesh")
     func anotherTokenIsAnotherMesh() throws {
         let other = Array(yaml.replacing("AAAA", with: "AAAB").utf8).base64
-        let token = try #require(try PredecessorToken.token(from: text))
-        let second = try #require(try PredecessorToken.token(from: other))
+        let token = try #require(try EdgevpnToken.token(from: text))
+        let second = try #require(try EdgevpnToken.token(from: other))
         #expect(token.meshID != second.meshID && token.root != second.root)
     }
 
@@ -92,6 +92,6 @@ struct PredecessorTokenTests {
             Array(short.utf8).base64, Array(yaml.utf8.prefix(60)).base64, yaml,
             String(repeating: "QUFB", count: 20_000),
         ]
-        for text in others { #expect(try PredecessorToken.token(from: text) == nil) }
+        for text in others { #expect(try EdgevpnToken.token(from: text) == nil) }
     }
 }

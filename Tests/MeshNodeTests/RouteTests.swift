@@ -52,8 +52,8 @@ struct RouteTests {
         "The best responsive router is selected, and the current one wins ties",
         arguments: [
             ("nobody is there", [], nil, nil),
-            ("bert in doubt, nobody else", [.init(bert, isSound: false)], bert, bert),
-            ("bert in doubt", [.init(anna), .init(bert, isSound: false)], anna, anna),
+            ("bert in doubt, nobody else", [.init(bert, isResponsive: false)], bert, bert),
+            ("bert in doubt", [.init(anna), .init(bert, isResponsive: false)], anna, anna),
             ("bert is gone", [.init(rosa), .init(anna)], anna, anna),
             ("alike", [.init(anna, roundTrip: .milliseconds(20)), reached(bert, 25)], bert, bert),
             ("a little slower", [reached(anna, 100), reached(bert, 120)], bert, bert),
@@ -62,11 +62,11 @@ struct RouteTests {
         ] as [(String, [RouteCandidate], NodeID?, NodeID?)])
     func carrier(story: String, candidates: [RouteCandidate], now: NodeID?, later: NodeID?) {
         let start = BootInstant.zero + .seconds(100)
-        let bert = RouteCarrier.choose(among: [.init(Self.bert)], current: nil, at: start)
-        var carrier = RouteCarrier.choose(among: candidates, current: bert, at: start)
+        let bert = RouteNextHop.choose(among: [.init(Self.bert)], current: nil, at: start)
+        var carrier = RouteNextHop.choose(among: candidates, current: bert, at: start)
         #expect(carrier?.machine == now, "\(story)")
-        carrier = RouteCarrier.choose(
-            among: candidates, current: carrier, at: start + RouteCarrier.holdDown)
+        carrier = RouteNextHop.choose(
+            among: candidates, current: carrier, at: start + RouteNextHop.holdDown)
         #expect(carrier?.machine == later, "\(story)")
     }
 
@@ -80,9 +80,9 @@ struct RouteTests {
     func holdDown() {
         let candidates = { [Self.reached(Self.anna, 10), Self.reached(Self.bert, $0)] }
         var now = BootInstant.zero + .seconds(100)
-        var carrier = RouteCarrier.choose(among: [.init(Self.bert)], current: nil, at: now)
+        var carrier = RouteNextHop.choose(among: [.init(Self.bert)], current: nil, at: now)
         for milliseconds in [90, 90, 12, 90, 90] {
-            carrier = RouteCarrier.choose(
+            carrier = RouteNextHop.choose(
                 among: candidates(milliseconds), current: carrier, at: now)
             #expect(carrier?.machine == Self.bert)
             now = now + .seconds(14)

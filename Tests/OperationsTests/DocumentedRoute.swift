@@ -52,7 +52,8 @@ extension DocumentedRoute {
                 "`reset` requires `resetBase64`: a reset, or a choice between two clusters, "
                     + "signed with the admin key."),
             Self(
-                ShowUpkeep.self, "getUpkeep", "Get snapshot ages, certificate expiry and versions"),
+                ShowMaintenance.self, "getUpkeep",
+                "Get snapshot ages, certificate expiry and versions"),
             Self(ShowEtcdClient.self, "getEtcdClient", "Get etcd client settings"),
             Self(
                 RestoreCluster.self, "startRestore", "Start restoring the datastore",
@@ -103,10 +104,10 @@ extension DocumentedRoute {
                 "`ttl` is 0 to 86400 seconds (default: 20). Returns all of this node's records "
                     + "for the name."),
             Self(
-                WithdrawRecord.self, "deleteRecords", "Delete this node's matching DNS records",
+                DeleteRecords.self, "deleteRecords", "Delete this node's matching DNS records",
                 "Returns the deleted records."),
             Self(
-                ShowNameCounters.self, "getDNSCounters", "Get DNS counters since the node started"),
+                ShowDNSCounters.self, "getDNSCounters", "Get DNS counters since the node started"),
             Self(ListExposedPorts.self, "listPorts", "List exposed ports"),
             Self(
                 ExposePort.self, "exposePort", "Expose a loopback port to the mesh",

@@ -19,9 +19,9 @@ struct TestNode {
         ShowCluster.self, CommandFounding.self, LeaveCluster.self, RejoinCluster.self,
         RemoveMachine.self,
         RestoreCluster.self, ShowRestore.self, UpgradeCluster.self, ShowUpgrade.self,
-        ShowUpkeep.self, RequestLease.self,
-        ListNames.self, ListRecords.self, PublishRecord.self, WithdrawRecord.self,
-        ShowNameCounters.self,
+        ShowMaintenance.self, RequestLease.self,
+        ListNames.self, ListRecords.self, PublishRecord.self, DeleteRecords.self,
+        ShowDNSCounters.self,
         ListEntries.self, WatchEntries.self, PutEntry.self, DeleteEntry.self,
         RevokeMembership.self,
     ]
@@ -48,7 +48,7 @@ func withNode(
         attributes: [.posixPermissions: 0o700])
     var random = SeededGenerator(seed: 1)
     let token = try NetworkToken.make(TokenRequest(), random: &random).token
-    var config = NodeConfig(hostname: "a")
+    var config = DaemonOptions(hostname: "a")
     config.interfaceName = nil
     config.stateDirectory = directory
     config.usesLocalDiscovery = false
@@ -59,7 +59,7 @@ func withNode(
     config.dnsIntegration = .off
     config.relay = .off
     let service = try NodeService(config, token: token, logger: Logger(label: "test")) {
-        _, _, _ in NoExecutor()
+        _, _, _ in NoOpExecutor()
     }
     async let end: Void = service.run()
     let status = await service.runtime.status()

@@ -15,11 +15,12 @@ struct UpgradeServiceTests {
     @Test("An interrupted upgrade is closed at the next start")
     func formerOrder() async throws {
         try await withNode { node in
-            let order = UpgradeOrder(
+            let order = ClusterUpgradeRequest(
                 number: 1, phase: .replace, target: NodeID(.zero), hash: .zero, path: "/k3s")
-            try await node.runtime.perform { state, now, actions throws(LedgerProblem) in
+            try await node.runtime.perform { state, now, actions throws(LedgerWriteError) in
                 try state.put(
-                    bucket: LedgerBucket.cluster, key: UpgradeOrder.key, value: order.encoded,
+                    bucket: LedgerBucket.cluster, key: ClusterUpgradeRequest.key,
+                    value: order.encoded,
                     at: now, into: &actions)
             }
             let directory = NSTemporaryDirectory() + "upgrade-\(UUID().uuidString.prefix(8))"
@@ -38,7 +39,9 @@ struct UpgradeServiceTests {
             life.cancel()
             try await life.value
             let orders = try await node.runtime.ledgerEntries(bucket: LedgerBucket.cluster)
-                .filter { $0.key == UpgradeOrder.key }.map { try UpgradeOrder(decoding: $0.value) }
+                .filter { $0.key == ClusterUpgradeRequest.key }.map {
+                    try ClusterUpgradeRequest(decoding: $0.value)
+                }
             #expect(orders.map(\.phase) == [.over])
         }
     }

@@ -34,7 +34,7 @@ struct PairingCodeTests {
             for other in "0123456789ABCDEFGHJKMNPQRSTVWXYZ" where other != right[place] {
                 var wrong = right
                 wrong[place] = other
-                #expect(throws: PairingCodeProblem.misspelled) {
+                #expect(throws: PairingCodeError.misspelled) {
                     try PairingCode(parsing: String(wrong))
                 }
             }
@@ -45,7 +45,7 @@ struct PairingCodeTests {
         "A string with an invalid length or character is rejected",
         arguments: ["", "K7QM", "K7QM-3F9X-1", "K7QM3F9Xü", "K7QM_3F9", "UUUU-UUUU"])
     func whatIsNoCodeIsRefused(_ text: String) {
-        #expect(throws: PairingCodeProblem.self) { try PairingCode(parsing: text) }
+        #expect(throws: PairingCodeError.self) { try PairingCode(parsing: text) }
     }
 
     @Test("The 256 pairing words have distinct three-letter prefixes")

@@ -6,7 +6,7 @@ import Testing
 
 /// A simulated LAN with new machines and members. Tests control packet delivery.
 struct PairingLink {
-    struct Parcel: Equatable {
+    struct Packet: Equatable {
         var bytes: [UInt8]
         var from: SocketAddress
         /// `nil` for a broadcast.
@@ -18,20 +18,20 @@ struct PairingLink {
     var machines: [SocketAddress: Enrollee] = [:]
     var members: [SocketAddress: Configurator] = [:]
     /// Maps each packet and its sequence number to the packets that are delivered.
-    var wire: (Int, Parcel) -> [Parcel] = { [$1] }
+    var wire: (Int, Packet) -> [Packet] = { [$1] }
     /// The decision of the user, who sees both screens; `nil` for none yet.
-    var person: (_ member: String, _ machine: String?) -> Bool? = { $0 == $1 }
+    var user: (_ member: String, _ machine: String?) -> Bool? = { $0 == $1 }
     /// If set, storing the package fails with this error.
     var storingProblem: String?
 
     private(set) var stored: [SocketAddress: [PairingPackage]] = [:]
-    private(set) var news: [EnrolleeNews] = []
-    private(set) var machineEnds: [SocketAddress: EnrolleeEnd] = [:]
-    private(set) var memberEnds: [SocketAddress: ConfiguratorEnd] = [:]
+    private(set) var news: [EnrolleeEvent] = []
+    private(set) var machineEnds: [SocketAddress: EnrolleeResult] = [:]
+    private(set) var memberEnds: [SocketAddress: ConfiguratorResult] = [:]
     private(set) var warnings = 0
     private(set) var wasAsked = false
-    private(set) var parcelCount = 0
-    private var queue: [Parcel] = []
+    private(set) var packetCount = 0
+    private var queue: [Packet] = []
     private var machineWords: String?
 
     static func address(_ last: UInt32) -> SocketAddress {
@@ -94,29 +94,29 @@ struct PairingLink {
         now = end
     }
 
-    mutating func deliver(_ parcel: Parcel) {
-        for address in machines.keys.sorted() where parcel.to == nil || parcel.to == address {
+    mutating func deliver(_ packet: Packet) {
+        for address in machines.keys.sorted() where packet.to == nil || packet.to == address {
             var actions: [EnrolleeAction] = []
             machines[address]?.receive(
-                parcel.bytes, from: parcel.from, at: now, random: &random, into: &actions)
+                packet.bytes, from: packet.from, at: now, random: &random, into: &actions)
             perform(actions, of: address)
         }
-        guard let address = parcel.to, members[address] != nil else { return }
+        guard let address = packet.to, members[address] != nil else { return }
         var actions: [ConfiguratorAction] = []
         members[address]?.receive(
-            parcel.bytes, from: parcel.from, at: now, random: &random, into: &actions)
+            packet.bytes, from: packet.from, at: now, random: &random, into: &actions)
         perform(actions, of: address)
     }
 
-    private mutating func send(_ parcel: Parcel) {
-        queue += wire(parcelCount, parcel)
-        parcelCount += 1
+    private mutating func send(_ packet: Packet) {
+        queue += wire(packetCount, packet)
+        packetCount += 1
     }
 
     private mutating func perform(_ actions: [EnrolleeAction], of address: SocketAddress) {
         for action in actions {
             switch action {
-            case .send(let bytes, let to): send(Parcel(bytes: bytes, from: address, to: to))
+            case .send(let bytes, let to): send(Packet(bytes: bytes, from: address, to: to))
             case .show(let event):
                 news.append(event)
                 if case .member(_, _, _, let words) = event { machineWords = words }
@@ -133,11 +133,11 @@ struct PairingLink {
     private mutating func perform(_ actions: [ConfiguratorAction], of address: SocketAddress) {
         for action in actions {
             switch action {
-            case .find(let bytes): send(Parcel(bytes: bytes, from: address, to: nil))
-            case .send(let bytes, let to): send(Parcel(bytes: bytes, from: address, to: to))
+            case .find(let bytes): send(Packet(bytes: bytes, from: address, to: nil))
+            case .send(let bytes, let to): send(Packet(bytes: bytes, from: address, to: to))
             case .compare(let words, _, _):
                 wasAsked = true
-                guard let answer = person(words, machineWords) else { continue }
+                guard let answer = user(words, machineWords) else { continue }
                 var more: [ConfiguratorAction] = []
                 members[address]?.decide(answer, at: now, into: &more)
                 perform(more, of: address)

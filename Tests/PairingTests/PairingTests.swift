@@ -25,7 +25,7 @@ struct PairingTests {
     func typedCode() throws {
         var link = PairingLink()
         let code = link.addMachine(1)
-        link.person = { _, _ in nil }
+        link.user = { _, _ in nil }
         try link.accept(Self.typed(code), at: 2)
         link.run(.seconds(280))
         #expect(link.wasAsked && link.stored.isEmpty && link.memberEnds.isEmpty)
@@ -53,7 +53,7 @@ struct PairingTests {
         var link = PairingLink()
         try link.accept(Self.typed(link.addMachine(1)), at: 2)
         link.run()
-        let count = link.parcelCount
+        let count = link.packetCount
         #expect(count > 10)
         for lost in 0..<count {
             var link = PairingLink()
@@ -69,9 +69,9 @@ struct PairingTests {
         for seed in 0..<40 as Range<UInt64> {
             var link = PairingLink()
             var random = SeededGenerator(seed: seed)
-            var held: [PairingLink.Parcel] = []
-            link.wire = { _, parcel in
-                held.append(parcel)
+            var held: [PairingLink.Packet] = []
+            link.wire = { _, packet in
+                held.append(packet)
                 held.shuffle(using: &random)
                 let count = Int.random(in: 0...held.count, using: &random)
                 let sent = held.prefix(count) + held.prefix(count)
@@ -91,7 +91,7 @@ struct PairingTests {
         try link.accept(code, at: 2)
         link.run()
         // The last two packets are the `stored` response and the member's `bye`.
-        let last = link.parcelCount - 2
+        let last = link.packetCount - 2
         link = PairingLink()
         link.wire = { $0 >= last && $1.from == Self.machine ? [] : [$1] }
         try link.accept(Self.typed(link.addMachine(1)), at: 2)
@@ -106,13 +106,13 @@ struct PairingTests {
         var link = PairingLink()
         try link.accept(link.addMachine(1), at: 2)
         link.run()
-        let last = link.parcelCount - 3
+        let last = link.packetCount - 3
         link = PairingLink()
         link.wire = { $0 >= last && $1.from == Self.member ? [] : [$1] }
         let code = link.addMachine(1)
         try link.accept(code, at: 2)
         link.run(.seconds(30))
-        #expect(link.stored.isEmpty && link.news.last == .memberSilent)
+        #expect(link.stored.isEmpty && link.news.last == .memberTimedOut)
         #expect(link.memberEnds[Self.member] == .silent(wasSent: true))
 
         link.wire = { [$1] }
@@ -150,7 +150,7 @@ struct PairingTests {
     func secondMember() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))
-        link.person = { _, _ in nil }
+        link.user = { _, _ in nil }
         try link.accept(code, at: 2)
         link.run(.seconds(5))
         try link.accept(code, at: 3)
@@ -158,7 +158,7 @@ struct PairingTests {
         #expect(link.memberEnds == [Self.other: .taken(by: "member2")])
         #expect(
             link.news.last
-                == .rivalRefused(name: "member3", mesh: "lab", address: Self.other))
+                == .secondMemberRejected(name: "member3", mesh: "lab", address: Self.other))
         #expect(link.warnings == 1 && link.stored.isEmpty)
     }
 
@@ -166,12 +166,12 @@ struct PairingTests {
     func refusal() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))
-        link.person = { _, _ in false }
+        link.user = { _, _ in false }
         try link.accept(code, at: 2)
         link.run(.seconds(5))
         #expect(link.memberEnds[Self.member] == .cancelled && link.news.last == .memberCancelled)
         #expect(link.stored.isEmpty)
-        link.person = { $0 == $1 }
+        link.user = { $0 == $1 }
         try link.accept(code, at: 2)
         link.run()
         expectPaired(link)
@@ -222,7 +222,7 @@ struct PairingTests {
             var far = PairingLink()
             far.random = SeededGenerator(seed: 99)
             let code = far.addMachine(1)
-            far.person = { _, _ in nil }
+            far.user = { _, _ in nil }
             try far.accept(Self.typed(code), at: 2)
             far.run(.seconds(1))
             var shown: String?
@@ -230,7 +230,7 @@ struct PairingTests {
 
             var near = PairingLink()
             _ = near.addMachine(1, digits: code)
-            near.person = { words, _ in words == shown }
+            near.user = { words, _ in words == shown }
             try near.accept(isTyped ? Self.typed(code) : code, at: 2)
             near.run()
             #expect(near.memberEnds[Self.member] == (isTyped ? .cancelled : .impostor))
@@ -242,10 +242,10 @@ struct PairingTests {
     func brokenPromise() throws {
         var link = PairingLink()
         var share: ArraySlice<UInt8> = []
-        link.wire = { _, parcel in
-            var changed = parcel
-            switch parcel.bytes[3] {
-            case 3: share = parcel.bytes.suffix(32)
+        link.wire = { _, packet in
+            var changed = packet
+            switch packet.bytes[3] {
+            case 3: share = packet.bytes.suffix(32)
             // The member's own share is also a valid group element.
             case 4: changed.bytes.replaceSubrange(20..., with: share)
             default: break
@@ -261,38 +261,38 @@ struct PairingTests {
     func strangers() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))
-        link.person = { _, _ in nil }
-        var seen: [PairingLink.Parcel] = []
-        link.wire = { _, parcel in
-            seen.append(parcel)
-            return [parcel]
+        link.user = { _, _ in nil }
+        var seen: [PairingLink.Packet] = []
+        link.wire = { _, packet in
+            seen.append(packet)
+            return [packet]
         }
         try link.accept(code, at: 2)
         link.run(.seconds(5))
         let before = link.fingerprint
-        let count = link.parcelCount
+        let count = link.packetCount
         var random = SeededGenerator(seed: 11)
-        for parcel in seen {
-            var changed: [PairingLink.Parcel] = []
-            for length in 0..<parcel.bytes.count {
-                changed.append(parcel)
-                changed[changed.count - 1].bytes = Array(parcel.bytes.prefix(length))
+        for packet in seen {
+            var changed: [PairingLink.Packet] = []
+            for length in 0..<packet.bytes.count {
+                changed.append(packet)
+                changed[changed.count - 1].bytes = Array(packet.bytes.prefix(length))
             }
             for place in 0..<20 {
-                changed.append(parcel)
+                changed.append(packet)
                 changed[changed.count - 1].bytes[place] ^= UInt8.random(in: 1...255, using: &random)
             }
-            for bytes in [random.bytes(68), random.bytes(1_400), parcel.bytes + [0]] {
-                changed.append(parcel)
+            for bytes in [random.bytes(68), random.bytes(1_400), packet.bytes + [0]] {
+                changed.append(packet)
                 changed[changed.count - 1].bytes = bytes
             }
             // A `find` with another session ID or padding is still valid.
-            for stranger in changed where !isQuestion(stranger.bytes) { link.deliver(stranger) }
+            for stranger in changed where !isFindMessage(stranger.bytes) { link.deliver(stranger) }
         }
-        #expect(link.fingerprint == before && link.parcelCount == count)
+        #expect(link.fingerprint == before && link.packetCount == count)
     }
 
-    private func isQuestion(_ bytes: [UInt8]) -> Bool {
+    private func isFindMessage(_ bytes: [UInt8]) -> Bool {
         bytes.count >= 68 && bytes.starts(with: [0xEF, 0x57, 1, 1])
     }
 
@@ -300,11 +300,11 @@ struct PairingTests {
     func flood() throws {
         var link = PairingLink()
         let code = try Self.typed(link.addMachine(1))
-        link.person = { _, _ in nil }
-        var question: PairingLink.Parcel?
-        link.wire = { _, parcel in
-            question = question ?? parcel
-            return [parcel]
+        link.user = { _, _ in nil }
+        var question: PairingLink.Packet?
+        link.wire = { _, packet in
+            question = question ?? packet
+            return [packet]
         }
         try link.accept(code, at: 2)
         link.run(.seconds(1))
@@ -315,6 +315,6 @@ struct PairingTests {
             link.deliver(flood)
         }
         link.run(.seconds(10))
-        #expect(link.memberEnds.isEmpty && !link.news.contains(.memberSilent))
+        #expect(link.memberEnds.isEmpty && !link.news.contains(.memberTimedOut))
     }
 }

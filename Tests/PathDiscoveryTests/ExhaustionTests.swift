@@ -266,7 +266,7 @@ struct ExhaustionTests {
                 node.timeout(at: now, random: &random, into: &actions)
                 for action in actions {
                     switch action {
-                    case .send(_, let target), .sendShort(_, let target, _):
+                    case .send(_, let target), .sendWithTTL(_, let target, _):
                         if target != Self.address(2) { probes += 1 }
                     default: break
                     }
@@ -348,7 +348,7 @@ struct ExhaustionTests {
 
     @Test("Unauthenticated streams are rate-limited without starving other addresses")
     mutating func strangersInStreams() {
-        var strangers = StrangerRateLimiter()
+        var strangers = UnauthenticatedRateLimiter()
         var passed = 0
         for index in 0..<20_000 as Range<UInt32> {
             now = now + .microseconds(50)

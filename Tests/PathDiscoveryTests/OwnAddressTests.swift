@@ -25,5 +25,5 @@ func privateNAT() {
             finder.receive(welcome, from: place, at: now, random: &random, into: &unused)
         }
     }
-    #expect(finder.natBehaviour == .endpointIndependent)
+    #expect(finder.natBehavior == .endpointIndependent)
 }

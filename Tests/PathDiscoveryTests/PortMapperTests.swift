@@ -63,7 +63,7 @@ private struct Bench {
 private func bytes(_ hex: String) -> [UInt8] { [UInt8](hex: hex.filter { $0 != " " }) ?? [] }
 
 /// RFC 6887 figure 9 filled in: lifetime 7200, 192.168.1.2, UDP, internal 41641.
-private func pcpAnswer(to request: [UInt8], result: UInt8 = 0, epoch: UInt8 = 9) -> [UInt8] {
+private func pcpResponse(to request: [UInt8], result: UInt8 = 0, epoch: UInt8 = 9) -> [UInt8] {
     bytes("02 81 00") + [result] + bytes("00001c20 000000") + [epoch]
         + bytes("000000000000000000000000") + request[24..<42]
         + bytes("c353 00000000000000000000ffff 2d120202")
@@ -78,7 +78,7 @@ func pcp() throws {
             == bytes("02010000 00001c20 00000000000000000000ffffc0a80102")[...])
     #expect(request[36...] == bytes("11000000 a2a9a2a9 00000000000000000000ffff00000000")[...])
     #expect(request.count == 60)
-    bench.hear(pcpAnswer(to: request))
+    bench.hear(pcpResponse(to: request))
     #expect(bench.mapper.mapped == SocketAddress(ip: .v4(0x2D12_0202), port: 50_003))
     #expect(bench.mapper.mappedBy == .pcp)
 }
@@ -87,7 +87,7 @@ func pcp() throws {
 func renewal() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
-    bench.hear(pcpAnswer(to: first))
+    bench.hear(pcpResponse(to: first))
     let begin = bench.now
     // Until then, the epoch is polled every 15 s.
     bench.wait(3_600 / 15 - 1)
@@ -97,7 +97,7 @@ func renewal() throws {
     let second = try #require(bench.sent().last)
     #expect(second[24..<36] == first[24..<36], "the nonce names the mapping")
     #expect(second[42..<44] == bytes("c353")[...], "what stands is wished for")
-    bench.hear(pcpAnswer(to: second))
+    bench.hear(pcpResponse(to: second))
     bench.actions = []
     bench.mapper.leave(into: &bench.actions)
     let last = try #require(bench.sent().last)
@@ -127,7 +127,7 @@ func natPMP() throws {
 func announcedRestart() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
-    bench.hear(pcpAnswer(to: first, epoch: 200))
+    bench.hear(pcpResponse(to: first, epoch: 200))
     bench.actions = []
     bench.now = bench.now + .seconds(100)
     // An announcement with the expected epoch changes nothing.
@@ -143,7 +143,7 @@ func announcedRestart() throws {
 func silentRestart() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
-    bench.hear(pcpAnswer(to: first, epoch: 2))
+    bench.hear(pcpResponse(to: first, epoch: 2))
     bench.actions = []
     bench.wait(1)
     #expect(bench.sent() == [bytes("02000000 00000000 00000000000000000000ffffc0a80102")])
@@ -151,7 +151,7 @@ func silentRestart() throws {
     bench.hear(bytes("02800000 00000000 0000000e 000000000000000000000000"))
     let again = try #require(bench.sent().last)
     #expect(again.count == 60 && again[24..<36] == first[24..<36])
-    bench.hear(pcpAnswer(to: again, epoch: 14))
+    bench.hear(pcpResponse(to: again, epoch: 14))
     bench.actions = []
     bench.wait(1)
     _ = bench.sent()
@@ -163,7 +163,7 @@ func silentRestart() throws {
 @Test("The mapper retries as soon as an offline gateway announces itself")
 func returningGateway() throws {
     var bench = Bench()
-    bench.hear(pcpAnswer(to: try #require(bench.sent().first), epoch: 200))
+    bench.hear(pcpResponse(to: try #require(bench.sent().first), epoch: 200))
     bench.actions = []
     bench.hear(bytes("02800000 00000000 00000000 000000000000000000000000"))
     bench.wait(12)
@@ -173,14 +173,14 @@ func returningGateway() throws {
     #expect(bench.sent().last?.count == 24)
     bench.hear(bytes("02800000 00000000 00000009 000000000000000000000000"))
     let again = try #require(bench.sent().last)
-    bench.hear(pcpAnswer(to: again, epoch: 9))
+    bench.hear(pcpResponse(to: again, epoch: 9))
     #expect(bench.mapper.mappedBy == .pcp)
 }
 
 @Test("A mapping that cannot be renewed is dropped")
 func lostMapping() throws {
     var bench = Bench()
-    bench.hear(pcpAnswer(to: try #require(bench.sent().first)))
+    bench.hear(pcpResponse(to: try #require(bench.sent().first)))
     // Half the lifetime of epoch polls, then four timeouts.
     bench.wait(3_600 / 15 + 4)
     #expect(bench.mapper.mapped == nil)
@@ -328,9 +328,9 @@ func hostileDatagrams() throws {
     let request = try #require(bench.sent().first)
     let before = bench.state
     let stranger = SocketAddress(ip: .v4(0xC0A8_0109), port: 5_351)
-    bench.hear(pcpAnswer(to: request), from: stranger)
+    bench.hear(pcpResponse(to: request), from: stranger)
     #expect(bench.state == before)
-    var otherNonce = pcpAnswer(to: request)
+    var otherNonce = pcpResponse(to: request)
     otherNonce[24] ^= 1
     bench.hear(otherNonce)
     #expect(bench.state == before)

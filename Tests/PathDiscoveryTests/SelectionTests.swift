@@ -11,7 +11,7 @@ private let relay = SocketAddress(
 
 private struct Case: CustomTestStringConvertible {
     var testDescription: String
-    var paths: [PathView]
+    var paths: [PathSnapshot]
     var current: SocketAddress?
     var expected: SocketAddress?
     var reason: PathReason?
@@ -19,14 +19,14 @@ private struct Case: CustomTestStringConvertible {
 
 private func live(
     _ address: SocketAddress, _ milliseconds: Int, lost: Int = 0, of probed: Int = 16
-) -> PathView {
-    PathView(address, .live, roundTrip: .milliseconds(milliseconds), lost: lost, probed: probed)
+) -> PathSnapshot {
+    PathSnapshot(address, .live, roundTrip: .milliseconds(milliseconds), lost: lost, probed: probed)
 }
 
-private func broken(_ address: SocketAddress) -> PathView { PathView(address, .broken) }
+private func broken(_ address: SocketAddress) -> PathSnapshot { PathSnapshot(address, .broken) }
 
-private func unvalidated(_ address: SocketAddress) -> PathView {
-    PathView(address, .unvalidated, hasReceived: false)
+private func unvalidated(_ address: SocketAddress) -> PathSnapshot {
+    PathSnapshot(address, .unvalidated, hasReceived: false)
 }
 
 private let table: [Case] = [
@@ -44,7 +44,7 @@ private let table: [Case] = [
         reason: .onlyUsable),
     Case(
         testDescription: "another one answers what the selected one does not",
-        paths: [PathView(home, .doubtful, isSuperseded: true), live(world, 90)], current: home,
+        paths: [PathSnapshot(home, .doubtful, isSuperseded: true), live(world, 90)], current: home,
         expected: world, reason: .onlyUsable),
     Case(
         testDescription: "a direct one and a faster relay: the direct one",

@@ -78,7 +78,7 @@ struct PortExposureTests {
                     case .moved(let count) = client.send(question[sent...].prefix(1 << 20))
                 {
                     sent += count
-                    if sent == question.count { client.endSending() }
+                    if sent == question.count { client.shutdownWrite() }
                 }
                 while true {
                     switch server.receive(into: &received, limit: 1 << 16) {
@@ -92,7 +92,7 @@ struct PortExposureTests {
             #expect(received == question)
 
             #expect(server.send(Array("answer".utf8)[...]) == .moved(6))
-            server.endSending()
+            server.shutdownWrite()
             var answer: [UInt8] = []
             try await eventually("the answer") {
                 client.receive(into: &answer, limit: 100) == .ended ? true : nil
@@ -106,7 +106,7 @@ struct PortExposureTests {
         try await withExposure { exposure, _ in
             let program = try StreamListener(boundTo: SocketAddress(ip: Self.loopback, port: 0))
             var port = ExposedPort(.tcp(try freePort()), target: program.localAddress.port)
-            port.announcesClients = true
+            port.usesProxyProtocol = true
             try await exposure.expose(port)
             let client = try StreamSocket(
                 connectingTo: SocketAddress(ip: Self.mesh, port: port.port.number))
@@ -153,7 +153,7 @@ struct PortExposureTests {
                 blocked = server?.send(block[...]) == .wouldBlock ? blocked + 1 : 0
                 return blocked > 20 ? true : nil
             }
-            server?.breakWhenClosed()
+            server?.resetOnClose()
             server = nil
             try await eventually("a reset") { client.pendingError == ECONNRESET ? true : nil }
         }
@@ -217,7 +217,7 @@ struct PortExposureTests {
             #expect(next.ports == [port, other])
             try await next.remove(port.port)
             #expect(next.ports == [other])
-            await #expect(throws: PortExposureProblem.missing) { try await next.remove(port.port) }
+            await #expect(throws: PortExposureError.missing) { try await next.remove(port.port) }
         }
     }
 

@@ -15,15 +15,15 @@ struct ReleasedMessage: Sendable {
     /// Whether `bytes` decode to the same value.
     let isRead: @Sendable (_ bytes: [UInt8]) -> Bool
     /// Whether a later release may append fields.
-    let hasRoom: Bool
+    let isExtensible: Bool
 
     init<Value: Equatable & Sendable>(
-        _ name: String, _ value: Value, encoded: [UInt8], hasRoom: Bool,
+        _ name: String, _ value: Value, encoded: [UInt8], isExtensible: Bool,
         _ decode: @escaping @Sendable ([UInt8]) throws -> Value
     ) {
         self.name = name
         self.encoded = encoded
-        self.hasRoom = hasRoom
+        self.isExtensible = isExtensible
         isRead = { (try? decode($0)) == value }
     }
 }
@@ -50,7 +50,7 @@ enum ReleasedMessages {
         ControlFrame.Kind.allCases.filter { $0.rawValue <= 8 }.map { kind in
             let frame = ControlFrame(kind: kind, requestID: 0xDEAD_BEEF, body: [1, 2, 3])
             return ReleasedMessage(
-                "frame \(kind)", frame, encoded: frame.encode(), hasRoom: false
+                "frame \(kind)", frame, encoded: frame.encode(), isExtensible: false
             ) { try ControlFrame(decoding: $0) }
         }
     }
@@ -73,19 +73,23 @@ enum ReleasedMessages {
         withdrawn.raiseMinimumEpoch(to: 0x88)
         let entry = LedgerEntry.policy(key: "word", value: [1, 2], meshID: meshID, rootKey: key)
         return [
-            ReleasedMessage("machine record", machine, encoded: machine.encode(), hasRoom: true) {
+            ReleasedMessage(
+                "machine record", machine, encoded: machine.encode(), isExtensible: true
+            ) {
                 try MachineRecord(decoding: $0)
             },
-            ReleasedMessage("role", role, encoded: role.encoded, hasRoom: true) {
+            ReleasedMessage("role", role, encoded: role.encoded, isExtensible: true) {
                 try RoleFact(decoding: $0)
             },
-            ReleasedMessage("members", members, encoded: members.encoded, hasRoom: true) {
+            ReleasedMessage("members", members, encoded: members.encoded, isExtensible: true) {
                 try MemberListFact(decoding: $0)
             },
-            ReleasedMessage("withdrawal", withdrawn, encoded: withdrawn.encode(), hasRoom: true) {
+            ReleasedMessage(
+                "withdrawal", withdrawn, encoded: withdrawn.encode(), isExtensible: true
+            ) {
                 try RevocationList(decoding: $0)
             },
-            ReleasedMessage("ledger entry", entry, encoded: entry.encode(), hasRoom: false) {
+            ReleasedMessage("ledger entry", entry, encoded: entry.encode(), isExtensible: false) {
                 try LedgerEntry(decoding: $0)
             },
         ]
@@ -111,7 +115,7 @@ enum ReleasedMessages {
             ("leave", .leave(nonce: nonce)), ("left", .left(nonce: nonce)),
         ]
         return messages.map { name, message in
-            ReleasedMessage("join \(name)", message, encoded: message.encoded, hasRoom: true) {
+            ReleasedMessage("join \(name)", message, encoded: message.encoded, isExtensible: true) {
                 try JoinMessage(decoding: $0)
             }
         }
@@ -157,7 +161,8 @@ enum ReleasedMessages {
             let message = FoundingMessage(policyHash: hash, generation: 0x0708, body: body)
             return ReleasedMessage(
                 "founding \(name)", message,
-                encoded: message.encode(meshID: meshID, signer: signer), hasRoom: name == "status"
+                encoded: message.encode(meshID: meshID, signer: signer),
+                isExtensible: name == "status"
             ) { try FoundingMessage(decoding: $0) }
         }
     }
@@ -191,10 +196,10 @@ enum ReleasedMessages {
             ("hold refusal", .holdRefusal("backup", nonce: 0x35), false),
             ("voters", .voters(link), false), ("want", .want, true),
         ]
-        return bodies.map { name, body, hasRoom in
+        return bodies.map { name, body, isExtensible in
             let message = LeaseMessage(generation: 0x0203, epoch: 0x0405, body: body)
             return ReleasedMessage(
-                "lease \(name)", message, encoded: message.encode(), hasRoom: hasRoom
+                "lease \(name)", message, encoded: message.encode(), isExtensible: isExtensible
             ) { try LeaseMessage(decoding: $0) }
         }
     }
@@ -215,14 +220,15 @@ enum ReleasedMessages {
             ("rumor", .rumor([entry]), false), ("answer", .answer([entry]), false),
             (
                 "offer",
-                .offer([LargeEntry(owner: node(8), hash: hash, size: 0x0910)], isRumor: true), false
+                .offer([EntryReference(owner: node(8), hash: hash, size: 0x0910)], isRumor: true),
+                false
             ),
             ("pull", .pull(owner: node(9), hash: hash, chunks: 5), true),
             ("chunk", .chunk(hash: hash, index: 2, bytes: [3, 4]), false),
         ]
-        return messages.map { name, message, hasRoom in
+        return messages.map { name, message, isExtensible in
             ReleasedMessage(
-                "ledger \(name)", message, encoded: message.encode(), hasRoom: hasRoom
+                "ledger \(name)", message, encoded: message.encode(), isExtensible: isExtensible
             ) { try LedgerMessage(decoding: $0) }
         }
     }
@@ -244,7 +250,7 @@ enum ReleasedMessages {
             var message = SwimMessage(kind: kind, incarnation: 0x1112_1314)
             message.rumors = rumors
             return ReleasedMessage(
-                "liveness \(name)", message, encoded: message.encode(), hasRoom: true
+                "liveness \(name)", message, encoded: message.encode(), isExtensible: true
             ) { try SwimMessage(decoding: $0, sender: sender) }
         }
     }
@@ -260,7 +266,8 @@ enum ReleasedMessages {
             ("many ports", .portGuessing(.ready, ipv4)),
         ]
         return messages.map { name, message in
-            ReleasedMessage("path \(name)", message, encoded: message.encode(), hasRoom: true) {
+            ReleasedMessage("path \(name)", message, encoded: message.encode(), isExtensible: true)
+            {
                 try PathMessage(decoding: $0)
             }
         }

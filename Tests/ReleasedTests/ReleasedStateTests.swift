@@ -51,11 +51,11 @@ struct ReleasedStateTests {
     {
         let token = try NetworkToken(parsing: try ReleasedFiles.text("token.txt"))
         let store = try NodeStore(StateDirectory(StateLocation(path: url.path)))
-        #expect(store.notes.isEmpty && !store.isAmnesiac && !store.joinsResolver)
+        #expect(store.notes.isEmpty && !store.hasLostVotes && !store.enablesDNSIntegrationByDefault)
         let identity = try store.identity()
         let certificate = try store.certificate(for: identity, wantsVoter: true, token: token)
         #expect(certificate.roles.contains(.voter) && certificate.serial == 1)
-        var configuration = NodeConfiguration(
+        var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate, hostname: "n1",
             listenPort: try NodeStore.savedPort(in: store.directory) ?? 0)
         configuration.hasClusterData = store.hasClusterData
@@ -82,7 +82,7 @@ struct ReleasedStateTests {
                     "n2", "n3",
                 ])
             #expect(node.members.keys.allSatisfy { node.facts(of: $0).release == .unnumbered })
-            #expect(!node.everyMemberSpeaks(.skipsUnknown, at: Self.now))
+            #expect(!node.everyMemberSupports(.skipsUnknown, at: Self.now))
             let founding = node.foundingView
             #expect(founding.phase == .ready && founding.alarm == nil && founding.generation == 1)
             #expect(founding.votersSeen.count == 3)

@@ -33,7 +33,7 @@ struct ReleasedWireTests {
     func laterFields() {
         for message in ReleasedMessages.all where !message.name.hasPrefix("founding") {
             let isRead = message.isRead(message.encoded + [0xAB, 0xCD, 0xEF])
-            #expect(isRead == message.hasRoom, "\(message.name)")
+            #expect(isRead == message.isExtensible, "\(message.name)")
         }
     }
 }

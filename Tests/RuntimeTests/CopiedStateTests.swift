@@ -30,7 +30,7 @@ struct CopiedStateTests {
             #expect(CopiedState.takenHostnames(in: directory) == ["gamma"])
             let store = try NodeStore(directory)
             #expect(try store.identity().node != copied)
-            #expect(!store.isAmnesiac)
+            #expect(!store.hasLostVotes)
         }
     }
 

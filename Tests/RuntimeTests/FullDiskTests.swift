@@ -29,8 +29,8 @@ struct FullDiskTests {
                 try store.write(.peerCache([10]))
                 store.append([[2]])
                 let fix = try #require(store.problem?.fix)
-                #expect(fix.hasPrefix("free up disk space") && store.ledgerWaits)
-                store.writeWaiting(ledger: [[1], [2]])
+                #expect(fix.hasPrefix("free up disk space") && store.hasUnsavedLedger)
+                store.writePending(ledger: [[1], [2]])
                 #expect(store.problem != nil)
             }
             do {
@@ -42,8 +42,8 @@ struct FullDiskTests {
                 try killed.write(.peerCache([11]))
                 disk.room = .enough
                 killed.append([[3]])
-                killed.writeWaiting(ledger: [[1], [2], [3]])
-                #expect(killed.problem == nil && !killed.ledgerWaits)
+                killed.writePending(ledger: [[1], [2], [3]])
+                #expect(killed.problem == nil && !killed.hasUnsavedLedger)
                 killed.append([[4]])
             }
             let store = try open(location, disk)
@@ -63,7 +63,7 @@ struct FullDiskTests {
             }
             do {
                 let store = try open(location, disk)
-                #expect(!store.savesVotes && !store.isAmnesiac && store.notes.count == 1)
+                #expect(!store.savesVotes && !store.hasLostVotes && store.notes.count == 1)
                 #expect(store.restored.founding == [7])
                 try store.write(.founding([9]))
                 try store.write(.leases([9]))

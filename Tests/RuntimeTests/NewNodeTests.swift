@@ -15,6 +15,6 @@ struct NewNodeTests {
         let seed = SecretBytes(copying: [UInt8](repeating: 1, count: 32))
         try IdentityFile.create(
             IdentitySecrets(signingSeed: seed, tunnelSecret: seed), in: directory)
-        #expect(try NodeStore(directory).joinsResolver)
+        #expect(try NodeStore(directory).enablesDNSIntegrationByDefault)
     }
 }

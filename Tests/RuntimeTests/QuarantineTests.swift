@@ -29,7 +29,8 @@ struct QuarantineTests {
             do {
                 let store = try NodeStore(StateDirectory(StateLocation(path: path)))
                 store.append(entries)
-                store.leaveOut(TrapRecord(isStart: false, entries: [guilty]), keepers: [])
+                store.quarantineAfterCrash(
+                    CrashRecord(isStart: false, entries: [guilty]), trustedOwners: [])
                 #expect(store.quarantine == [guilty])
                 #expect(store.notes.contains { $0.contains("1 ledger entries") })
             }
@@ -49,7 +50,8 @@ struct QuarantineTests {
             }
             do {
                 let store = try NodeStore(StateDirectory(StateLocation(path: path)))
-                store.leaveOut(TrapRecord(isStart: true, entries: []), keepers: [own.owner])
+                store.quarantineAfterCrash(
+                    CrashRecord(isStart: true, entries: []), trustedOwners: [own.owner])
                 #expect(store.restored.ledgerEntries == [own.encode()])
             }
             let next = try NodeStore(StateDirectory(StateLocation(path: path)))
@@ -61,14 +63,14 @@ struct QuarantineTests {
     @Test("The previous run's crash record is read only once")
     func record() throws {
         try withDirectory { path in
-            #expect(try TrapRecord.exchange(at: path) == nil)
+            #expect(try CrashRecord.exchange(at: path) == nil)
             let digests = [entry(of: 1), entry(of: 2)].map { sha256($0.encode()) }
             let bytes = Array("EVtr".utf8) + [0, 2] + digests.flatMap(\.bytes)
             try Data(bytes + [UInt8](repeating: 0, count: 64 * 32 - 64)).write(
                 to: URL(filePath: path))
             #expect(
-                try TrapRecord.exchange(at: path) == TrapRecord(isStart: false, entries: digests))
-            #expect(try TrapRecord.exchange(at: path) == nil)
+                try CrashRecord.exchange(at: path) == CrashRecord(isStart: false, entries: digests))
+            #expect(try CrashRecord.exchange(at: path) == nil)
         }
     }
 }

@@ -22,7 +22,7 @@ struct RefusalTests {
         request.policy = GenesisPolicy(voterLimit: 3)
         var random = SeededGenerator(seed: 1)
         let token = try NetworkToken.make(request, random: &random).token
-        var config = NodeConfig(hostname: "a")
+        var config = DaemonOptions(hostname: "a")
         config.interfaceName = nil
         config.stateDirectory = directory
         config.usesLocalDiscovery = false
@@ -33,16 +33,16 @@ struct RefusalTests {
         config.clusterKind = .etcd
         config.foundingLog = directory + "/log"
         let service = try NodeService(config, token: token, logger: Logger(label: "test")) {
-            _, _, _ in NoExecutor()
+            _, _, _ in NoOpExecutor()
         }
         async let end: Void = service.run()
-        await #expect(throws: FoundingRefusal.self) {
-            try await service.runtime.perform { state, now, actions throws(FoundingRefusal) in
+        await #expect(throws: FoundingCommandError.self) {
+            try await service.runtime.perform { state, now, actions throws(FoundingCommandError) in
                 try state.execute(.takeOver, at: now, into: &actions)
             }
         }
-        await #expect(throws: ClusterRemoveProblem.self) {
-            try await service.runtime.perform { state, now, actions throws(ClusterRemoveProblem) in
+        await #expect(throws: ClusterRemoveError.self) {
+            try await service.runtime.perform { state, now, actions throws(ClusterRemoveError) in
                 _ = try state.removeFromCluster("nobody", at: now, into: &actions)
             }
         }

@@ -78,9 +78,9 @@ struct LargeMesh: Sendable {
         let ring = ids.sorted()
         for node in 0..<count {
             let others = ring.filter { $0 != ids[node] }
-            let neighbours = SessionGraph.ringNeighbours(of: ids[node], in: others)
+            let neighbours = SessionGraph.ringNeighbors(of: ids[node], in: others)
             for peer in 0..<count where peer != node {
-                let isDrawn = SessionGraph.areDrawn(ids[node], ids[peer], members: count)
+                let isDrawn = SessionGraph.areLinkedByHash(ids[node], ids[peer], members: count)
                 if isDrawn || neighbours.contains(ids[peer]) {
                     links[node].insert(peer)
                     links[peer].insert(node)

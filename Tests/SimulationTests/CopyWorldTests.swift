@@ -20,16 +20,16 @@ struct CopyWorldTests {
         options.namesFounder = true
         options.startsWithStoredKeys = true
         options.startSpread = .zero
-        for index in spare { options.latecomers[index] = Self.never }
+        for index in spare { options.startDelays[index] = Self.never }
         change(&options)
         return Simulation(options: options)
     }
 
     private func expectCluster(_ world: Simulation, servers: Int, agents: Int) throws {
-        let isWell = world.run(until: world.now + .seconds(240)) {
+        let hasConverged = world.run(until: world.now + .seconds(240)) {
             $0.clusterMembers == (servers, agents)
         }
-        try #require(isWell, "\(world.storyTail())")
+        try #require(hasConverged, "\(world.traceTail())")
         #expect(world.safetyViolations == [])
     }
 
@@ -42,24 +42,24 @@ struct CopyWorldTests {
         arguments: [0, 300, 1_400, 2_500, 60_000], UInt64(1)...3)
     func imageOfTheFounder(delay: Int, seed: UInt64) throws {
         let world = world(seed: seed, machines: 3, spare: []) {
-            $0.latecomers = [1: .milliseconds(delay), 2: .milliseconds(delay)]
+            $0.startDelays = [1: .milliseconds(delay), 2: .milliseconds(delay)]
         }
         for index in 1...2 { world.writeImage(world.takeImage(of: 0), to: index) }
         try expectCluster(world, servers: 3, agents: 0)
         #expect(
-            count("this node is bootstrapping the cluster", in: world) == 1, "\(world.storyTail())")
+            count("this node is bootstrapping the cluster", in: world) == 1, "\(world.traceTail())")
         #expect(count("this machine is a copy", in: world) == 2)
         if delay >= 2_500 { #expect(count("n0 stops", in: world) == 0) }
     }
 
     @Test("The machine that made the token keeps its identity if a copy boots a little earlier")
     func originalHardwareWins() throws {
-        let world = world(seed: 4, machines: 3, spare: []) { $0.latecomers = [0: .seconds(8)] }
+        let world = world(seed: 4, machines: 3, spare: []) { $0.startDelays = [0: .seconds(8)] }
         for index in 1...2 {
             world.writeImage(world.takeImage(of: 0), to: index, as: .storedOnOtherHardware)
         }
         try expectCluster(world, servers: 3, agents: 0)
-        #expect(count("n0 stops", in: world) == 0, "\(world.storyTail())")
+        #expect(count("n0 stops", in: world) == 0, "\(world.traceTail())")
     }
 
     @Test("A founder's disk that was moved to other hardware keeps its identity and bootstraps")
@@ -87,7 +87,7 @@ struct CopyWorldTests {
         world.crash(3, downTime: .zero)
         world.run(until: world.now + .seconds(2))
         let story = world.story[storyStart...].prefix { !$0.contains("n3 stops") }
-        #expect(story.contains { $0.contains("this machine is a copy") }, "\(world.storyTail())")
+        #expect(story.contains { $0.contains("this machine is a copy") }, "\(world.traceTail())")
         #expect(!story.contains { $0.contains("n3 datastore runs") })
         #expect(sessions() == before)
         try expectCluster(world, servers: 3, agents: 1)
@@ -114,7 +114,7 @@ struct CopyWorldTests {
         let hasConceded = world.run(until: world.now + .seconds(60)) {
             $0.status(of: 3)?.id != original
         }
-        try #require(hasConceded, "\(world.storyTail())")
+        try #require(hasConceded, "\(world.traceTail())")
         #expect(world.status(of: 2)?.id == original)
         try expectCluster(world, servers: 3, agents: 1)
     }
@@ -132,14 +132,14 @@ struct CopyWorldTests {
         let isOne = world.run(until: world.now + .seconds(120)) { world in
             count("n2 stops", in: world) == 1 && world.clusterMembers == (3, 0)
         }
-        #expect(isOne, "\(world.storyTail())")
-        #expect(count("alarm", in: world) == 0, "\(world.storyTail())")
+        #expect(isOne, "\(world.traceTail())")
+        #expect(count("alarm", in: world) == 0, "\(world.traceTail())")
     }
 
     @Test("If both clusters from one image have members, the advised reset leaves one cluster")
     func twoClustersWithMembers() throws {
         let world = world(seed: 21, machines: 4, spare: []) {
-            $0.latecomers = [2: .seconds(5), 3: .seconds(5)]
+            $0.startDelays = [2: .seconds(5), 3: .seconds(5)]
         }
         world.writeImage(world.takeImage(of: 0), to: 2)
         world.split([2, 3])
@@ -147,7 +147,7 @@ struct CopyWorldTests {
         world.rejoin()
         world.move(2)
         world.run(until: world.now + .seconds(60))
-        let advice = try #require(world.status(of: 1)?.founding.alarm, "\(world.storyTail())")
+        let advice = try #require(world.status(of: 1)?.founding.alarm, "\(world.traceTail())")
         #expect(advice.contains("cluster reset --even-if-ready"))
 
         let token = try #require(world.node(of: 1)?.configuration.token)
@@ -157,7 +157,7 @@ struct CopyWorldTests {
         try world.perform(on: 1) { try $0.execute(.reset(reset.encoded), at: $1, into: &$2) }
         world.run(until: world.now + .seconds(30))
         let isOne = world.run(until: world.now + .seconds(1_300)) { $0.clusterMembers == (3, 1) }
-        #expect(isOne, "\(world.storyTail())")
+        #expect(isOne, "\(world.traceTail())")
     }
 
     @Test("Two clones are detected when their sessions with a member alternate")
@@ -177,14 +177,14 @@ struct CopyWorldTests {
         let hasConceded = world.run(until: world.now + .seconds(60)) {
             $0.status(of: 3)?.id != original
         }
-        try #require(hasConceded, "\(world.storyTail())")
+        try #require(hasConceded, "\(world.traceTail())")
         #expect(world.status(of: 2)?.id == original)
         world.run(until: world.now + .seconds(6))
         for index in 0...1 {
             let before = world.pongs(of: index)
             world.command(.ping(id: 1, original), on: index)
             world.run(until: world.now + .seconds(1))
-            #expect(world.pongs(of: index) == before + 1, "\(world.storyTail())")
+            #expect(world.pongs(of: index) == before + 1, "\(world.traceTail())")
         }
         let hasItsRecordBack = world.run(until: world.now + .seconds(30)) {
             $0.node(of: 0)?.members[original]?.record?.hostname == "n2"
@@ -204,7 +204,7 @@ struct CopyWorldTests {
         world.writeImage(world.takeImage(of: 1), to: 2)
         world.crash(2, downTime: .zero)
         world.run(until: world.now + .seconds(1))
-        #expect(count("n2 stops", in: world) == 1, "\(world.storyTail())")
+        #expect(count("n2 stops", in: world) == 1, "\(world.traceTail())")
         try expectCluster(world, servers: 3, agents: 0)
         #expect(world.status(of: 1)?.id == original)
     }
@@ -228,8 +228,10 @@ struct CopyWorldTests {
         // The mesh holds later versions of each of these entries.
         for key in keys { world.write([9], key: key, on: 2) }
         world.rejoin()
-        let isWell = world.run(until: world.now + .seconds(120)) { $0.complaints.isEmpty }
-        #expect(isWell, "\(world.complaints)")
+        let hasConverged = world.run(until: world.now + .seconds(120)) {
+            $0.outstandingProblems.isEmpty
+        }
+        #expect(hasConverged, "\(world.outstandingProblems)")
         #expect(world.status(of: 2)?.id == original)
         #expect(world.status(of: 2)?.warnings == [])
         #expect(count("copy", in: world) == 0)
@@ -244,8 +246,10 @@ struct CopyWorldTests {
         let world = Simulation(options: options)
         world.run(until: world.now + .seconds(120))
         world.heal()
-        let isWell = world.run(until: world.now + .seconds(900)) { $0.complaints.isEmpty }
-        #expect(isWell, "\(world.complaints)")
+        let hasConverged = world.run(until: world.now + .seconds(900)) {
+            $0.outstandingProblems.isEmpty
+        }
+        #expect(hasConverged, "\(world.outstandingProblems)")
         #expect(count("copy", in: world) == 0)
         #expect(world.safetyViolations == [])
     }

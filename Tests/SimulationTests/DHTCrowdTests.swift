@@ -15,6 +15,6 @@ func manyJoinWithinHalfAMinute() {
     let world = Simulation(options: options)
     let begin = world.now
     let met = world.run(until: begin + .seconds(30)) { $0.isFullyConnected }
-    #expect(met, "\(world.storyTail(20))")
+    #expect(met, "\(world.traceTail(20))")
     print("measured: \(count) machines joined by DHT after \((world.now - begin).inSeconds) s")
 }

@@ -11,6 +11,6 @@ func machinesMeetByDHTAlone(loss: Double) {
     options.faults.loss = loss
     let world = Simulation(options: options)
     let met = world.run(until: world.now + .seconds(90)) { $0.isFullyConnected && $0.ledgersAgree }
-    #expect(met, "\(world.storyTail())")
+    #expect(met, "\(world.traceTail())")
     print("measured: eight machines met by DHT after \(world.now), loss \(loss)")
 }

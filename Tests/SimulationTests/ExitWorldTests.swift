@@ -24,10 +24,10 @@ struct ExitWorldTests {
     }
 
     /// Returns the number of peers that the machine routes Internet traffic to.
-    private func takesTheRest(_ world: Simulation, of index: Int) -> Int {
+    private func exitPeerCount(_ world: Simulation, of index: Int) -> Int {
         let internet = IPPrefix("128.0.0.0/1")
         return world.node(of: index)?.forwarding.count { peer in
-            peer.exitBlocks.contains { $0 == internet }
+            peer.exitPrefixes.contains { $0 == internet }
         } ?? 0
     }
 
@@ -38,14 +38,14 @@ struct ExitWorldTests {
         let world = world(fallback)
         #expect(world.node(of: 0).map { $0.internetPath == without } ?? true)
         #expect(world.run(until: world.now + .seconds(60)) { carries($0, for: 0) })
-        #expect(takesTheRest(world, of: 0) == 1)
+        #expect(exitPeerCount(world, of: 0) == 1)
 
         world.crash(1, downTime: .seconds(60))
         let isKnown = world.run(until: world.now + .seconds(20)) {
             $0.node(of: 0)?.internetPath == without
         }
-        #expect(isKnown, "\(world.storyTail())")
-        #expect(takesTheRest(world, of: 0) == 0)
+        #expect(isKnown, "\(world.traceTail())")
+        #expect(exitPeerCount(world, of: 0) == 0)
         #expect(world.run(until: world.now + .seconds(120)) { carries($0, for: 0) })
     }
 
@@ -56,7 +56,7 @@ struct ExitWorldTests {
         let pods = try #require(IPPrefix("10.42.5.0/24"))
         let other = try #require(world.status(of: 2)?.ipv4)
         world.setPods(LocalPods(routes: [.init(pods, by: other)]), of: 0)
-        let blocks = world.node(of: 0)?.forwarding.flatMap(\.exitBlocks) ?? []
+        let blocks = world.node(of: 0)?.forwarding.flatMap(\.exitPrefixes) ?? []
         #expect(!blocks.isEmpty)
         #expect(!blocks.contains { $0.overlaps(pods) })
     }
@@ -67,7 +67,7 @@ struct ExitWorldTests {
         #expect(world.run(until: world.now + .seconds(60)) { carries($0, for: 0) })
         let own = try #require(IPPrefix("2001:db8:60::/64"))
         let isCarried = {
-            world.node(of: 0)?.forwarding.flatMap(\.exitBlocks).contains(where: own.overlaps)
+            world.node(of: 0)?.forwarding.flatMap(\.exitPrefixes).contains(where: own.overlaps)
         }
         #expect(isCarried() == true)
         world.setOutsideNetworks([OutsideNetwork(own, interface: "eth0")], of: 0)
@@ -82,6 +82,6 @@ struct ExitWorldTests {
         #expect(world.node(of: 2)?.internetPath == .direct)
         #expect(world.node(of: 3)?.internetPath == .nowhere)
         #expect(world.status(of: 3)?.exit?.state == .notOffered)
-        for index in 1...3 { #expect(takesTheRest(world, of: index) == 0) }
+        for index in 1...3 { #expect(exitPeerCount(world, of: index) == 0) }
     }
 }

@@ -17,9 +17,9 @@ struct FoundingWorldTests {
 
     @Test("Bootstrap is safe and live under random faults")
     func neverTwoFoundingsAndAlwaysOne() async {
-        let results = await SeedCampaign.run(
+        let results = await SeedRunner.run(
             0..<UInt64(Self.seeds), lanes: ProcessInfo.processInfo.activeProcessorCount
-        ) { SeedCampaign.outcome(of: .founding, seed: $0) }
+        ) { SeedRunner.outcome(of: .founding, seed: $0) }
         for result in results where result.violation != nil {
             Issue.record("seed \(result.seed): \(result.violation ?? "")")
         }
@@ -38,9 +38,9 @@ struct FoundingWorldTests {
     /// separately only if neither knew a quorum of the other.
     @Test("Bootstrap is safe with more machines than the policy expects")
     func anyNumberOfMachinesFoundsOnce() async {
-        let results = await SeedCampaign.run(
+        let results = await SeedRunner.run(
             0..<UInt64(Self.crowdSeeds), lanes: ProcessInfo.processInfo.activeProcessorCount
-        ) { SeedCampaign.outcome(of: .crowds, seed: $0) }
+        ) { SeedRunner.outcome(of: .crowds, seed: $0) }
         for result in results where result.violation != nil {
             Issue.record("seed \(result.seed): \(result.violation ?? "")")
         }
@@ -56,7 +56,7 @@ struct FoundingWorldTests {
     /// A machine with the previous release starts while a proposer is collecting promises.
     @Test("A late voter does not create a second quorum")
     func aLateVoterMakesNoSecondQuorum() {
-        let outcome = SeedCampaign.outcome(of: .crowds, seed: 90_339)
+        let outcome = SeedRunner.outcome(of: .crowds, seed: 90_339)
         #expect(outcome.violation == nil && outcome.separateFoundings == nil)
     }
 
@@ -67,7 +67,7 @@ struct FoundingWorldTests {
         "Regression seeds with excess voters violate no invariant",
         arguments: [54_082, 157_141, 348_741, 626_012] as [UInt64])
     func aRareCrowdBreaksNoRule(seed: UInt64) {
-        #expect(SeedCampaign.outcome(of: .crowds, seed: seed).violation == nil)
+        #expect(SeedRunner.outcome(of: .crowds, seed: seed).violation == nil)
     }
 
     /// Without the rules for excess machines, two groups that know each other bootstrap two
@@ -75,10 +75,10 @@ struct FoundingWorldTests {
     @Test("The simulator detects a mutant that does not count known voters")
     func aCrowdThatCountsNobodyIsCaught() {
         for seed in UInt64(0)..<10_000 {
-            var course = FoundingScenario.crowded(seed)
-            course.rules.choosesVoters = false
-            course.rules.countsKnownVoters = false
-            let world = FoundingWorld(course: course, seed: seed)
+            var scenario = FoundingScenario.crowded(seed)
+            scenario.rules.choosesVoters = false
+            scenario.rules.countsKnownVoters = false
+            let world = FoundingSimulation(scenario: scenario, seed: seed)
             world.run()
             guard let violation = world.violation, violation.hasPrefix("I") else { continue }
             print("nobody counts voters: seed \(seed): \(violation)")
@@ -100,14 +100,14 @@ struct FoundingWorldTests {
         "Regression seeds from long runs violate no invariant",
         arguments: [218_846, 226_903, 146_985, 197_818, 991_172] as [UInt64])
     func whatCampaignsFoundStaysMended(seed: UInt64) {
-        let outcome = SeedCampaign.outcome(of: .founding, seed: seed)
+        let outcome = SeedRunner.outcome(of: .founding, seed: seed)
         #expect(outcome.violation == nil)
     }
 
     @Test("The same seed produces the same bootstrap trace")
     func aSeedIsAStory() {
         func trace() -> [String] {
-            let world = FoundingWorld(seed: 12, keeping: .story)
+            let world = FoundingSimulation(seed: 12, keeping: .story)
             world.run()
             return world.story + world.standing + ["\(world.fingerprint)"]
         }
@@ -116,7 +116,7 @@ struct FoundingWorldTests {
 
     @Test("Replaying an event log reproduces the run", arguments: UInt64(40)..<60)
     func aLogPlaysTheSameRun(seed: UInt64) throws {
-        let world = FoundingWorld(seed: seed, keeping: .everything)
+        let world = FoundingSimulation(seed: seed, keeping: .everything)
         world.run()
         let log = FoundingLog.lines(of: world).joined(separator: "\n")
         let (again, isSame) = try FoundingLog(log).replay()
@@ -142,11 +142,11 @@ struct FoundingWorldTests {
     func inModeVotersOnlyVotersServe() {
         var whole = 0
         for seed in UInt64(0)..<300 {
-            var course = FoundingScenario.varied(seed)
-            guard course.policy.foundsFromTokenAlone else { continue }
-            course.policy.mode = .voters
-            course.growth = 3
-            let world = FoundingWorld(course: course, seed: seed)
+            var scenario = FoundingScenario.varied(seed)
+            guard scenario.policy.foundsFromTokenAlone else { continue }
+            scenario.policy.mode = .voters
+            scenario.growth = 3
+            let world = FoundingSimulation(scenario: scenario, seed: seed)
             world.run()
             #expect(world.violation == nil, "seed \(seed)")
             if world.isWhole { whole += 1 }
@@ -173,7 +173,7 @@ struct FoundingWorldTests {
         ) {
             $0.rules.persistsVotes = false
             $0.checksDurability = false
-            $0.makeStormy()
+            $0.addFrequentFaults()
         },
         Mutant(testDescription: "promises are not kept") { $0.rules.keepsPromises = false },
         Mutant(testDescription: "accepted values are not adopted") {
@@ -182,10 +182,10 @@ struct FoundingWorldTests {
         Mutant(testDescription: "a generation begins without abandonment") {
             $0.rules.requiresAbandonment = false
         },
-        Mutant(testDescription: "holds are ignored") { $0.rules.honoursHolds = false },
+        Mutant(testDescription: "holds are ignored") { $0.rules.honorsHolds = false },
         Mutant(testDescription: "no wait after a start", first: 1_200) {
             $0.rules.waitsAfterStart = false
-            $0.makeStormy()
+            $0.addFrequentFaults()
         },
         Mutant(testDescription: "servers are not guarded in mode voters") {
             $0.policy.mode = .voters
@@ -197,7 +197,7 @@ struct FoundingWorldTests {
         },
         Mutant(testDescription: "time is measured with the wall clock", first: 800) {
             $0.poisonsClock = true
-            $0.rules.checksItself = false
+            $0.rules.checksInvariants = false
             $0.wallJumps += 4
             $0.takeovers += 4
         },
@@ -208,9 +208,9 @@ struct FoundingWorldTests {
     ) {
         let first = UInt64(setting("MUTANT_FIRST", default: Int(mutant.first)))
         for seed in first..<first + 10_000 {
-            var course = FoundingScenario.varied(seed)
-            mutant.change(&course)
-            let world = FoundingWorld(course: course, seed: seed)
+            var scenario = FoundingScenario.varied(seed)
+            mutant.change(&scenario)
+            let world = FoundingSimulation(scenario: scenario, seed: seed)
             world.run()
             // Only safety violations count, not liveness failures.
             guard let violation = world.violation, violation.hasPrefix("I") else { continue }

@@ -21,10 +21,12 @@ struct GrowthWorldTests {
             let founding = world.status(of: index)?.founding
             #expect(founding?.owner == nil && founding?.phase != .ready)
         }
-        #expect(world.clusterMembers == (0, 0), "\(world.storyTail())")
+        #expect(world.clusterMembers == (0, 0), "\(world.traceTail())")
         world.rejoin()
-        let isWell = world.run(until: world.now + .seconds(240)) { $0.clusterMembers == (3, 4) }
-        #expect(isWell, "\(world.storyTail())")
+        let hasConverged = world.run(until: world.now + .seconds(240)) {
+            $0.clusterMembers == (3, 4)
+        }
+        #expect(hasConverged, "\(world.traceTail())")
         let founder = world.status(of: 6)?.founding.owner
         #expect((0..<3).contains { world.status(of: $0)?.id == founder })
         #expect(world.safetyViolations == [])
@@ -37,8 +39,10 @@ struct GrowthWorldTests {
             seed: seed, machines: 6, policy: GenesisPolicy(voterLimit: 3))
         options.startSpread = .zero
         let world = Simulation(options: options)
-        let isWell = world.run(until: world.now + .seconds(240)) { $0.clusterMembers == (3, 3) }
-        #expect(isWell, "\(world.storyTail())")
+        let hasConverged = world.run(until: world.now + .seconds(240)) {
+            $0.clusterMembers == (3, 3)
+        }
+        #expect(hasConverged, "\(world.traceTail())")
         let owners = Set((0..<6).compactMap { world.status(of: $0)?.founding.owner })
         #expect(owners.count == 1)
         #expect((0..<6).allSatisfy { world.status(of: $0)?.founding.alarm == nil })

@@ -127,7 +127,7 @@ struct GuestWorldTests {
         #expect(
             world.run(until: world.now + .seconds(5)) { world in
                 (0..<3).allSatisfy { guests(world, $0).map(\.guest) == [guest] }
-            }, "\(world.storyTail())")
+            }, "\(world.traceTail())")
 
         for index in [1, 2, 1] {
             isServed = phone.come(to: index, of: world)
@@ -138,7 +138,7 @@ struct GuestWorldTests {
                     server(world, $0, guest) == [$0 == index ? phone.key.publicKey : here]
                 }
             }
-            #expect(isKnown, "the guest is at \(index)\n\(world.storyTail())")
+            #expect(isKnown, "the guest is at \(index)\n\(world.traceTail())")
         }
         #expect(guests(world, 1).first?.endpoint == phone.address)
         let status = try #require(world.status(of: 1))
@@ -152,7 +152,7 @@ struct GuestWorldTests {
                 guests(world, $0).isEmpty && server(world, $0, guest).isEmpty
             }
         }
-        #expect(isGone, "\(world.storyTail())")
+        #expect(isGone, "\(world.traceTail())")
         #expect(!phone.send(to: 1, of: world))
         isServed = phone.come(to: 0, of: world)
         #expect(!isServed)
@@ -175,7 +175,7 @@ struct GuestWorldTests {
         #expect(isServed)
         world.rejoin()
         let isGone = world.run(until: world.now + .seconds(60)) { guests($0, 0).isEmpty }
-        #expect(isGone, "\(world.storyTail())")
+        #expect(isGone, "\(world.traceTail())")
         world.run(until: world.now + .seconds(60))
         for index in 0..<3 { #expect(guests(world, index).isEmpty) }
         isServed = phone.come(to: 0, of: world)

@@ -24,7 +24,7 @@ struct HostileMemberTests {
         world.run(until: world.now + .seconds(1))
         let honest = Array(0..<4)
         let configuration = try #require(world.node(of: 4)).configuration
-        var saboteur = try Saboteur(configuration, seed: seed, at: world.now)
+        var saboteur = try MaliciousMember(configuration, seed: seed, at: world.now)
 
         // The attack continues after the bootstrap.
         let (least, limit) = (world.now + .seconds(20), world.now + .seconds(60))
@@ -37,7 +37,7 @@ struct HostileMemberTests {
                 }
             }
         }
-        #expect(honest.allSatisfy { isReady(world, $0) }, "\(world.storyTail())")
+        #expect(honest.allSatisfy { isReady(world, $0) }, "\(world.traceTail())")
         #expect(world.violations.isEmpty, "\(world.violations)")
         for victim in honest {
             let node = try #require(world.node(of: victim))
@@ -47,7 +47,7 @@ struct HostileMemberTests {
             // No forged entry was accepted.
             for entry in node.ledgerEntries(bucket: nil) where entry.owner != saboteur.id {
                 #expect(entry.isSigned(meshID: node.configuration.token.meshID))
-                #expect(entry.version < Saboteur.forgedVersion)
+                #expect(entry.version < MaliciousMember.forgedVersion)
             }
             #expect(
                 node.ledgerEntries(bucket: nil).contains {
@@ -62,12 +62,12 @@ struct HostileMemberTests {
         // The mesh converges after the attack stops. Only the machine whose identity the attacker
         // shares may hold different entries, because another instance of a node never replaces what
         // that node wrote.
-        let isWell = world.run(until: world.now + .seconds(180)) { world in
+        let hasConverged = world.run(until: world.now + .seconds(180)) { world in
             let ledgers = honest.map { world.node(of: $0)?.ledgerEntries(bucket: nil) }
             return Set(ledgers).count == 1
-                && world.complaints.allSatisfy { $0 == "ledgers differ" }
+                && world.outstandingProblems.allSatisfy { $0 == "ledgers differ" }
         }
-        #expect(isWell, "\(world.complaints) \(world.storyTail())")
+        #expect(hasConverged, "\(world.outstandingProblems) \(world.traceTail())")
     }
 
     private func isReady(_ world: Simulation, _ index: Int) -> Bool {

@@ -95,7 +95,7 @@ func aMeshOfBusyMachinesComesToRest() {
     let world = Simulation(options: options)
     let begin = world.now
     let met = world.run(until: begin + .seconds(120)) { $0.isFullyConnected }
-    #expect(met, "\(world.storyTail(20))")
+    #expect(met, "\(world.traceTail(20))")
     print("measured: 25 busy machines have met after \((world.now - begin).inSeconds) s")
     world.run(until: world.now + .seconds(60))
     let cost = IdleCost(of: world, machines: 25, seconds: 30)

@@ -8,7 +8,7 @@ import Testing
 func aNewcomerIsSoonKnownToAll(seed: UInt64) {
     let world = Simulation(options: SimulationOptions(seed: seed, machines: 22))
     let newcomer = 21
-    #expect(world.run(until: world.now + .seconds(120)) { $0.complaints.isEmpty })
+    #expect(world.run(until: world.now + .seconds(120)) { $0.outstandingProblems.isEmpty })
     world.shutDown(newcomer)
     world.run(until: world.now + .seconds(3))
     world.loseDisk(of: newcomer)
@@ -20,5 +20,5 @@ func aNewcomerIsSoonKnownToAll(seed: UInt64) {
             return peer?.hostname == own.hostname
         }
     }
-    #expect(isKnown, "\(world.complaints)\n\(world.storyTail())")
+    #expect(isKnown, "\(world.outstandingProblems)\n\(world.traceTail())")
 }

@@ -23,20 +23,20 @@ private func sendBulk(_ world: Simulation, for duration: Duration) {
 @Test("A node disables GSO that loses datagrams, and enables it again once it works")
 func aMachineStopsJoiningDatagramsThatDoNotArrive() {
     let world = Simulation(options: SimulationOptions(seed: 31, machines: 2))
-    let isWell = world.run(until: world.now + .seconds(60)) { $0.complaints.isEmpty }
-    #expect(isWell, "\(world.complaints)")
-    world.garblesJoined = [0]
+    let hasConverged = world.run(until: world.now + .seconds(60)) { $0.outstandingProblems.isEmpty }
+    #expect(hasConverged, "\(world.outstandingProblems)")
+    world.machinesWithBrokenGSO = [0]
     world.run(until: world.now + .seconds(60))
     #expect(joins(world) == true, "nobody has sent anything")
     sendBulk(world, for: .seconds(8))
-    #expect(joins(world) == false, "\(world.storyTail())")
-    #expect(world.storyTail().contains("disabled UDP GSO"))
+    #expect(joins(world) == false, "\(world.traceTail())")
+    #expect(world.traceTail().contains("disabled UDP GSO"))
     #expect(world.status(of: 0)?.peers.first?.refusesJoined == true)
     #expect(world.status(of: 1)?.peers.first?.refusesJoined == false)
 
-    world.garblesJoined = []
+    world.machinesWithBrokenGSO = []
     sendBulk(world, for: .seconds(300))
     #expect(joins(world) == false, "it is tried after ten minutes")
     sendBulk(world, for: .seconds(310))
-    #expect(joins(world) == true, "\(world.storyTail())")
+    #expect(joins(world) == true, "\(world.traceTail())")
 }

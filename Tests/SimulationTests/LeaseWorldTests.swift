@@ -17,7 +17,7 @@ struct LeaseWorldTests {
         var starts = 0
         var epochs: UInt32 = 0
         for seed in 0..<Self.seeds {
-            var world = LeaseWorld(seed: seed)
+            var world = LeaseSimulation(seed: seed)
             world.run()
             if let violation = world.violation {
                 Issue.record("seed \(seed): \(violation), epoch \(world.epoch)")
@@ -34,7 +34,7 @@ struct LeaseWorldTests {
     func fullDisks() {
         var starts = 0
         for seed in 0..<Self.seeds {
-            var world = LeaseWorld(seed: seed, hasFullDisks: true)
+            var world = LeaseSimulation(seed: seed, hasFullDisks: true)
             world.run()
             if let violation = world.violation {
                 Issue.record("seed \(seed): \(violation), epoch \(world.epoch)")
@@ -50,7 +50,7 @@ struct LeaseWorldTests {
     }
 
     static let mutants = [
-        Mutant(testDescription: "holds are ignored") { $0.honoursHolds = false },
+        Mutant(testDescription: "holds are ignored") { $0.honorsHolds = false },
         Mutant(testDescription: "no wait after a start") { $0.waitsAfterStart = false },
         Mutant(testDescription: "votes are not persisted") { $0.persistsVotes = false },
         Mutant(testDescription: "the newest value is not adopted") { $0.adoptsNewest = false },
@@ -60,9 +60,9 @@ struct LeaseWorldTests {
     @Test("The simulator detects a mutant that never requests the voter list")
     func aMachineThatNeverAsksForVotersIsCaught() {
         var rules = LeaseRules()
-        rules.asksForVoters = false
+        rules.queriesVoterChanges = false
         let isCaught = (UInt64(0)..<10_000).contains { seed in
-            var world = LeaseWorld(seed: seed, rules: rules)
+            var world = LeaseSimulation(seed: seed, rules: rules)
             world.run()
             return world.violation?.contains("never received change") ?? false
         }
@@ -75,7 +75,7 @@ struct LeaseWorldTests {
         var rules = LeaseRules()
         mutant.change(&rules)
         for seed in UInt64(0)..<10_000 {
-            var world = LeaseWorld(seed: seed, rules: rules)
+            var world = LeaseSimulation(seed: seed, rules: rules)
             world.run()
             if let violation = world.violation, !violation.hasPrefix("liveness") {
                 print("\(mutant.testDescription): seed \(seed): \(violation)")

@@ -13,7 +13,7 @@ func aLostFirstHandshakeCostsASecond(seed: UInt64) {
     let world = Simulation(options: options)
     let begin = world.now
     let met = world.run(until: begin + .seconds(30)) { $0.isFullyConnected }
-    #expect(met, "\(world.storyTail())")
+    #expect(met, "\(world.traceTail())")
     // There are two rounds, because the other machines are discovered through the first one.
-    #expect(world.now - begin < .seconds(4), "\(world.now - begin)\n\(world.storyTail())")
+    #expect(world.now - begin < .seconds(4), "\(world.now - begin)\n\(world.traceTail())")
 }

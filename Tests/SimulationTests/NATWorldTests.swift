@@ -27,7 +27,7 @@ func membersBehindEveryKindOfNATTalk(loss: Double, seed: UInt64) {
     options.faults.delay = .milliseconds(10)...(.milliseconds(40))
     let world = Simulation(options: options)
     let met = world.run(until: world.now + .seconds(60)) { $0.isFullyConnected && $0.ledgersAgree }
-    #expect(met, "\(world.storyTail())")
+    #expect(met, "\(world.traceTail())")
     let isSettled = world.run(until: world.now + .seconds(180)) { world in
         options.nats.indices.allSatisfy { near in
             options.nats.indices.allSatisfy { far in
@@ -36,7 +36,7 @@ func membersBehindEveryKindOfNATTalk(loss: Double, seed: UInt64) {
             }
         }
     }
-    #expect(isSettled, "\(world.storyTail())")
+    #expect(isSettled, "\(world.traceTail())")
     for near in options.nats.indices {
         for far in options.nats.indices where near != far {
             guard let isPossible = canBeDirect(options.nats[near], options.nats[far]) else {
@@ -131,7 +131,7 @@ func routersThatAcceptInputAreMetAtTheFirstAttempt() {
     options.faults.delay = .milliseconds(10)...(.milliseconds(40))
     let world = Simulation(options: options)
     let met = world.run(until: world.now + .seconds(60)) { $0.isFullyConnected }
-    #expect(met, "\(world.storyTail())")
+    #expect(met, "\(world.traceTail())")
     world.run(until: world.now + .seconds(1_800))
     for near in 1..<7 {
         let far = near + 7

@@ -119,6 +119,6 @@ struct NodeLogTests {
             }
         }
         #expect(throws: FoundingLogProblem.self) { try NodeLogReplay("founding-log 1\n\n") }
-        #expect(NodeLogReplay.recognises(log) && !NodeLogReplay.recognises("founding-world 1 4\n"))
+        #expect(NodeLogReplay.recognizes(log) && !NodeLogReplay.recognizes("founding-world 1 4\n"))
     }
 }

@@ -20,7 +20,7 @@ struct PodWorldTests {
                 return peers.count == 2 && peers.allSatisfy { $0.ipv4 != nil && $0.state == .alive }
             }
         }
-        #expect(haveMet, "\(world.storyTail())")
+        #expect(haveMet, "\(world.traceTail())")
         return (world, try (0..<3).map { try #require(world.status(of: $0)?.ipv4) })
     }
 

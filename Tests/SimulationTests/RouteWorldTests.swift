@@ -35,10 +35,10 @@ struct RouteWorldTests {
     func failover(seed: UInt64) throws {
         let world = try world(seed: seed)
         let isCarried = world.run(until: world.now + .seconds(60)) { carrier($0) != nil }
-        #expect(isCarried, "\(world.storyTail())")
+        #expect(isCarried, "\(world.traceTail())")
         world.run(until: world.now + .seconds(60))
         let first = try #require(carrier(world))
-        #expect(world.node(of: 3)?.carriedNetworks == [])
+        #expect(world.node(of: 3)?.routedSubnets == [])
         let accepting = world.status(of: first)?.routes.first?.acceptedBy
         #expect(accepting == [world.status(of: 0)?.id].compactMap { $0 })
 
@@ -46,7 +46,7 @@ struct RouteWorldTests {
         let other = 3 - first
         #expect(
             world.run(until: world.now + .seconds(5)) { carrier($0) == other },
-            "\(world.storyTail())")
+            "\(world.traceTail())")
         // The route does not move back when the first router returns.
         world.run(until: world.now + .seconds(150))
         #expect(world.node(of: first) != nil)
@@ -92,7 +92,7 @@ struct RouteWorldTests {
         let own = OutsideNetwork(try #require(IPPrefix(Self.network)), interface: "wlan0")
         world.setOutsideNetworks([own], of: 0)
         world.run(until: world.now + .seconds(2))
-        #expect(world.node(of: 0)?.carriedNetworks == [])
+        #expect(world.node(of: 0)?.routedSubnets == [])
         let route = try #require(world.status(of: 0)?.routes.first)
         #expect(route.offeredBy.count == 2)
         guard case .refused(let reason) = route.state else {

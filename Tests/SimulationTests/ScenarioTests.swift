@@ -10,20 +10,21 @@ private func voters(_ count: Int, servers: Int? = nil) -> GenesisPolicy {
 }
 
 /// Runs until the simulation converges, or fails with the unmet conditions.
-private func expectWell(
+private func expectConverged(
     _ world: Simulation, within limit: Duration = .seconds(180),
     sourceLocation: SourceLocation = #_sourceLocation
 ) {
-    let isWell = world.run(until: world.now + limit) { $0.complaints.isEmpty }
+    let hasConverged = world.run(until: world.now + limit) { $0.outstandingProblems.isEmpty }
     #expect(
-        isWell, "\(world.complaints)\n\(world.storyTail())", sourceLocation: sourceLocation)
+        hasConverged, "\(world.outstandingProblems)\n\(world.traceTail())",
+        sourceLocation: sourceLocation)
     #expect(world.safetyViolations == [], sourceLocation: sourceLocation)
 }
 
-private func expectQuicklyWell(
+private func expectConvergedQuickly(
     _ world: Simulation, sourceLocation: SourceLocation = #_sourceLocation
 ) {
-    expectWell(world, within: .seconds(45), sourceLocation: sourceLocation)
+    expectConverged(world, within: .seconds(45), sourceLocation: sourceLocation)
 }
 
 // MARK: - Regressions found by the simulator
@@ -33,13 +34,13 @@ private func expectQuicklyWell(
 @Test("A partition shorter than the session lifetime heals quickly")
 func aPartitionThatSessionsOutliveHealsAtOnce() {
     let world = Simulation(options: SimulationOptions(seed: 9, machines: 3))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     world.split([1])
     world.run(until: world.now + .seconds(20))
     #expect(!world.isFullyConnected, "20 seconds of silence are death")
     world.write([1], key: "k", on: 1)
     world.rejoin()
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
 }
 
 /// In a full address range, a new node with a lower hash must not take a running server's address,
@@ -57,13 +58,13 @@ func aServerKeepsItsAddress(seed: UInt64) {
 @Test("A wiped machine keeps its hostname")
 func aWipedMachineKeepsItsHostname() {
     let world = Simulation(options: SimulationOptions(seed: 25, machines: 3))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     for round in 0..<8 {
         if round.isMultiple(of: 2) { world.shutDown(2) } else { world.crash(2) }
         world.run(until: world.now + .seconds(round.isMultiple(of: 2) ? 1 : 40))
         world.loseDisk(of: 2)
         world.heal()
-        expectQuicklyWell(world)
+        expectConvergedQuickly(world)
         let isNamed = world.run(until: world.now + .seconds(10)) { world in
             guard let own = world.status(of: 2), own.hostname == "n2" else { return false }
             return (0..<2).allSatisfy { index in
@@ -78,36 +79,36 @@ func aWipedMachineKeepsItsHostname() {
 func everybodyStartsAtTheSameInstant() {
     var options = SimulationOptions(seed: 21, machines: 6, policy: voters(6))
     options.startSpread = .zero
-    expectQuicklyWell(Simulation(options: options))
+    expectConvergedQuickly(Simulation(options: options))
 }
 
 @Test("The mesh converges when a node restarts while peers hold its old sessions")
 func aNodeRestartsWhileOthersHoldItsOldSessions() {
     let world = Simulation(options: SimulationOptions(seed: 22, machines: 4, policy: voters(4)))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     world.crash(2, downTime: .milliseconds(200))
     world.write([1, 2, 3], key: "k", on: 0)
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
 }
 
 @Test("A node rejoins after a graceful shutdown")
 func aNodeThatSaidGoodbyeComesBack() {
     let world = Simulation(options: SimulationOptions(seed: 23, machines: 4, policy: voters(4)))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     for downTime in [Duration.milliseconds(50), .seconds(2), .seconds(100)] {
         world.shutDown(1, downTime: downTime)
         world.run(until: world.now + downTime + .seconds(1))
-        expectQuicklyWell(world)
+        expectConvergedQuickly(world)
     }
 }
 
 @Test("The cluster recovers after all machines lose power")
 func allMachinesLosePowerAtOnce() {
     let world = Simulation(options: SimulationOptions(seed: 24, machines: 5, policy: voters(5)))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     for index in 0..<5 { world.crash(index, downTime: .seconds(30)) }
     world.run(until: world.now + .seconds(31))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
 }
 
 /// Each argument crashes the future founder before a different action.
@@ -123,7 +124,7 @@ func anOwnerThatCrashesAnywhereFoundsInTheEnd(actions: Int) {
     if let candidate { world.crash(candidate, afterActions: actions) }
     world.run(until: world.now + .seconds(40))
     world.heal()
-    expectWell(world)
+    expectConverged(world)
 }
 
 // MARK: - Addresses
@@ -131,45 +132,45 @@ func anOwnerThatCrashesAnywhereFoundsInTheEnd(actions: Int) {
 @Test("A member stays reachable after its underlay address changes")
 func aMemberMovesToAnotherAddress() {
     let world = Simulation(options: SimulationOptions(seed: 31, machines: 3))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     for _ in 0..<3 {
         world.move(1)
         world.run(until: world.now + .seconds(40))
-        expectQuicklyWell(world)
+        expectConvergedQuickly(world)
         let pongs = world.pongs(of: 0)
         if let peer = world.node(of: 1)?.configuration.identity.node {
             world.command(.ping(id: 1, peer), on: 0)
         }
         world.run(until: world.now + .seconds(2))
-        #expect(world.pongs(of: 0) == pongs + 1, "\(world.storyTail())")
+        #expect(world.pongs(of: 0) == pongs + 1, "\(world.traceTail())")
     }
 }
 
 @Test("The mesh converges after all underlay addresses change at once")
 func allMachinesMoveAtOnce() {
     let world = Simulation(options: SimulationOptions(seed: 32, machines: 4))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     for index in 0..<4 { world.move(index) }
     world.run(until: world.now + .seconds(5))
-    expectWell(world)
+    expectConverged(world)
 }
 
 @Test("Machines get unique addresses in a small address range", arguments: UInt64(1)...8)
 func aCrowdedBlockOfAddressesIsShared(seed: UInt64) {
     var options = SimulationOptions(seed: seed, machines: 8, policy: voters(8))
-    options.ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 28)
-    expectQuicklyWell(Simulation(options: options))
+    options.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 28)
+    expectConvergedQuickly(Simulation(options: options))
 }
 
 @Test("Address conflicts from a partition are resolved after it heals")
 func machinesThatClaimedApartAgreeWhenTheyMeet() {
     var options = SimulationOptions(seed: 33, machines: 8)
-    options.ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 28)
+    options.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 28)
     let world = Simulation(options: options)
     world.split([0, 1, 2, 3])
     world.run(until: world.now + .seconds(60))
     world.rejoin()
-    expectWell(world)
+    expectConverged(world)
 }
 
 // MARK: - Ledger
@@ -177,7 +178,7 @@ func machinesThatClaimedApartAgreeWhenTheyMeet() {
 @Test("Ledgers converge after writes on both sides of a partition", arguments: UInt64(1)...5)
 func bothSidesOfAPartitionWrite(seed: UInt64) {
     let world = Simulation(options: SimulationOptions(seed: seed, machines: 5))
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     world.split([0, 1])
     for round in 0..<40 {
         world.write([UInt8(round)], key: "k\(round % 7)", on: round % 5)
@@ -186,7 +187,7 @@ func bothSidesOfAPartitionWrite(seed: UInt64) {
         if round == 20 { world.crash(3, downTime: .seconds(5)) }
     }
     world.rejoin()
-    expectWell(world)
+    expectConverged(world)
 }
 
 // MARK: - Roles and sizes
@@ -196,7 +197,7 @@ func agentsOnlyUseTheCluster() {
     var options = SimulationOptions(seed: 41, machines: 5, policy: voters(5, servers: 3))
     options.agents = 1
     let world = Simulation(options: options)
-    expectQuicklyWell(world)
+    expectConvergedQuickly(world)
     #expect(world.status(of: 4)?.cluster.role == .agent)
     #expect(world.status(of: 4)?.founding.isOwner == false)
 }
@@ -206,7 +207,7 @@ func agentsOnlyUseTheCluster() {
 func oneKnownAddressIsEnough() {
     var options = SimulationOptions(seed: 42, machines: 6, policy: voters(6))
     options.usesLocalDiscovery = false
-    expectQuicklyWell(Simulation(options: options))
+    expectConvergedQuickly(Simulation(options: options))
 }
 
 /// There are more voters than the eight neighbors that a node normally keeps sessions with. All
@@ -246,7 +247,7 @@ func aVoterLosesItsDisk(after time: Duration) {
         world.loseDisk(of: victim)
         world.run(until: world.now + .seconds(5))
         world.heal()
-        expectWell(world)
+        expectConverged(world)
     }
 }
 
@@ -262,17 +263,17 @@ func aLostOwnerIsSucceededAndJoinsItsSuccessor() {
     func owner() -> Int? { (0..<5).first { world.status(of: $0)?.founding.startDeadline != nil } }
     world.run(until: world.now + .seconds(60)) { _ in owner() != nil }
     guard let first = owner() else {
-        Issue.record("nobody starts a datastore\n\(world.storyTail())")
+        Issue.record("nobody starts a datastore\n\(world.traceTail())")
         return
     }
     world.split([first])
     world.run(until: world.now + .seconds(500))
     #expect(world.clusterMembers == (0, 0), "the owner's time is not over")
     let others = world.run(until: world.now + .seconds(1_500)) { $0.clusterMembers == (3, 1) }
-    #expect(others, "\(world.storyTail())")
+    #expect(others, "\(world.traceTail())")
     #expect(world.status(of: first)?.founding.phase != .ready)
     world.rejoin()
-    expectWell(world)
+    expectConverged(world)
     #expect(world.status(of: first)?.founding.generation == 2)
 }
 
@@ -302,5 +303,5 @@ func halvesThatNeverMetFoundWithinAMinute() {
     let founded = world.run(until: world.now + .seconds(60)) { world in
         (0..<4).allSatisfy { world.status(of: $0)?.founding.phase == .ready }
     }
-    #expect(founded, "\(world.storyTail())")
+    #expect(founded, "\(world.traceTail())")
 }

@@ -21,7 +21,7 @@ struct StartupProgressTests {
         while world.now < end, !progress.isDone {
             world.run(until: world.now + .milliseconds(250))
             let now = world.clock(of: index).boot
-            guard let node = world.node(of: index), progress.nextLook <= now else { continue }
+            guard let node = world.node(of: index), progress.nextPoll <= now else { continue }
             var status = node.status(at: now)
             status.cluster.findings = node.clusterFindings(at: now)
             told += progress.observe(status, at: now).map { Told(at: now, report: $0) }

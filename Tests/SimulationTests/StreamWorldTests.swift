@@ -44,12 +44,12 @@ func sitesWithoutUDPTalkByStreams(seed: UInt64) {
     let world = world(seed)
     let begin = world.now
     let met = world.run(until: begin + .seconds(60)) { $0.isFullyConnected }
-    #expect(met, "\(world.storyTail())")
+    #expect(met, "\(world.traceTail())")
     print("measured: seed \(seed), two sites without UDP have met all after \(world.now - begin)")
     for (near, far) in [(2, 3), (3, 2), (2, 4), (4, 2), (2, 0), (1, 4)] {
         #expect(
             timeToAnswer(world, from: near, to: far, within: 10) != nil,
-            "\(near) to \(far): \(world.storyTail())")
+            "\(near) to \(far): \(world.traceTail())")
     }
     #expect(world.openStreams >= 2)
     #expect(endpoint(world, from: 2, to: 3)?.isRelayed == true)
@@ -60,9 +60,9 @@ func sitesWithoutUDPTalkByStreams(seed: UInt64) {
         let gap = timeToAnswer(world, from: 2, to: 4, within: 20)
         print("measured: without n\(relay) an answer after \(gap?.description ?? "-")")
         // Eight seconds are allowed where no other relay is known yet.
-        #expect(gap ?? .seconds(20) < .seconds(8), "without n\(relay): \(world.storyTail())")
+        #expect(gap ?? .seconds(20) < .seconds(8), "without n\(relay): \(world.traceTail())")
         let isBack = world.run(until: world.now + .seconds(120)) { $0.isFullyConnected }
-        #expect(isBack, "n\(relay) is back: \(world.storyTail())")
+        #expect(isBack, "n\(relay) is back: \(world.traceTail())")
     }
 
     world.dropUDP(of: [])
@@ -73,5 +73,5 @@ func sitesWithoutUDPTalkByStreams(seed: UInt64) {
             }
         } && world.openStreams == 0
     }
-    #expect(isByUDP, "\(world.storyTail())")
+    #expect(isByUDP, "\(world.traceTail())")
 }

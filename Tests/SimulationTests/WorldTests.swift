@@ -14,7 +14,7 @@ private func run(_ options: SimulationOptions, seconds: Int64) -> Simulation {
 func threeMachinesMeetAndAgree() {
     let world = Simulation(options: SimulationOptions(seed: 1, machines: 3))
     let met = world.run(until: world.now + .seconds(20)) { $0.isFullyConnected && $0.ledgersAgree }
-    #expect(met, "\(world.storyTail())")
+    #expect(met, "\(world.traceTail())")
     let addresses = (0..<3).compactMap { world.status(of: $0)?.ipv4 }
     #expect(Set(addresses).count == 3, "\(addresses)")
     for index in 0..<3 {
@@ -56,7 +56,7 @@ func fiveMachinesFoundOneClusterOfThreeServersAndTwoAgents() {
         seed: 3, machines: 5, policy: GenesisPolicy(voterLimit: 5, servers: 3))
     let world = Simulation(options: options)
     let formed = world.run(until: world.now + .seconds(120)) { $0.clusterMembers == (3, 2) }
-    #expect(formed, "\(world.storyTail(200))")
+    #expect(formed, "\(world.traceTail(200))")
     #expect(world.safetyViolations.isEmpty)
 }
 
@@ -77,9 +77,9 @@ func aMinorityFoundsNothing() {
     world.split([0, 1])
     world.run(until: world.now + .seconds(120))
     #expect(world.safetyViolations.isEmpty)
-    #expect(world.clusterMembers == (0, 0), "two of four are not three\n\(world.storyTail())")
+    #expect(world.clusterMembers == (0, 0), "two of four are not three\n\(world.traceTail())")
     world.heal()
     let formed = world.run(until: world.now + .seconds(180)) { $0.clusterMembers == (3, 1) }
-    #expect(formed, "\(world.storyTail(200))")
+    #expect(formed, "\(world.traceTail(200))")
     #expect(world.safetyViolations.isEmpty)
 }

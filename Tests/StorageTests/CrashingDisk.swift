@@ -44,7 +44,7 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
     }
 
     /// A write that the disk acknowledges but performs incorrectly.
-    enum Lie {
+    enum SilentFault {
         /// A write that never happens.
         case lost(step: Int)
         /// A write at the wrong offset. Bytes before the start of the file are lost.
@@ -65,7 +65,7 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
     private(set) var isOff = false
     var stopAt: Int?
     var failAt: Int?
-    var lie: Lie?
+    var silentFault: SilentFault?
     /// Corrupts one read from this byte on.
     var misreadsFrom: Int?
     var durable = true
@@ -321,7 +321,7 @@ extension CrashingDisk {
 
     /// Applies a write, with any fault that is injected at this step.
     private func place(_ bytes: [UInt8], in inode: Int, at offset: Int, step: Int) {
-        switch lie {
+        switch silentFault {
         case .lost(step: step): break
         case .misplaced(step: step, by: let distance):
             let lost = max(0, -(offset + distance))

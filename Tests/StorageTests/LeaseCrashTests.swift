@@ -8,11 +8,11 @@ import Testing
 /// never issue the same lease number twice.
 @Suite("A lease voter that crashes at every step")
 struct LeaseCrashTests {
-    private struct Life {
-        static let node = FoundingWorld.node(0)
+    private struct VoterRun {
+        static let node = FoundingSimulation.node(0)
         let records: RegisterFile
         let voters: AtomicFile
-        var board: LeaseBoard
+        var board: LeaseManager
         var random = SeededGenerator(seed: 1)
         var now = BootInstant.zero + .seconds(1)
 
@@ -25,7 +25,7 @@ struct LeaseCrashTests {
                 name: "voters", kind: FileKind(tag: "EVvo", version: 1), limit: 4096,
                 in: directory)
             let meshID = [UInt8](repeating: 7, count: 16)
-            board = LeaseBoard(
+            board = LeaseManager(
                 configuration: LeaseConfiguration(
                     meshID: meshID, node: Self.node, mayVote: true),
                 record: records.value, voters: try voters.load()?.payload, at: now,
@@ -64,18 +64,18 @@ struct LeaseCrashTests {
 
     @Test("No lease number is issued twice after a crash")
     func noNumberIsGivenTwice() throws {
-        var heard: UInt64 = 0
+        var observed: UInt64 = 0
         try everyCrash(
             of: { disk in
-                heard = 0
-                guard var life = try? Life(disk) else { return }
-                heard = (try? life.elect(1)) ?? 0
+                observed = 0
+                guard var voterRun = try? VoterRun(disk) else { return }
+                observed = (try? voterRun.elect(1)) ?? 0
             },
             examine: { disk, story in
-                var life = try Life(disk)
-                let second = try life.elect(2) ?? 0
-                #expect(second > heard, "\(story)")
-                var next = try Life(disk.afterPowerCut(.none))
+                var voterRun = try VoterRun(disk)
+                let second = try voterRun.elect(2) ?? 0
+                #expect(second > observed, "\(story)")
+                var next = try VoterRun(disk.afterPowerCut(.none))
                 let third = try next.elect(3) ?? 0
                 #expect(third > second, "\(story), and again")
             })
@@ -85,18 +85,18 @@ struct LeaseCrashTests {
     @Test("Lease numbers of a new generation exceed all earlier ones")
     func aNewGenerationBeginsAbove() throws {
         let before = CrashingDisk()
-        var first = try Life(before)
+        var first = try VoterRun(before)
         let old = try #require(try first.elect(1))
         try everyCrash(
             of: { disk in
-                guard var life = try? Life(disk) else { return }
-                _ = try? life.elect(2, generation: 2)
+                guard var voterRun = try? VoterRun(disk) else { return }
+                _ = try? voterRun.elect(2, generation: 2)
             },
             from: { before.afterPowerCut(.none) },
             survivals: [.none, .all, .some(seed: 1), .some(seed: 2), .some(seed: 3)],
             examine: { disk, story in
-                var life = try Life(disk)
-                let second = try #require(try life.elect(3, generation: 2), "\(story)")
+                var voterRun = try VoterRun(disk)
+                let second = try #require(try voterRun.elect(3, generation: 2), "\(story)")
                 #expect(second > old && second >> 31 == 1, "\(story)")
             })
     }
@@ -105,23 +105,23 @@ struct LeaseCrashTests {
     @Test("A voter that lost its register grants no lease")
     func aVoterWithoutItsMemoryDecidesNothing() throws {
         let disk = CrashingDisk()
-        var life = try Life(disk)
-        #expect(try life.elect(1) != nil)
+        var voterRun = try VoterRun(disk)
+        #expect(try voterRun.elect(1) != nil)
         try disk.remove("/s/leases")
-        var lost = try Life(disk.afterKill())
+        var lost = try VoterRun(disk.afterKill())
         #expect(try lost.elect(2) == nil)
     }
 
     @Test("A voter that lost the voter list still issues increasing lease numbers")
     func lostVoters() throws {
         var disk = CrashingDisk()
-        var life = try Life(disk)
-        var last = try #require(try life.elect(1))
+        var voterRun = try VoterRun(disk)
+        var last = try #require(try voterRun.elect(1))
         for session in UInt64(2)...4 {
             try disk.remove("/s/voters")
             disk = disk.afterKill()
-            life = try Life(disk)
-            let next = try #require(try life.elect(session))
+            voterRun = try VoterRun(disk)
+            let next = try #require(try voterRun.elect(session))
             #expect(next > last)
             last = next
         }

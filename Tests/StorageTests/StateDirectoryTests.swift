@@ -86,7 +86,7 @@ struct StateDirectoryTests {
             let disk = CrashingDisk()
             disk.addDirectory("/s", mode: mode)
             disk.plant("/s/" + name, [])
-            let refusal = StorageError.tooOpen(path: "/s", mode: mode, wanted: 0o700)
+            let refusal = StorageError.tooPermissive(path: "/s", mode: mode, wanted: 0o700)
             #expect(throws: refusal) {
                 try StateDirectory(StateLocation(path: "/s"), fileSystem: disk)
             }
@@ -230,7 +230,7 @@ struct LinuxFileSystemTests {
             #expect(recovery.records == [[1, 2, 3]])
 
             chmod(directory.path(of: "identity"), 0o640)
-            let refusal = StorageError.tooOpen(
+            let refusal = StorageError.tooPermissive(
                 path: directory.path(of: "identity"), mode: 0o640, wanted: 0o600)
             #expect(throws: refusal) { try IdentityFile.load(in: directory) }
         }

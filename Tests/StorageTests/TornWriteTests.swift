@@ -178,7 +178,7 @@ struct LyingDiskTests {
     func aRegisterSurvivesOneWriteThatNeverHappened() throws {
         for step in try Self.steps() {
             let disk = try Self.start()
-            disk.lie = .lost(step: step)
+            disk.silentFault = .lost(step: step)
             let acknowledged = Self.storeTwo(disk)
             #expect(acknowledged == 3)
             #expect(try Self.found(disk.afterPowerCut(.none)) == .value(3), "step \(step)")
@@ -192,7 +192,7 @@ struct LyingDiskTests {
         for step in try Self.steps() {
             for distance in distances {
                 let disk = try Self.start()
-                disk.lie = .misplaced(step: step, by: distance)
+                disk.silentFault = .misplaced(step: step, by: distance)
                 _ = Self.storeTwo(disk)
                 let found = try Self.found(disk.afterPowerCut(.none))
                 #expect([.value(3), .refused].contains(found), "step \(step) by \(distance)")
@@ -209,7 +209,7 @@ struct LyingDiskTests {
     func aWriteInTheWrongFileIsRepairedOrRefused() throws {
         for step in try Self.steps() {
             let disk = try Self.start()
-            disk.lie = .elsewhere(step: step, path: "/s/ledger")
+            disk.silentFault = .elsewhere(step: step, path: "/s/ledger")
             #expect(Self.storeTwo(disk) == 3)
             let after = disk.afterPowerCut(.none)
             #expect(try Self.found(after) == .value(3), "step \(step)")
@@ -221,7 +221,7 @@ struct LyingDiskTests {
         let disk = try Self.start()
         let directory = try StateDirectory(location, fileSystem: disk)
         let ledger = try LedgerFile.open(name: "ledger", kind: kind, in: directory).file
-        disk.lie = .elsewhere(step: disk.steps, path: "/s/register")
+        disk.silentFault = .elsewhere(step: disk.steps, path: "/s/register")
         try ledger.append([value(9)])
         #expect(try Self.found(disk.afterPowerCut(.none)) == .value(1))
     }

@@ -10,7 +10,7 @@ import Testing
 @Suite("A voter that crashes at every step")
 struct VoteCrashTests {
     /// Checks the voter's responses in the order in which they were sent.
-    struct Heard {
+    struct ResponseLog {
         var promised: Ballot?
         var accepted: AcceptedValue?
         /// The highest ballot that a promise reported as previously accepted.
@@ -55,9 +55,9 @@ struct VoteCrashTests {
     }
 
     /// One run of the voter, from loading its disk until a failure.
-    struct Life {
+    struct VoterRun {
         static let policy = GenesisPolicy(voterLimit: 3)
-        static let voter = FoundingWorld.node(0)
+        static let voter = FoundingSimulation.node(0)
         let register: RegisterFile
         var founding: Founding
         var random = SeededGenerator(seed: 1)
@@ -76,17 +76,17 @@ struct VoteCrashTests {
                 signer: KeyedHashSigner(node: Self.voter))
         }
 
-        mutating func meet(_ rivals: [NodeID], _ heard: inout Heard) throws {
+        mutating func meet(_ rivals: [NodeID], _ observed: inout ResponseLog) throws {
             founding.setReachable(rivals)
             for rival in rivals {
                 var actions: [FoundingAction] = []
                 founding.voterSeen(rival, at: now, random: &random, into: &actions)
-                try carryOut(actions, &heard, .claim(Claim(owner: rival)))
+                try carryOut(actions, &observed, .claim(Claim(owner: rival)))
             }
         }
 
         mutating func ask(
-            _ body: FoundingMessage.Body, from rival: NodeID, _ heard: inout Heard
+            _ body: FoundingMessage.Body, from rival: NodeID, _ observed: inout ResponseLog
         ) throws {
             now = now + .milliseconds(10)
             let message = FoundingMessage(
@@ -95,24 +95,24 @@ struct VoteCrashTests {
                 meshID: [UInt8](repeating: 7, count: 16), signer: KeyedHashSigner(node: rival))
             var actions: [FoundingAction] = []
             founding.receive(bytes, from: rival, at: now, random: &random, into: &actions)
-            try carryOut(actions, &heard, .claim(Claim(owner: rival)))
+            try carryOut(actions, &observed, .claim(Claim(owner: rival)))
         }
 
         /// Like the runtime, executes actions in order and stops after a failed write.
         private func carryOut(
-            _ actions: [FoundingAction], _ heard: inout Heard, _ value: RegisterValue
+            _ actions: [FoundingAction], _ observed: inout ResponseLog, _ value: RegisterValue
         ) throws {
             for action in actions {
                 switch action {
                 case .persist(let record): try register.store(record)
-                case .send(_, let bytes): heard.hear(bytes, asked: value)
+                case .send(_, let bytes): observed.hear(bytes, asked: value)
                 default: break
                 }
             }
         }
     }
 
-    private static let rivals = [FoundingWorld.node(1), FoundingWorld.node(2)]
+    private static let rivals = [FoundingSimulation.node(1), FoundingSimulation.node(2)]
 
     private static func ballot(_ round: UInt32, _ rival: Int) -> Ballot {
         Ballot(round: round, node: rivals[rival])
@@ -123,45 +123,45 @@ struct VoteCrashTests {
     }
 
     /// Two proposers send requests in turn, each with its own ballots.
-    private static func interview(
-        _ disk: CrashingDisk, from round: UInt32, _ heard: inout Heard
+    private static func runProposers(
+        _ disk: CrashingDisk, from round: UInt32, _ observed: inout ResponseLog
     ) throws {
-        var life = try Life(disk)
-        try life.meet(rivals, &heard)
+        var voterRun = try VoterRun(disk)
+        try voterRun.meet(rivals, &observed)
         for (rival, round) in [(0, round), (1, round), (0, round + 1), (1, round + 1)] {
             let ballot = ballot(round, rival)
-            try life.ask(.prepare(.claim, ballot), from: rivals[rival], &heard)
-            try life.ask(.accept(ballot, claim(rival)), from: rivals[rival], &heard)
+            try voterRun.ask(.prepare(.claim, ballot), from: rivals[rival], &observed)
+            try voterRun.ask(.accept(ballot, claim(rival)), from: rivals[rival], &observed)
             // The other proposer's older requests arrive late.
             let late = Self.ballot(round, 1 - rival)
-            try life.ask(.prepare(.claim, late), from: rivals[1 - rival], &heard)
-            try life.ask(.accept(late, claim(1 - rival)), from: rivals[1 - rival], &heard)
+            try voterRun.ask(.prepare(.claim, late), from: rivals[1 - rival], &observed)
+            try voterRun.ask(.accept(late, claim(1 - rival)), from: rivals[1 - rival], &observed)
         }
     }
 
     @Test("A restarted voter never contradicts its earlier votes")
     func noLifeContradictsAnEarlierOne() throws {
-        var before = Heard()
+        var before = ResponseLog()
         var disks = 0
         var refused = 0
         var votes = 0
         try everyCrash(
             of: { disk in
-                before = Heard()
-                try? Self.interview(disk, from: 1, &before)
+                before = ResponseLog()
+                try? Self.runProposers(disk, from: 1, &before)
             },
             examine: { disk, story in
                 disks += 1
-                var heard = before
+                var observed = before
                 do {
                     // Repeat the same requests, then send newer ones.
-                    try Self.interview(disk, from: 1, &heard)
-                    try Self.interview(disk.afterPowerCut(.none), from: 3, &heard)
+                    try Self.runProposers(disk, from: 1, &observed)
+                    try Self.runProposers(disk.afterPowerCut(.none), from: 3, &observed)
                 } catch is StorageError {
                     refused += 1
                 }
-                votes += heard.votes
-                #expect(heard.problems.isEmpty, "\(story): \(heard.problems)")
+                votes += observed.votes
+                #expect(observed.problems.isEmpty, "\(story): \(observed.problems)")
             })
         print("\(disks) disks, \(refused) refused, \(votes) answers")
         #expect(disks > 500)

@@ -47,7 +47,7 @@ struct UserStackTests {
 
     /// A stack and the remote end of its socket pair.
     private final class Link {
-        let stack: UserStack
+        let stack: UserspaceTCPStack
         private let pair: [Int32]
 
         init() throws {
@@ -55,7 +55,8 @@ struct UserStackTests {
             let type = Int32(SOCK_SEQPACKET.rawValue | SOCK_NONBLOCK.rawValue)
             try #require(socketpair(AF_UNIX, type, 0, &pair) == 0)
             self.pair = pair
-            stack = try UserStack(device: pair[0], headerCount: headerCount, mtu: 1420, seed: 7)
+            stack = try UserspaceTCPStack(
+                device: pair[0], headerCount: headerCount, mtu: 1420, seed: 7)
             stack.setAddresses(ipv4: own, ipv6: .v6(0xFD00 << 48, 1))
         }
 
@@ -108,7 +109,8 @@ struct UserStackTests {
         #expect(link.stack.listen(on: 7001))
         let patient = try link.open(7001, from: .v4(0x0A00_0003), 1)
         let flood = try (1001...2000).map { try link.open(7001, from: Self.other, UInt16($0)) }
-        #expect(link.stack.takeEvictions().halfOpen == 1000 - UserStack.halfOpenLimitPerAddress)
+        #expect(
+            link.stack.takeEvictions().halfOpen == 1000 - UserspaceTCPStack.halfOpenLimitPerAddress)
         link.give(flood[0])
         #expect(link.stack.nextChanged() == nil)
         for acknowledgement in [patient, flood[999]] {
@@ -116,23 +118,24 @@ struct UserStackTests {
             try #require(link.stack.nextChanged()).end()
         }
 
-        for index in 0..<UserStack.halfOpenLimit {
+        for index in 0..<UserspaceTCPStack.halfOpenLimit {
             _ = try link.open(7001, from: .v4(0x0A01_0000 + UInt32(index)), 1)
         }
-        #expect(link.stack.takeEvictions().halfOpen == UserStack.halfOpenLimitPerAddress - 1)
+        #expect(
+            link.stack.takeEvictions().halfOpen == UserspaceTCPStack.halfOpenLimitPerAddress - 1)
     }
 
     @Test("Closed connections whose FIN is never acknowledged are bounded")
     func closingConnectionsAreBounded() throws {
         let link = try Link()
         #expect(link.stack.listen(on: 7002))
-        for source in 1001...UInt16(UserStack.closingLimit + 1010) {
+        for source in 1001...UInt16(UserspaceTCPStack.closingLimit + 1010) {
             let acknowledgement = try link.open(7002, from: Self.other, source)
             let next = Self.number(acknowledgement[(Self.headerCount + 28)...].prefix(4))
             link.give(
                 Self.segment(to: 7002, flags: 0x11, sequence: 1, acknowledges: next, port: source))
             let stream = try #require(link.stack.nextChanged())
-            stream.endSending()
+            stream.shutdownWrite()
             stream.end()
         }
         _ = link.stack.work()
@@ -171,7 +174,7 @@ struct UserStackTests {
 
         give(Self.segment(to: port, flags: 0x11, sequence: 103, acknowledges: first &+ 6))
         #expect(stream.hasEnded && !stream.hasFailed)
-        stream.endSending()
+        stream.shutdownWrite()
         stream.end()
         #expect(stack.nextChanged() == nil)
     }

@@ -73,7 +73,7 @@ struct LifetimeTests {
 
     @Test("Peers share one polling timer regardless of when they connected")
     func sharedPolling() {
-        let world = TunnelWorld()
+        let world = TunnelNetwork()
         let hub = TunnelHost(world, seed: 1, address: "192.0.2.1:51820")
         for number in 2...3 {
             let host = TunnelHost(

@@ -3,7 +3,7 @@ import Testing
 import WireGuard
 
 /// A search on a simulated path that acknowledges each probe that fits after 20 ms.
-private struct PathWorld {
+private struct SimulatedPath {
     var search = PathMTUSearch(full: 1452)
     var now = BootInstant(nanoseconds: 1_000_000_000)
     /// The largest datagram that passes; 0 for a dead path.
@@ -56,7 +56,7 @@ private struct PathWorld {
 struct PathMTUTests {
     @Test("The search stops after one probe if the full size fits")
     func fullPath() {
-        var world = PathWorld(carries: 1452)
+        var world = SimulatedPath(carries: 1452)
         world.begin()
         world.run(for: .seconds(3600))
         #expect(world.probes == [1452])
@@ -67,7 +67,7 @@ struct PathMTUTests {
         "The search finds a smaller MTU to within 16 bytes without exceeding it",
         arguments: [1232, 1233, 1247, 1248, 1252, 1300, 1372, 1400, 1444, 1451])
     func smallerPath(carries: Int) {
-        var world = PathWorld(carries: carries)
+        var world = SimulatedPath(carries: carries)
         world.begin()
         world.run(for: .seconds(12))
         #expect(world.search.limit <= carries && world.search.limit > carries - 16)
@@ -79,7 +79,7 @@ struct PathMTUTests {
 
     @Test("A black hole is detected within 20 s of traffic, and recovery within 10 minutes")
     func blackHole() {
-        var world = PathWorld(carries: 1452)
+        var world = SimulatedPath(carries: 1452)
         world.begin()
         world.run(for: .seconds(60), bytesPerSecond: 100_000)
         #expect(world.search.limit == 1452)
@@ -93,7 +93,7 @@ struct PathMTUTests {
 
     @Test("Two lost probes do not lower the limit")
     func loss() {
-        var world = PathWorld(carries: 0)
+        var world = SimulatedPath(carries: 0)
         world.begin()
         world.run(for: .milliseconds(900))
         world.carries = 1452
@@ -105,7 +105,7 @@ struct PathMTUTests {
 
     @Test("On a dead path, the limit falls to the base size and probing stops")
     func dead() {
-        var world = PathWorld(carries: 0)
+        var world = SimulatedPath(carries: 0)
         world.begin()
         world.run(for: .seconds(30))
         #expect(world.search.limit == PathMTUSearch.base)
@@ -116,7 +116,7 @@ struct PathMTUTests {
 
     @Test("Acknowledgments of unknown probes are ignored")
     func strayAnswers() {
-        var world = PathWorld(carries: 1300)
+        var world = SimulatedPath(carries: 1300)
         world.begin()
         world.run(for: .milliseconds(10))
         for number: UInt32 in [0, 2, 77, .max] {

@@ -3,20 +3,21 @@ import Testing
 import WireGuard
 
 /// A check on a simulated path with bulk traffic and configurable loss.
-private struct BulkWorld {
+private struct SimulatedBulkPath {
     /// Whether a probe arrives. `turn` is its position in the round's send order.
-    typealias Fate = (_ isJoined: Bool, _ turn: Int, _ random: inout SeededGenerator) -> Bool
+    typealias DeliveryRule = (_ isBatched: Bool, _ turn: Int, _ random: inout SeededGenerator) ->
+        Bool
 
     var check = SegmentationCheck()
     var now = BootInstant(nanoseconds: 1_000_000_000)
     var answerTime = Duration.milliseconds(20)
-    var arrives: Fate
+    var arrives: DeliveryRule
     private(set) var probes = 0
     private(set) var changes: [BootInstant] = []
     private var answers: [(BootInstant, UInt32)] = []
     private var random: SeededGenerator
 
-    init(seed: UInt64 = 1, arrives: @escaping Fate) {
+    init(seed: UInt64 = 1, arrives: @escaping DeliveryRule) {
         self.arrives = arrives
         random = SeededGenerator(seed: seed)
     }
@@ -46,10 +47,10 @@ private struct BulkWorld {
         var turn = 0
         for action in actions {
             switch action {
-            case .probe(let first, let isJoined):
+            case .probe(let first, let isBatched):
                 for place in 0..<SegmentationCheck.runLength {
                     probes += 1
-                    if arrives(isJoined, turn, &random) {
+                    if arrives(isBatched, turn, &random) {
                         answers.append((now + answerTime, first + UInt32(place)))
                     }
                     turn += 1
@@ -82,7 +83,7 @@ struct SegmentationCheckTests {
 
     @Test("Probes are sent only during bulk traffic, every ten minutes")
     func quiet() {
-        var world = BulkWorld { _, _, _ in true }
+        var world = SimulatedBulkPath { _, _, _ in true }
         world.run(for: .seconds(3600), isBulk: false)
         #expect(world.probes == 0)
         world.run(for: .seconds(599))
@@ -98,8 +99,8 @@ struct SegmentationCheckTests {
         [UInt64(0), 1, 10, 30])
     func garbled(spared: Int, loss: UInt64) {
         for seed in 1...50 {
-            var world = BulkWorld(seed: UInt64(seed)) { isJoined, turn, random in
-                let isGarbled = isJoined && turn % SegmentationCheck.runLength >= spared
+            var world = SimulatedBulkPath(seed: UInt64(seed)) { isBatched, turn, random in
+                let isGarbled = isBatched && turn % SegmentationCheck.runLength >= spared
                 return !isGarbled && !random.hits(percent: loss)
             }
             let start = world.now
@@ -113,7 +114,7 @@ struct SegmentationCheckTests {
     @Test("Working GSO is enabled again after ten minutes, or immediately on a new path")
     func cured() {
         for isOtherPath in [false, true] {
-            var world = BulkWorld { isJoined, _, _ in !isJoined }
+            var world = SimulatedBulkPath { isBatched, _, _ in !isBatched }
             world.run(for: .seconds(5))
             #expect(!world.check.isUsable)
             world.run(for: .seconds(1200))
@@ -126,7 +127,7 @@ struct SegmentationCheckTests {
         }
     }
 
-    private static var harmless: [(String, BulkWorld.Fate)] {
+    private static var harmless: [(String, SimulatedBulkPath.DeliveryRule)] {
         [
             ("1 % is lost", { _, _, random in !random.hits(percent: 1) }),
             ("5 % are lost", { _, _, random in !random.hits(percent: 5) }),
@@ -138,7 +139,7 @@ struct SegmentationCheckTests {
             ("a policer passes every third", { _, turn, _ in turn % 3 == 0 }),
             (
                 "congestion hits runs twice as hard",
-                { isJoined, _, random in !random.hits(percent: isJoined ? 20 : 10) }
+                { isBatched, _, random in !random.hits(percent: isBatched ? 20 : 10) }
             ),
         ]
     }
@@ -147,7 +148,7 @@ struct SegmentationCheckTests {
     func harmlessLoss(index: Int) {
         let (story, fate) = SegmentationCheckTests.harmless[index]
         for seed in 1...30 {
-            var world = BulkWorld(seed: UInt64(seed), arrives: fate)
+            var world = SimulatedBulkPath(seed: UInt64(seed), arrives: fate)
             world.run(for: .seconds(7200))
             #expect(world.changes.isEmpty, "\(story), seed \(seed)")
         }
@@ -158,7 +159,7 @@ struct SegmentationCheckTests {
     func bursts() {
         for seed in 1...30 {
             var start = 0
-            var world = BulkWorld(seed: UInt64(seed)) { _, turn, random in
+            var world = SimulatedBulkPath(seed: UInt64(seed)) { _, turn, random in
                 if turn == 0 { start = Int(random.next() % 90) - 10 }
                 return !(start..<start + 10).contains(turn)
             }
@@ -169,7 +170,7 @@ struct SegmentationCheckTests {
 
     @Test("A round-trip time longer than a round does not disable GSO")
     func slowPath() {
-        var world = BulkWorld { _, _, _ in true }
+        var world = SimulatedBulkPath { _, _, _ in true }
         world.answerTime = .milliseconds(1500)
         world.run(for: .seconds(600))
         #expect(world.check.isUsable && world.changes.isEmpty)

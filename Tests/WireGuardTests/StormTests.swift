@@ -15,20 +15,20 @@ struct StormTests {
     func heals(seed: UInt64) {
         let pair = Pair()
         pair.bob.device.setEndpoint(pair.alice.key, pair.alice.address)
-        var dice = SeededGenerator(seed: seed)
-        pair.world.loses = { _ in dice.next() % 3 == 0 }
+        var rng = SeededGenerator(seed: seed)
+        pair.world.loses = { _ in rng.next() % 3 == 0 }
         pair.world.delays = { _ in
-            let copies = dice.next() % 5 == 0 ? 2 : 1
+            let copies = rng.next() % 5 == 0 ? 2 : 1
             return (0..<copies).map { _ in
-                dice.duration(in: .milliseconds(1)...Duration.milliseconds(300))
+                rng.duration(in: .milliseconds(1)...Duration.milliseconds(300))
             }
         }
         for number in 0..<1200 {
-            if dice.next() % 200 == 0 {
+            if rng.next() % 200 == 0 {
                 pair.alice.restart()
                 pair.alice.add(pair.bob, endpoint: pair.bob.address)
             }
-            if dice.next() % 200 == 0 {
+            if rng.next() % 200 == 0 {
                 pair.bob.restart()
                 pair.bob.add(pair.alice, endpoint: pair.alice.address)
             }
@@ -37,7 +37,7 @@ struct StormTests {
             #expect(pair.alice.installed.count <= 4 && pair.bob.installed.count <= 4)
         }
         pair.world.loses = { _ in false }
-        pair.world.delays = { _ in [TunnelWorld.latency] }
+        pair.world.delays = { _ in [TunnelNetwork.latency] }
         for number in 1200..<1225 {
             pair.exchange(number)
             pair.world.run(for: .seconds(1))
@@ -56,7 +56,7 @@ struct StormTests {
 
     @Test("A hub delivers each of 30 peers' packets to the right peer")
     func manyPeers() {
-        let world = TunnelWorld()
+        let world = TunnelNetwork()
         let hub = TunnelHost(world, seed: 7, address: "192.0.2.1:1")
         var spokes: [TunnelHost] = []
         for number in 0..<30 {

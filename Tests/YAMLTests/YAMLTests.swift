@@ -79,7 +79,7 @@ struct YAMLTests {
             ("a:\n" + (1...50).map { String(repeating: " ", count: $0) + "b:\n" }.joined(), 33),
         ])
     func mistakes(_ text: String, _ line: Int) {
-        let problem = #expect(throws: ConfigProblem.self) { try read(text) }
+        let problem = #expect(throws: ConfigError.self) { try read(text) }
         #expect(problem?.line == line, "\(problem as Any)")
     }
 
@@ -93,9 +93,9 @@ struct YAMLTests {
         }
         #expect(try read(text(9, levels: 3)).count { $0 == "1" } == 729)
         for (count, levels) in [(9, 8), (1, 40)] {
-            #expect(throws: ConfigProblem.self) { try read(text(count, levels: levels)) }
+            #expect(throws: ConfigError.self) { try read(text(count, levels: levels)) }
         }
-        let long = #expect(throws: ConfigProblem.self) {
+        let long = #expect(throws: ConfigError.self) {
             try read("a:\n" + String(repeating: "- 1\n", count: 200_000))
         }
         #expect(long?.message.contains("100000 values") == true)

@@ -29,7 +29,7 @@ enum Probe: CaseIterable {
 
 extension Lab {
     /// The baseline without a tunnel.
-    func bareWire() -> Candidate {
+    func bareVeth() -> Candidate {
         Candidate(name: "bare veth", suite: "none", target: Side.b.outer, processes: [])
     }
 

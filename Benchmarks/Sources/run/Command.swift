@@ -9,7 +9,7 @@ struct Failure: Error, CustomStringConvertible {
 }
 
 /// The result of a process that has exited.
-struct Finished {
+struct CommandResult {
     let status: Int32
     let output: String
 }
@@ -19,7 +19,7 @@ nonisolated(unsafe) var isInterrupted = false
 
 /// Runs a command to completion. The output includes standard error.
 @discardableResult
-func execute(_ words: [String], mayFail: Bool = false) throws -> Finished {
+func execute(_ words: [String], mayFail: Bool = false) throws -> CommandResult {
     let process = Process()
     process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
     process.arguments = words
@@ -34,7 +34,7 @@ func execute(_ words: [String], mayFail: Bool = false) throws -> Finished {
     if process.terminationStatus != 0, !mayFail {
         throw Failure("\(words.joined(separator: " ")): \(output)")
     }
-    return Finished(status: process.terminationStatus, output: output)
+    return CommandResult(status: process.terminationStatus, output: output)
 }
 
 /// Starts a background process and redirects its output to `log`.

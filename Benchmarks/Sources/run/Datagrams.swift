@@ -14,13 +14,13 @@ extension Lab {
     /// Measures UDP on one CPU, at saturation and at a rate that every candidate sustains.
     func sampleDatagrams(_ candidate: Candidate, seconds: Int, into sample: inout Sample) throws {
         let flood = try sample.part(processor) {
-            try datagrams(candidate, perSecond: Offer.flood, seconds: seconds)
+            try datagrams(candidate, perSecond: OfferedLoad.flood, seconds: seconds)
         }
         sample.values[.floodSent] = flood.sent
         sample.values[.floodDelivered] = flood.delivered
         sample.values[.floodLoss] = flood.loss
         sample.values[.steadyLoss] = try sample.part(processor) {
-            try datagrams(candidate, perSecond: Offer.steady, seconds: seconds).loss
+            try datagrams(candidate, perSecond: OfferedLoad.steady, seconds: seconds).loss
         }
     }
 
@@ -32,7 +32,8 @@ extension Lab {
         try candidate.pin(second: other)
         defer { try? candidate.pin(second: processor) }
         let flood = try sample.part(nil) {
-            try datagrams(candidate, perSecond: Offer.split, seconds: seconds, receiver: other)
+            try datagrams(
+                candidate, perSecond: OfferedLoad.split, seconds: seconds, receiver: other)
         }
         sample.values[.splitSent] = flood.sent
         sample.values[.splitDelivered] = flood.delivered
@@ -44,7 +45,7 @@ extension Lab {
         _ candidate: Candidate, perSecond: Int, seconds: Int, receiver: Int? = nil
     ) throws -> (sent: Double, delivered: Double, loss: Double) {
         let port = "7301"
-        let sink = try Answering(
+        let sink = try CapturedProcess(
             inside(candidate.to, [tools, "sink", port], on: receiver ?? processor))
         try sink.waitForLine("ready")
         let source = try execute(
@@ -72,12 +73,12 @@ extension Lab {
             (Metric.besideDiscarded, Lab.discardPort), (.besideInitiations, target.port),
         ] {
             sample.values[metric] = try sample.part(processor) {
-                let flood = try Answering(
+                let flood = try CapturedProcess(
                     inside(
                         candidate.from,
                         [
                             tools, "initiations", "\(Side.b.outer):\(port)",
-                            "\(Offer.initiations)", "\(seconds + 1)", target.key,
+                            "\(OfferedLoad.initiations)", "\(seconds + 1)", target.key,
                         ]))
                 Thread.sleep(forTimeInterval: 0.3)
                 let gigabits = try throughput(candidate, seconds: seconds)
@@ -103,7 +104,7 @@ struct HandshakeTarget {
 }
 
 /// A background process whose output is captured.
-final class Answering {
+final class CapturedProcess {
     private let process = Process()
     private let pipe = Pipe()
     private var held = Data()

@@ -2,8 +2,8 @@ import Foundation
 
 /// One-off measurements that have no comparison.
 extension Lab {
-    func facts(_ programs: Programs) throws -> [(String, String)] {
-        let rest = try membersAtRest(programs.binary, peers: 10)
+    func facts(_ programs: BenchmarkBinaries) throws -> [(String, String)] {
+        let rest = try measureIdleNode(programs.binary, peers: 10)
         var facts = [
             (
                 "resident memory, idle tunnel with 1,000 peers, MiB",
@@ -62,18 +62,18 @@ extension Lab {
     }
 
     /// Measures an idle node in a whose `peers` idle peers all run in b.
-    private func membersAtRest(_ binary: String, peers: Int) throws -> [Metric: Double] {
+    private func measureIdleNode(_ binary: String, peers: Int) throws -> [Metric: Double] {
         let token = try newToken(binary: binary, file: "rest-token")
         let port = 7120
         let one = try start(
             inside(
                 .a,
-                memberWords(
+                nodeArguments(
                     binary: binary, token: token, name: "rest0", port: port, interface: "rest0")),
             log: "rest0")
         let others = try (1...peers).map { number in
             let name = "rest\(number)"
-            let words = memberWords(
+            let words = nodeArguments(
                 binary: binary, token: token, name: name, port: port + number, interface: name)
             return try start(
                 inside(.b, words + ["--peer", "\(Side.a.outer):\(port)"]), log: name)

@@ -27,13 +27,13 @@ final class Lab {
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700])
-        for side in Side.allCases { try addSpace(side.rawValue) }
+        for side in Side.allCases { try addNamespace(side.rawValue) }
         try wire("a", Side.a.outer, "b", Side.b.outer)
         _ = try start(inside(.b, ["iperf3", "-s"]), log: "iperf3")
         _ = try start(inside(.b, [tools, "discard", "\(Lab.discardPort)"]), log: "discard")
     }
 
-    func addSpace(_ letter: String) throws {
+    func addNamespace(_ letter: String) throws {
         spaces.append(space(letter))
         try execute(["ip", "netns", "add", space(letter)])
         try execute(["ip", "-n", space(letter), "link", "set", "lo", "up"])

@@ -18,11 +18,11 @@ enum Metric: CaseIterable {
         case .reverseFour: "TCP, 4 flows b to a, Gbit/s"
         case .forwardWork, .reverseWork, .forwardFourWork, .reverseFourWork:
             "- Gbit per VPN CPU second"
-        case .floodSent: "UDP, 64 bytes, one CPU, \(Offer.flood)/s offered: sent, packets/s"
+        case .floodSent: "UDP, 64 bytes, one CPU, \(OfferedLoad.flood)/s offered: sent, packets/s"
         case .floodDelivered, .splitDelivered: "- delivered, packets/s"
         case .floodLoss, .splitLoss: "- loss, %"
-        case .steadyLoss: "- loss with \(Offer.steady)/s offered, %"
-        case .splitSent: "UDP, 64 bytes, two CPUs, \(Offer.split)/s offered: sent, packets/s"
+        case .steadyLoss: "- loss with \(OfferedLoad.steady)/s offered, %"
+        case .splitSent: "UDP, 64 bytes, two CPUs, \(OfferedLoad.split)/s offered: sent, packets/s"
         case .pingMedian: "ping, median, us"
         case .pingTail: "ping, 99th percentile, us"
         case .initiations: "handshake flood at b during TCP a to b: initiations/s"
@@ -37,7 +37,7 @@ enum Metric: CaseIterable {
     }
 
     /// `nil` if a ratio is meaningless: loss may be zero, and a higher send rate is not better.
-    var isBetterWhenLarger: Bool? {
+    var isHigherBetter: Bool? {
         switch self {
         case .forward, .forwardWork, .reverse, .reverseWork, .forwardFour, .forwardFourWork,
             .reverseFour, .reverseFourWork, .floodDelivered, .splitDelivered, .besideInitiations:
@@ -70,7 +70,7 @@ enum Metric: CaseIterable {
 }
 
 /// Offered load, in packets per second.
-enum Offer {
+enum OfferedLoad {
     /// More than one CPU can handle.
     static let flood = 200_000
     /// More than two CPUs can handle.

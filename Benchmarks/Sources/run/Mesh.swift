@@ -22,7 +22,7 @@ extension Lab {
         var processes: [Int32] = []
         for side in Side.allCases {
             let words =
-                memberWords(binary: binary, token: token, name: side.rawValue, port: 7103)
+                nodeArguments(binary: binary, token: token, name: side.rawValue, port: 7103)
                 + ["--peer", "\(side.other.outer):7103"]
             processes.append(try start(inside(side, words), log: "mesh-\(side.rawValue)"))
         }
@@ -63,7 +63,7 @@ extension Lab {
         return "\(directory)/\(file)"
     }
 
-    func memberWords(
+    func nodeArguments(
         binary: String, token: String, name: String, port: Int, interface: String = "mesh0"
     ) -> [String] {
         [

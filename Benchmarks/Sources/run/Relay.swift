@@ -5,7 +5,7 @@ extension Lab {
     ///
     ///     [NAME-c .212.1] ---- [.212.2 NAME-r .213.2] ---- [.213.1 NAME-d]
     func relayed(binary: String, version: String) throws -> Candidate {
-        for letter in ["r", "c", "d"] { try addSpace(letter) }
+        for letter in ["r", "c", "d"] { try addNamespace(letter) }
         try wire("c", "192.168.212.1", "r", "192.168.212.2")
         try wire("d", "192.168.213.1", "r", "192.168.213.2")
         _ = try start(inside("d", ["iperf3", "-s"]), log: "iperf3-d")
@@ -13,7 +13,7 @@ extension Lab {
         var processes: [Int32] = []
         for (letter, peer) in [("c", "192.168.212.2"), ("d", "192.168.213.2"), ("r", "")] {
             let words =
-                memberWords(binary: binary, token: token, name: letter, port: 7104)
+                nodeArguments(binary: binary, token: token, name: letter, port: 7104)
                 + (peer.isEmpty ? [] : ["--peer", "\(peer):7104"]) + ["--relay", "unlimited"]
             processes.append(try start(inside(letter, words), log: "relay-\(letter)"))
         }

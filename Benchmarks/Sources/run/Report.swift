@@ -58,7 +58,7 @@ struct Report {
 
     /// How many times better than wireguard-go.
     func ratio(_ metric: Metric, _ column: Column) -> Double? {
-        guard let larger = metric.isBetterWhenLarger, let ours = column.value(metric),
+        guard let larger = metric.isHigherBetter, let ours = column.value(metric),
             let theirs = reference.value(metric), ours > 0, theirs > 0
         else { return nil }
         return larger ? ours / theirs : theirs / ours

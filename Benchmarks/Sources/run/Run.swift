@@ -14,7 +14,7 @@ import Foundation
 /// within one run; figures from different runs are not comparable. `--write` generates a page for
 /// this CPU kind and a column in the document.
 ///
-/// ``NamesRun`` compares DNS servers, ``PodsRun`` pod networks, and ``LinksRun`` TCP on slow and
+/// ``DNSBenchmarkRun`` compares DNS servers, ``PodsRun`` pod networks, and ``LinksRun`` TCP on slow and
 /// lossy links.
 @main
 enum Run {
@@ -22,7 +22,7 @@ enum Run {
         do {
             let arguments = Array(CommandLine.arguments.dropFirst())
             switch arguments.first {
-            case "names": try NamesRun.run(Array(arguments.dropFirst()))
+            case "names": try DNSBenchmarkRun.run(Array(arguments.dropFirst()))
             case "pods": try PodsRun.run(Array(arguments.dropFirst()))
             case "links": try LinksRun.run(Array(arguments.dropFirst()))
             default: try run(arguments)
@@ -47,7 +47,7 @@ enum Run {
                 !$0.isEmpty
             })
         if options.has("--without-avx") { Machine.hideAVX() }
-        let programs = try Programs(binary: options["--binary"])
+        let programs = try BenchmarkBinaries(binary: options["--binary"])
         let lab = try Lab(processor: options.has("--all-cpus") ? nil : 0, tools: programs.tools)
         defer { lab.remove() }
         let report = try lab.compare(
@@ -59,7 +59,7 @@ enum Run {
 }
 
 /// The paths of our binaries, which share one directory.
-struct Programs {
+struct BenchmarkBinaries {
     let binary: String
     let tools: String
     let micro: String
@@ -79,14 +79,14 @@ struct Programs {
 
 extension Lab {
     fileprivate func compare(
-        _ programs: Programs, other: String, edgevpn: String, rounds: Int, seconds: Int
+        _ programs: BenchmarkBinaries, other: String, edgevpn: String, rounds: Int, seconds: Int
     ) throws -> Report {
         let keys = [Side.a: try KeyPair(), .b: try KeyPair()]
         let version = try versionNumber(of: programs.binary)
         let mesh = try mesh(binary: programs.binary, version: version)
         let candidates = [
             try tunnel(binary: programs.binary, version: version, keys: keys), mesh,
-            try wireguardGo(binary: other, keys: keys), try nullEngine(), bareWire(),
+            try wireguardGo(binary: other, keys: keys), try nullEngine(), bareVeth(),
         ]
         let relayed = try relayed(binary: programs.binary, version: version)
         var others: [Candidate] = []

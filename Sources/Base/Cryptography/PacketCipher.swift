@@ -81,17 +81,17 @@ extension PacketCipher {
             case .chaCha20Poly1305: selection.chaCha20Poly1305.load(ordering: .acquiring)
             case .aes256GCM: selection.aes256GCM.load(ordering: .acquiring)
             }
-        if address == 0 { return usual[suite] }
+        if address == 0 { return defaultCiphers[suite] }
         return address == none ? nil : UnsafePointer(bitPattern: address).map(PacketCipher.init)
     }
 
     /// The defaults until a benchmark selects a cipher. The simulator and most tests never run one.
-    private static let usual: [PacketSuite: PacketCipher] = {
-        var usual: [PacketSuite: PacketCipher] = [:]
+    private static let defaultCiphers: [PacketSuite: PacketCipher] = {
+        var defaultCiphers: [PacketSuite: PacketCipher] = [:]
         for suite in PacketSuite.allCases {
-            usual[suite] = [.boringSSL, .libsodium].lazy
+            defaultCiphers[suite] = [.boringSSL, .libsodium].lazy
                 .compactMap { PacketCipher(suite, by: $0) }.first { $0.passesSelfTest(suite) }
         }
-        return usual
+        return defaultCiphers
     }()
 }

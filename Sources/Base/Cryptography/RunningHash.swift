@@ -2,7 +2,7 @@ import CSodium
 import MeshBase
 
 /// SHA-256 of data that does not fit into memory, such as a datastore's snapshot.
-package struct RunningSHA256 {
+package struct IncrementalSHA256 {
     private var state = crypto_hash_sha256_state()
 
     package init() {

@@ -28,7 +28,7 @@ public final class SecretBytes: @unchecked Sendable, CustomStringConvertible,
     }
 
     deinit {
-        SecretArena.shared.giveBack(storage)
+        SecretArena.shared.releaseSlot(storage)
     }
 
     /// Calls `body` with a pointer to the bytes. The pointer must not outlive the call.
@@ -97,7 +97,7 @@ private final class SecretArena: Sendable {
         }
     }
 
-    func giveBack(_ pointer: UnsafeMutableRawPointer) {
+    func releaseSlot(_ pointer: UnsafeMutableRawPointer) {
         sodium_memzero(pointer, SecretBytes.count)
         free.withLock { $0.pointers.append(pointer) }
     }

@@ -2,7 +2,7 @@
 ///
 /// Converts UTF-16, removes byte-order marks and zero-width characters, replaces no-break spaces
 /// with spaces, and converts CR and CRLF. Other bytes are left unchanged.
-package func savedText(_ bytes: some Collection<UInt8>) -> [UInt8] {
+package func normalizedText(_ bytes: some Collection<UInt8>) -> [UInt8] {
     let bytes = Array(bytes)
     let source = utf16Text(bytes).map { Array($0.utf8) } ?? bytes
     var result: [UInt8] = []
@@ -19,7 +19,8 @@ package func savedText(_ bytes: some Collection<UInt8>) -> [UInt8] {
         case 0xE2 where source[index...].starts(with: [0xE2, 0x80, 0xAF]):
             result.append(32)
             index += 2
-        case 0xE2 where widthless.contains { source[index...].starts(with: $0) }: index += 2
+        case 0xE2 where zeroWidthSequences.contains { source[index...].starts(with: $0) }:
+            index += 2
         case 0xEF where source[index...].starts(with: [0xEF, 0xBB, 0xBF]): index += 2
         default: result.append(source[index])
         }
@@ -29,7 +30,7 @@ package func savedText(_ bytes: some Collection<UInt8>) -> [UInt8] {
 }
 
 /// U+200B to U+200F and U+2060: invisible characters that get copied from web pages.
-private let widthless: [[UInt8]] =
+private let zeroWidthSequences: [[UInt8]] =
     (0x8B...0x8F).map { [0xE2, 0x80, $0] } + [[0xE2, 0x81, 0xA0]]
 
 /// Detects UTF-16 by its byte-order mark, or by a zero byte in each of the first code units.

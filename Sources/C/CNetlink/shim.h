@@ -1,3 +1,7 @@
+// Without this import, the headers below declare the socket constants a second time, and Swift
+// may then hide them from files that import only Glibc.
+#pragma clang module import SwiftGlibc
+
 #include <netlink/netlink.h>
 #include <netlink/socket.h>
 #include <netlink/route/addr.h>

@@ -8,7 +8,7 @@ extension ClusterExecutor {
     package static func setAsideCopiedDatastore(_ settings: Settings) async throws(HostFailure) {
         let paths = HostPaths(directory: settings.directory)
         guard fileExists(paths.record) else { return }
-        if namesProcessOfAnotherMachine(paths.process) { removeFile(paths.process) }
+        if isProcessOfAnotherMachine(paths.process) { removeFile(paths.process) }
         let generation = (try? HostRecord(parsing: try readText(paths.record)))?.cluster.generation
         let (reports, continuation) = AsyncStream<HostReport>.makeStream()
         let executor = ClusterExecutor(settings: settings) { continuation.yield($0) }
@@ -23,7 +23,7 @@ extension ClusterExecutor {
 
     /// Machines that share a kernel share process IDs, so a copied PID file may name the
     /// original's datastore.
-    private static func namesProcessOfAnotherMachine(_ processFile: String) -> Bool {
+    private static func isProcessOfAnotherMachine(_ processFile: String) -> Bool {
         guard let id = (try? readText(processFile))?.split(separator: " ").first else {
             return false
         }

@@ -92,7 +92,7 @@ package final class ClusterExecutor: Sendable {
 
 /// The queue between the control thread and the executor's thread.
 final class CommandMailbox: Sendable {
-    enum Letter: Sendable {
+    enum MailboxMessage: Sendable {
         case command(HostCommand)
         case processEnded(pid_t)
         case shutDown
@@ -107,10 +107,10 @@ final class CommandMailbox: Sendable {
     }
 
     /// A message to process instead of the original, and a callback to run afterward.
-    typealias Substitute = (letter: Letter, afterwards: @Sendable () -> Void)
+    typealias Substitute = (letter: MailboxMessage, afterwards: @Sendable () -> Void)
 
     private enum Entry: Sendable {
-        case letter(Letter)
+        case letter(MailboxMessage)
         /// A job that the queue runs itself, in order.
         case job(@Sendable () -> Void)
 
@@ -133,9 +133,9 @@ final class CommandMailbox: Sendable {
     /// Readable while an urgent message is queued. Running commands poll it.
     let interrupt: Int32
     private let end: Int32
-    private let substitute: @Sendable (Letter) -> Substitute?
+    private let substitute: @Sendable (MailboxMessage) -> Substitute?
 
-    init(substitute: @escaping @Sendable (Letter) -> Substitute? = { _ in nil }) {
+    init(substitute: @escaping @Sendable (MailboxMessage) -> Substitute? = { _ in nil }) {
         self.substitute = substitute
         arrivals = eventfd(0, Int32(EFD_CLOEXEC) | Int32(EFD_SEMAPHORE))
         interrupt = eventfd(0, Int32(EFD_CLOEXEC) | Int32(EFD_NONBLOCK))
@@ -149,7 +149,7 @@ final class CommandMailbox: Sendable {
         close(end)
     }
 
-    func post(_ letter: Letter) {
+    func post(_ letter: MailboxMessage) {
         post(Entry.letter(letter), isNext: false)
     }
 
@@ -169,7 +169,7 @@ final class CommandMailbox: Sendable {
     }
 
     /// Blocks until a message is available, and returns it.
-    func next() -> Letter {
+    func next() -> MailboxMessage {
         while true {
             var count: eventfd_t = 0
             _ = eventfd_read(arrivals, &count)

@@ -7,7 +7,7 @@ import NetAddress
 package struct Datastore: Sendable {
     package let kind: DatastoreKind
     /// Throws if this machine cannot run the datastore. Such a node must not be elected founder.
-    package let check: @Sendable (DatastoreSetup) throws(DatastoreObstacle) -> Void
+    package let check: @Sendable (DatastoreSetup) throws(DatastorePreflightError) -> Void
     package let runner: @Sendable (DatastoreSetup) -> DatastoreRunner
     /// Whether the node must take the datastore's snapshots.
     package var needsSnapshots = false
@@ -42,7 +42,7 @@ package struct Datastore: Sendable {
 /// The inputs for creating a driver.
 package struct DatastoreSetup: Sendable {
     /// The options of `up`.
-    package var config: NodeConfig
+    package var config: DaemonOptions
     /// The state directory, which may not exist yet.
     package var stateDirectory: String?
     /// Returns the additional names and addresses of the Kubernetes API, given a server's address.
@@ -55,7 +55,7 @@ package struct DatastoreSetup: Sendable {
     package var apiAddress: @Sendable (IPAddress) -> IPAddress? = { _ in nil }
 
     package init(
-        config: NodeConfig, stateDirectory: String?,
+        config: DaemonOptions, stateDirectory: String?,
         apiNames: @escaping @Sendable (IPAddress) -> [String], gate: [String]
     ) {
         self.config = config
@@ -66,16 +66,16 @@ package struct DatastoreSetup: Sendable {
 }
 
 /// Why a machine cannot run a datastore.
-package struct DatastoreObstacle: Error, Hashable, Sendable {
+package struct DatastorePreflightError: Error, Hashable, Sendable {
     package var message: String
     /// The suggested fix.
     package var fix: String
 
     /// - Throws: if `program` is missing or not executable.
-    static func check(_ program: String, for kind: DatastoreKind) throws(DatastoreObstacle) {
+    static func check(_ program: String, for kind: DatastoreKind) throws(DatastorePreflightError) {
         guard locateProgram(program) == nil else { return }
         try checkMode(of: [program], for: kind)
-        throw DatastoreObstacle(
+        throw DatastorePreflightError(
             message: "--cluster \(kind.choice): \(program) not found",
             fix: "install it, specify its path (--k3s-binary, exec:PATH), or pass --role none")
     }
@@ -83,9 +83,9 @@ package struct DatastoreObstacle: Error, Hashable, Sendable {
     /// - Throws: if one of `programs` exists but is not executable.
     static func checkMode(
         of programs: [String], for kind: DatastoreKind
-    ) throws(DatastoreObstacle) {
+    ) throws(DatastorePreflightError) {
         guard let file = programs.lazy.compactMap(locateUnexecutable).first else { return }
-        throw DatastoreObstacle(
+        throw DatastorePreflightError(
             message: "--cluster \(kind.choice): \(file) is not executable",
             fix: "run `chmod +x \(file)`")
     }
@@ -110,7 +110,7 @@ package struct DatastoreRunner: Sendable {
             any DatastoreDriver
     ) -> DatastoreRunner {
         DatastoreRunner { settings, mailbox, report in
-            DrivenHost(
+            DriverHost(
                 settings: settings, driver: driver(settings.directory, mailbox.interrupt),
                 mailbox: mailbox, report: report)
         }

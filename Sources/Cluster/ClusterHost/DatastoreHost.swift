@@ -50,7 +50,7 @@ extension DatastoreHost {
         while true {
             switch mailbox.next() {
             case .command(let command): execute(command, rollback)
-            case .processEnded(let id): takeEnd(of: id)
+            case .processEnded(let id): handleExit(of: id)
             case .shutDown:
                 let record = try? loadRecord()
                 if record.map({ isBound($0) }) ?? true { service.stop() }
@@ -107,7 +107,7 @@ extension DatastoreHost {
     }
 
     /// Handles a supervisor's exit, and reports it if it was unexpected.
-    private func takeEnd(of id: pid_t) {
+    private func handleExit(of id: pid_t) {
         guard service.processID == id, !service.isRunning else { return }
         service.forget()
         guard isExpectedToRun else { return }
@@ -179,12 +179,12 @@ extension DatastoreHost {
     /// Handles a failed start. A member of the certified cluster keeps running, because it may
     /// become ready without this daemon. Any other datastore is stopped, unless an urgent command
     /// is queued and will decide.
-    func giveUpStart(ofMember isMember: Bool) {
+    func abortStart(ofMember isMember: Bool) {
         if !isMember, !mailbox.isInterrupted(within: 0) { service.stop() }
     }
 
     /// Applies queued deadline renewals to a starting service, and returns the current deadline.
-    func takeRenewals(_ deadline: BootInstant) -> BootInstant {
+    func applyDeadlineRenewals(_ deadline: BootInstant) -> BootInstant {
         var deadline = deadline
         for renewed in mailbox.takeDeadlines() {
             service.extend(to: renewed)

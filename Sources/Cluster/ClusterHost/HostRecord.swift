@@ -9,8 +9,8 @@ struct HostPaths: Sendable {
     var logName = "etcd.log"
 
     var record: String { directory + "/record" }
-    var authorityCertificate: String { directory + "/ca.crt" }
-    var authorityKey: String { directory + "/ca.key" }
+    var caCertificate: String { directory + "/ca.crt" }
+    var caKey: String { directory + "/ca.key" }
     var certificate: String { directory + "/node.crt" }
     var key: String { directory + "/node.key" }
     var configuration: String { directory + "/etcd.yaml" }

@@ -15,15 +15,15 @@ enum APIListeners {
         let chosen: APIServer
         do {
             chosen = try await APIServer.bind(to: address)
-        } catch let failure as APIListenFailure {
+        } catch let failure as APIListenError {
             throw CommandFailure.operating(failure.message, fix: failure.fix)
         }
         guard case .tcp = address else { return [chosen] }
         do {
-            let local = try await APIServer.bind(to: UsualAPI.ofNode)
+            let local = try await APIServer.bind(to: DefaultAPIAddress.forNode)
             return [chosen, local]
         } catch {
-            let reason = (error as? APIListenFailure)?.message ?? "\(error)"
+            let reason = (error as? APIListenError)?.message ?? "\(error)"
             logger.warning("\(reason); pass --api \(chosen.address) to commands to reach this node")
             return [chosen]
         }

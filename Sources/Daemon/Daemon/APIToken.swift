@@ -11,7 +11,7 @@ package enum APIToken {
     private static let length = 64
 
     /// Returns the node's token, and generates one if it is missing or damaged.
-    static func ofNode(stateDirectory: String) throws(CommandFailure) -> String {
+    static func forNode(stateDirectory: String) throws(CommandFailure) -> String {
         let path = "\(stateDirectory)/\(fileName)"
         if let known = read(path) { return known }
         var generator = SystemRandomNumberGenerator()
@@ -41,7 +41,7 @@ package enum APIToken {
         if let token = environment["EDGEVPN_API_TOKEN"], !token.isEmpty { return token }
         if let path = environment["EDGEVPN_API_TOKEN_FILE"], !path.isEmpty {
             guard let token = read(path) else {
-                throw .mistake(
+                throw .usageError(
                     "EDGEVPN_API_TOKEN_FILE", "\(path) does not contain an API token",
                     fix: "specify the \(fileName) file in the node's state directory")
             }

@@ -60,7 +60,7 @@ enum IdentityRenewal {
     ///   joins under the hostname of an unresponsive one replaces it.
     static func complete(
         stateDirectory: String?, hostname: String, runner: DatastoreRunner, logger: Logger
-    ) async throws(ServiceProblem) -> String {
+    ) async throws(NodeServiceError) -> String {
         guard let location = try? StateLocation.find(chosen: stateDirectory),
             CopiedState.wasMarked(at: location)
         else { return hostname }
@@ -91,7 +91,7 @@ enum IdentityRenewal {
 
     private static func setAsideDatastore(
         in directory: StateDirectory, runner: DatastoreRunner
-    ) async throws(ServiceProblem) {
+    ) async throws(NodeServiceError) {
         // Stopping a datastore opens no grant and needs no cluster token.
         var settings = ClusterExecutor.Settings(
             directory: directory.path(of: "cluster"), privateKey: StaticPrivateKey(.random()),
@@ -106,7 +106,7 @@ enum IdentityRenewal {
 
     private static func storage<Result>(
         _ body: () throws(StorageError) -> Result
-    ) throws(ServiceProblem) -> Result {
+    ) throws(NodeServiceError) -> Result {
         do {
             return try body()
         } catch {

@@ -20,7 +20,7 @@ import Synchronization
 /// Starts the components of `up`, running the steps that can fail first, and shuts them down
 /// together.
 package enum NodeLauncher {
-    package static func run(_ config: NodeConfig, token: NetworkToken) async throws {
+    package static func run(_ config: DaemonOptions, token: NetworkToken) async throws {
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
         logger.logLevel = config.logLevel
         OpenFileLimit.raise()
@@ -58,7 +58,7 @@ package enum NodeLauncher {
         for server in servers {
             guard case .tcp = server.address else { continue }
             let location = try StateLocation.find(chosen: config.stateDirectory)
-            server.admit(bearer: try APIToken.ofNode(stateDirectory: location.path))
+            server.admit(bearer: try APIToken.forNode(stateDirectory: location.path))
         }
         var node = RunningNode(service.runtime, zone: zone, version: productVersion)
         node.proxy = service.proxy
@@ -71,9 +71,10 @@ package enum NodeLauncher {
         }
         if let executor = executors.executor, datastore?.needsSnapshots == true || k3s != nil {
             services.append(
-                UpkeepService(
+                MaintenanceService(
                     runtime: service.runtime,
-                    host: DatastoreUpkeep(k3s: k3s, directory: executor.directory), logger: logger))
+                    host: DatastoreMaintenance(k3s: k3s, directory: executor.directory),
+                    logger: logger))
         }
         if let executor = executors.executor, let k3s {
             let k3sServices = K3sServices(
@@ -84,7 +85,7 @@ package enum NodeLauncher {
         }
         if let executor = executors.executor, let datastore, config.interfaceName != nil {
             services += node.attach(
-                datastore, setup, executor: executor, prefixLength: token.ipv4Plan.length,
+                datastore, setup, executor: executor, prefixLength: token.ipv4Range.length,
                 logger: logger)
         }
         let routes = Routes(on: node)
@@ -94,7 +95,7 @@ package enum NodeLauncher {
             services.append(
                 NotificationService(
                     notification: notification, runtime: service.runtime, renewal: renewal,
-                    pause: ServiceNotification.watchdogPause(environment)))
+                    pause: ServiceNotification.watchdogInterval(environment)))
         }
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
@@ -106,7 +107,7 @@ package enum NodeLauncher {
                 gracefulShutdownSignals: [.sigterm, .sigint], logger: logger))
         do {
             try await group.run()
-        } catch let problem as ServiceProblem {
+        } catch let problem as NodeServiceError {
             throw CommandFailure(problem)
         }
         if renewal.wantsRestart { try IdentityRenewal.restartProcess() }
@@ -115,10 +116,10 @@ package enum NodeLauncher {
     /// Starts the node. Waits for a state directory whose disk is not mounted yet, instead of
     /// creating it.
     private static func startService(
-        _ config: inout NodeConfig, _ token: NetworkToken, _ datastore: DatastoreRunner,
+        _ config: inout DaemonOptions, _ token: NetworkToken, _ datastore: DatastoreRunner,
         datastorePaths: [String], _ executors: ExecutorSlot, _ logger: Logger
     ) async throws -> NodeService {
-        var hasTold = false
+        var hasWarned = false
         let hostname = config.hostname
         while true {
             do {
@@ -137,10 +138,10 @@ package enum NodeLauncher {
                     executors.fill(executor)
                     return LocalExecutor(executor)
                 }
-            } catch let problem as ServiceProblem {
-                guard problem.isWorthWaiting else { throw CommandFailure(problem) }
-                if !hasTold { logger.warning("\(problem); waiting") }
-                hasTold = true
+            } catch let problem as NodeServiceError {
+                guard problem.isRetryable else { throw CommandFailure(problem) }
+                if !hasWarned { logger.warning("\(problem); waiting") }
+                hasWarned = true
             }
             try await Task.sleep(for: .seconds(1))
         }
@@ -149,7 +150,7 @@ package enum NodeLauncher {
     private static func check(
         _ datastore: Datastore, _ setup: DatastoreSetup
     ) throws(CommandFailure) {
-        do throws(DatastoreObstacle) {
+        do throws(DatastorePreflightError) {
             try datastore.check(setup)
         } catch {
             throw .operating(error.message, fix: error.fix)
@@ -157,9 +158,9 @@ package enum NodeLauncher {
     }
 
     private static func datastoreSetup(
-        _ config: NodeConfig, zone: String, token: NetworkToken
+        _ config: DaemonOptions, zone: String, token: NetworkToken
     ) -> DatastoreSetup {
-        let places = K3sPlaces(
+        let places = K3sDirectories(
             dataDirectory: config.k3sDataDirectory, configDirectory: config.k3sConfigDirectory)
         var setup = DatastoreSetup(
             config: config,
@@ -167,7 +168,7 @@ package enum NodeLauncher {
             apiNames: apiNames(hostname: config.hostname, zone: zone, token: token),
             gate: places.gate(stateDirectory: config.stateDirectory))
         setup.zone = zone
-        setup.apiAddress = { [length = token.ipv4Plan.length] server in
+        setup.apiAddress = { [length = token.ipv4Range.length] server in
             IPPrefix(server, length: length).flatMap { Node.serviceAddress(in: $0) }
         }
         return setup
@@ -179,7 +180,7 @@ package enum NodeLauncher {
         hostname: String, zone: String, token: NetworkToken
     ) -> @Sendable (IPAddress) -> [String] {
         let names = ["\(hostname).\(zone)", "\(Node.controlPlaneName).\(zone)"]
-        let length = token.ipv4Plan.length
+        let length = token.ipv4Range.length
         return { server in
             let plan = IPPrefix(server, length: length)
             let shared = plan.flatMap { Node.serviceAddress(in: $0) }
@@ -200,7 +201,7 @@ final class ExecutorSlot: Sendable {
 }
 
 /// Adapts ClusterHost's executor to the runtime's protocol.
-private struct LocalExecutor: HostExecuting {
+private struct LocalExecutor: HostCommandExecutor {
     private let executor: ClusterExecutor
 
     init(_ executor: ClusterExecutor) {

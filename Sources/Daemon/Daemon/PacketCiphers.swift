@@ -9,9 +9,9 @@ import ProcessSupport
 package func choosePacketCiphers(_ library: CipherLibrary?) throws(CommandFailure) -> [CipherSpeed]
 {
     do throws(MissingCipherLibrary) {
-        return try CipherChoice.make(library)
+        return try CipherSelection.make(library)
     } catch {
-        throw .mistake(
+        throw .usageError(
             "--packet-cipher", "\(error.library.rawValue) is not available on this machine",
             fix: error.library == .ipsecMB
                 ? "install it (Intel and AMD processors only; Debian: libipsec-mb1), or use auto"

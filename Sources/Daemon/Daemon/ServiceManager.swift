@@ -41,10 +41,10 @@ package enum ServiceManager {
 
     private func run(_ words: [String], fix: String) throws(CommandFailure) {
         let command = words.joined(separator: " ")
-        guard let program = ChildProgram.find(words[0]) else {
+        guard let program = ChildCommand.find(words[0]) else {
             throw .operating("\(words[0]) was not found", fix: "run `\(command)` manually")
         }
-        let code = try? ChildProgram.run([program] + words.dropFirst(), output: STDERR_FILENO)
+        let code = try? ChildCommand.run([program] + words.dropFirst(), output: STDERR_FILENO)
         guard code == 0 else { throw .operating("`\(command)` failed", fix: fix) }
     }
 }

@@ -5,7 +5,7 @@ extension Endpoint {
     /// the scrapers' default path.
     static func metrics(of node: RunningNode) -> [Endpoint] {
         let respond: Respond = { _ in
-            let text = MetricsText(await ShowStatus().perform(on: node), await node.nameCounters())
+            let text = MetricsText(await ShowStatus().perform(on: node), await node.dnsCounters())
             var response = APIResponse(status: 200, body: Array(text.text.utf8))
             response.contentType = "text/plain; version=0.0.4; charset=utf-8"
             return response

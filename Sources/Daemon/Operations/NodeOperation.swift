@@ -43,22 +43,22 @@ extension RunningNode {
     /// while the disk is full.
     func write<Answer: Sendable, Refusal: Error>(
         _ change: @Sendable (inout Node, Now, inout [NodeAction]) throws(Refusal) -> Answer,
-        refusing failure: (Refusal) -> ControlFailure
-    ) async throws(ControlFailure) -> Answer {
-        try await requireDisk()
+        refusing failure: (Refusal) -> APIError
+    ) async throws(APIError) -> Answer {
+        try await requireStateSaved()
         let answer: Answer
         do throws(Refusal) {
             answer = try await runtime.perform(change)
         } catch {
             throw failure(error)
         }
-        try await requireDisk()
+        try await requireStateSaved()
         return answer
     }
 
-    private func requireDisk() async throws(ControlFailure) {
-        if let problem = await runtime.saveWaiting() {
-            throw ControlFailure(
+    private func requireStateSaved() async throws(APIError) {
+        if let problem = await runtime.savePending() {
+            throw APIError(
                 .unavailable, "this node cannot save the change: \(problem)",
                 fix: "\(problem.fix), then try again")
         }

@@ -17,16 +17,16 @@ package struct PingMachine: NodeOperation, Codable {
         self.timeoutMs = timeoutMs
     }
 
-    package func perform(on asked: RunningNode) async throws(ControlFailure) -> PingModel {
+    package func perform(on asked: RunningNode) async throws(APIError) -> PingModel {
         let timeout = timeoutMs ?? 1_000
         guard (1...60_000).contains(timeout) else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "timeoutMs is out of range: \(timeout)",
                 fix: "use 1 to 60000 milliseconds")
         }
         let name = node
         guard let target = await asked.runtime.read({ $0.member(named: name) }) else {
-            throw ControlFailure(
+            throw APIError(
                 .notFound, "unknown node \(node.prefix(80))",
                 fix: "run `edgevpn-swift peers` to list the nodes")
         }

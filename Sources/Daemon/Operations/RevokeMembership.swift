@@ -12,13 +12,13 @@ package struct RevokeMembership: NodeOperation, Codable {
 
     package init(signedEntry: [UInt8]) { entryBase64 = signedEntry.base64 }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> EmptyAnswer {
+    package func perform(on node: RunningNode) async throws(APIError) -> EmptyAnswer {
         guard let bytes = decodeBase64(entryBase64) else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "entryBase64 is not base64", fix: "use `edgevpn-swift revoke`")
         }
         guard let entry = try? LedgerEntry(decoding: bytes) else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "entryBase64 is not a valid ledger entry",
                 fix: "use `edgevpn-swift revoke`")
         }
@@ -35,26 +35,26 @@ package struct RevokeMembership: NodeOperation, Codable {
     private struct Refusal: Error {
         var reason: LedgerDropReason
 
-        var failure: ControlFailure {
+        var failure: APIError {
             switch reason {
             case .quarantine:
-                ControlFailure(
+                APIError(
                     .refused,
                     "this node quarantined the revocation after it crashed while processing it",
                     fix: "upgrade the node, then delete the file named quarantine from its state "
                         + "directory")
             case .ownerFull:
-                ControlFailure(
+                APIError(
                     .unavailable, "the mesh has reached its revocation limit",
                     fix: "create a new mesh with `edgevpn-swift token new`, and copy its token to "
                         + "the machines that you keep")
             case .ledgerFull, .rate:
-                ControlFailure(
+                APIError(
                     .unavailable, "the ledger cannot accept more revocations",
                     fix: "revoke several machines in one command, or revoke the issuer")
             case .policy, .signature, .malformed, .certificate, .noCertificate, .stranger, .busy,
                 .unexpected:
-                ControlFailure(
+                APIError(
                     .refused, "the entry is not signed with this mesh's admin key",
                     fix: "pass the --admin-key file that `token new` wrote for this mesh")
             }

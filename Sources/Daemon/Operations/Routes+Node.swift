@@ -28,14 +28,14 @@ extension Routes {
         ShowCluster.self,
         ShowEtcdClient.self,
         ShowGuest.self,
-        ShowNameCounters.self,
+        ShowDNSCounters.self,
         ShowRestore.self,
         ShowStatus.self,
         ShowUpgrade.self,
-        ShowUpkeep.self,
+        ShowMaintenance.self,
         UpgradeCluster.self,
         WatchEntries.self,
-        WithdrawRecord.self,
+        DeleteRecords.self,
     ]
 
     /// The API of `node`: its operations and its metrics.

@@ -13,7 +13,7 @@ package struct ShowStatus: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> StatusModel {
-        let status = await node.runtime.judgedStatus()
+        let status = await node.runtime.statusWithFindings()
         let cluster = await node.clusterModel(status)
         var model = StatusModel(status, version: node.version, cluster: cluster)
         let host = (node.runtime.host?.status.findings ?? []).map(HostFindingModel.init)
@@ -112,7 +112,7 @@ package struct NodeModel: Codable, Hashable, Sendable {
         ipv6 = "\(status.ipv6)"
         port = Int(status.port)
         self.version = version
-        if status.natBehaviour != .unknown { nat = status.natBehaviour.rawValue }
+        if status.natBehavior != .unknown { nat = status.natBehavior.rawValue }
         if !status.observed.isEmpty { observed = status.observed.map { "\($0)" } }
         mapped = status.mapped.map { "\($0)" }
         mappedBy = status.mappedBy?.rawValue

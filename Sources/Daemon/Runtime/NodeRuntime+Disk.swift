@@ -6,10 +6,10 @@ import Storage
 /// free space.
 extension NodeRuntime {
     /// Logs when writes start to fail, and when they recover.
-    func noteDisk() {
+    func logDiskStatus() {
         let problem = store.problem
-        guard saysDiskIsFull != (problem != nil) else { return }
-        saysDiskIsFull = problem != nil
+        guard hasLoggedDiskFull != (problem != nil) else { return }
+        hasLoggedDiskFull = problem != nil
         if let problem {
             logger.error(
                 """
@@ -25,10 +25,10 @@ extension NodeRuntime {
     ///
     /// - Returns: the error if the ledger is still unsaved. User writes are then not durable.
     @discardableResult
-    package func saveWaiting() -> StorageError? {
+    package func savePending() -> StorageError? {
         guard store.problem != nil else { return nil }
-        store.writeWaiting(ledger: node.durableLedgerEntries)
-        noteDisk()
-        return store.ledgerWaits ? store.problem : nil
+        store.writePending(ledger: node.durableLedgerEntries)
+        logDiskStatus()
+        return store.hasUnsavedLedger ? store.problem : nil
     }
 }

@@ -5,31 +5,31 @@ import PathDiscovery
 /// Port mapping on the gateway.
 extension NodeRuntime {
     func setGateway(_ gateway: GatewayLink?) {
-        guard let gatewayTalker else { return }
-        gatewayTalker.use(gateway)
+        guard let gatewaySockets else { return }
+        gatewaySockets.use(gateway)
         step(.gatewayChanged(gateway))
     }
 
-    func hearGateway() {
-        for (bytes, source) in gatewayTalker?.receive() ?? [] {
+    func drainGateway() {
+        for (bytes, source) in gatewaySockets?.receive() ?? [] {
             step(.gateway(.datagram(bytes, from: source)))
         }
     }
 
-    func tellGateway(_ action: PortMappingAction) {
+    func executeGatewayAction(_ action: PortMappingAction) {
         switch action {
-        case .send(let datagram, let target): gatewayTalker?.send(datagram, to: target)
+        case .send(let datagram, let target): gatewaySockets?.send(datagram, to: target)
         case .exchange(let identifier, let request, let address):
             // The exchange blocks until the gateway responds.
             try? WorkerThread(name: "evpn-gateway") {
                 let answer = GatewaySockets.exchange(request, with: address)
-                Task { await self.gatewayAnswered(identifier, answer) }
+                Task { await self.handleGatewayResponse(identifier, answer) }
             }.detach()
         case .changed: break
         }
     }
 
-    func gatewayAnswered(_ identifier: UInt32, _ answer: [UInt8]?) {
+    func handleGatewayResponse(_ identifier: UInt32, _ answer: [UInt8]?) {
         step(.gateway(.exchanged(identifier, answer: answer)))
         publish()
     }

@@ -12,7 +12,7 @@ extension NodeRuntime {
         let path = node.internetPath
         host?.update { intent in
             intent.addresses = node.interfaceAddresses
-            intent.routes = node.carriedNetworks
+            intent.routes = node.routedSubnets
             intent.exit?.path = path
         }
         guard node.configuration.exitNode != nil else { return }
@@ -46,7 +46,7 @@ extension NodeRuntime {
     /// address.
     package func probeAddresses() -> (own: IPAddress, unused: IPAddress)? {
         let status = status()
-        let plan = node.ipv4Plan
+        let plan = node.ipv4Range
         guard let own = status.ipv4, case .v4(let network) = plan.address else { return nil }
         let taken = Set(status.peers.compactMap(\.ipv4) + [own])
         let last = network | (UInt32.max >> UInt32(plan.length))

@@ -26,7 +26,7 @@ extension NodeRuntime {
     ///
     /// - Returns: `false` if the task was cancelled first.
     /// - Throws: if the state directory cannot be marked as a copy.
-    package nonisolated func waitForConcession() async throws(ServiceProblem) -> Bool {
+    package nonisolated func waitForConcession() async throws(NodeServiceError) -> Bool {
         for await failure in concessions.stream {
             if let failure { throw .storage(failure) }
             return true

@@ -7,13 +7,13 @@ extension NodeRuntime {
     /// - Parameter unresolved: the peers without an address, as `HOST:PORT`.
     func resolved(_ addresses: [SocketAddress], unresolved: [String]) {
         addCandidates(addresses)
-        guard unresolved != peersWithoutAddress else { return }
-        peersWithoutAddress = unresolved
+        guard unresolved != unresolvedPeers else { return }
+        unresolvedPeers = unresolved
         for warning in peerWarnings { logger.warning("\(warning)") }
     }
 
     var peerWarnings: [String] {
-        peersWithoutAddress.map { peer in
+        unresolvedPeers.map { peer in
             let port = peer.split(separator: ":").last.map(String.init) ?? "PORT"
             return
                 "cannot resolve peer \(peer): DNS returned no address; correct the hostname, or "

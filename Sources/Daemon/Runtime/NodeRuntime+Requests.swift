@@ -7,7 +7,7 @@ extension NodeRuntime {
     /// Runs a request against the node and executes the resulting actions, even if the request
     /// throws: the node may have cast a vote that must be persisted.
     ///
-    /// Changes are durable on return, unless ``saveWaiting()`` reports an error.
+    /// Changes are durable on return, unless ``savePending()`` reports an error.
     package func perform<Answer: Sendable, Refusal: Error>(
         _ request: @Sendable (inout Node, Now, inout [NodeAction]) throws(Refusal) -> Answer
     ) throws(Refusal) -> Answer {
@@ -25,7 +25,7 @@ extension NodeRuntime {
     package func read<Value: Sendable>(_ look: @Sendable (Node) -> Value) -> Value { look(node) }
 
     /// Returns the status including the cluster findings, which requires examining every machine.
-    package func judgedStatus() -> NodeStatus {
+    package func statusWithFindings() -> NodeStatus {
         var status = status()
         status.cluster.findings = node.clusterFindings(at: SystemClock.boot())
         return status

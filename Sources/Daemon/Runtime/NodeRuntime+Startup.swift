@@ -9,11 +9,11 @@ extension NodeRuntime {
     func reportStartup() -> BootInstant? {
         let now = SystemClock.boot()
         guard var progress = startup else { return nil }
-        guard progress.nextLook <= now else { return progress.nextLook }
-        for report in progress.observe(judgedStatus(), at: now) {
+        guard progress.nextPoll <= now else { return progress.nextPoll }
+        for report in progress.observe(statusWithFindings(), at: now) {
             for line in report.lines { logger.notice("\(line)") }
         }
         startup = progress.isDone ? nil : progress
-        return startup?.nextLook
+        return startup?.nextPoll
     }
 }

@@ -19,7 +19,7 @@ extension NodeRuntime {
         }
     }
 
-    func endOverduePings() {
+    func expirePings() {
         let now = SystemClock.boot()
         for (identifier, deadline) in pingDeadlines where deadline <= now {
             pingDeadlines[identifier] = nil
@@ -50,7 +50,7 @@ extension NodeRuntime {
     private static let watchLimit = 64
 
     /// Resumes all waiters when the node stops.
-    func answerEverybody() {
+    func resumeAllWaiters() {
         for waiter in ledgerWaiters { waiter.done.resume(returning: ledgerRevision) }
         ledgerWaiters = []
         for ping in waitingPings.values { ping.resume(returning: nil) }

@@ -32,25 +32,25 @@ package actor NodeRuntime {
     private let interface: PersistentDevice?
     private let multicast: MulticastService?
     private let changes: NetlinkEvents
-    let nameServer: NameServer?
+    let nameServer: DNSServer?
     /// `nil` without an interface.
     package nonisolated let exposure: PortExposure?
     /// `nil` if the node changes nothing on the host.
     package nonisolated let host: HostReconciler?
     /// Whether the reconciler's last status had no problem.
     var wasHostWorking: Bool = false
-    private let executor: any HostExecuting
+    private let executor: any HostCommandExecutor
     private let socketBridge: SocketBridge
     private let proxy: MeshProxy?
-    let gatewayTalker: GatewaySockets?
+    let gatewaySockets: GatewaySockets?
     /// `nil` until the network is first read.
-    private var network: NetworkView?
+    private var network: NetworkSnapshot?
     let logger: Logger
     private var foundingLog: FoundingLogFile
     private var forwardingIsDirty = true
     /// Datagrams deferred until ``publish()``, so that a session is installed before a response to
     /// it can arrive.
-    private var heldSends: [NodeAction] = []
+    private var deferredSends: [NodeAction] = []
     private var namesAreDirty = true
     var watchedRevision: UInt64 = 0
     var waitingPings: [UInt32: CheckedContinuation<Duration?, Never>] = [:]
@@ -60,15 +60,15 @@ package actor NodeRuntime {
     var ledgerRevision = UInt64(SystemRandom.bytes32().prefix64 >> 16)
     var ledgerWaiters: [(deadline: BootInstant, done: CheckedContinuation<UInt64, Never>)] =
         []
-    private var nextStir = BootInstant.zero
+    private var nextReseed = BootInstant.zero
     var stopAt: BootInstant?
     var hasFailed: String?
     /// `nil` once startup is complete.
     var startup: StartupProgress?
     /// Configured peers whose hostnames do not resolve, as `HOST:PORT`.
-    var peersWithoutAddress: [String] = []
+    var unresolvedPeers: [String] = []
     /// Whether a failed write has been logged and has not recovered yet.
-    var saysDiskIsFull = false
+    var hasLoggedDiskFull = false
     nonisolated let hasConceded: Atomic<Bool> = Atomic(false)
     /// Gets one element when the node gives up its identity: why that was not stored, or `nil`.
     nonisolated let concessions = AsyncStream<StorageError?>.makeStream()
@@ -77,7 +77,7 @@ package actor NodeRuntime {
         thread.asUnownedSerialExecutor()
     }
 
-    init(_ parts: NodeParts) {
+    init(_ parts: NodeComponents) {
         thread = parts.thread
         node = parts.node
         store = parts.store
@@ -91,7 +91,7 @@ package actor NodeRuntime {
         executor = parts.executor
         socketBridge = parts.socketBridge
         proxy = parts.proxy
-        gatewayTalker = parts.gatewayTalker
+        gatewaySockets = parts.gatewaySockets
         logger = parts.logger
         foundingLog = parts.foundingLog
         let configuration = parts.node.configuration
@@ -110,7 +110,7 @@ package actor NodeRuntime {
             runtime.refreshNetwork()
             runtime.hostChanged()
             runtime.publish()
-            TrapRecord.handleHere()
+            CrashRecord.markInputThread()
         }
         do throws(SystemCallError) {
             let descriptors = assumeIsolated { $0.descriptors }
@@ -125,32 +125,32 @@ package actor NodeRuntime {
 
     private var descriptors: [Int32] {
         [dataPlane.doorbell.descriptor, changes.descriptor, socketBridge.eventBell.descriptor]
-            + (gatewayTalker?.descriptors ?? []) + (multicast?.descriptors ?? [])
+            + (gatewaySockets?.descriptors ?? []) + (multicast?.descriptors ?? [])
     }
 
     /// The index after the gateway's last entry in ``descriptors``.
-    private var gatewayEnd: Int { 3 + (gatewayTalker?.descriptors.count ?? 0) }
+    private var gatewayEnd: Int { 3 + (gatewaySockets?.descriptors.count ?? 0) }
 
     /// Runs one iteration: handles the ready descriptors, then the expired timers.
     private func turn(_ ready: [Int]) -> BootInstant?? {
-        stirIfDue()
+        runPeriodicTasks()
         for index in ready {
             switch index {
             case 0: drainDataPlane()
             case 1: networkChanged()
             case 2: drainSocketEvents()
-            case 3..<gatewayEnd: hearGateway()
+            case 3..<gatewayEnd: drainGateway()
             default: drainMulticast()
             }
         }
         step(.timeout)
-        endOverduePings()
+        expirePings()
         endWatches()
         publish()
         noteConcession()
         if hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
             store.flush(ledger: node.durableLedgerEntries)
-            answerEverybody()
+            resumeAllWaiters()
             return nil
         }
         var deadline = node.deadline
@@ -160,14 +160,14 @@ package actor NodeRuntime {
         return .some(earlier(deadline, stopAt))
     }
 
-    private func stirIfDue() {
+    private func runPeriodicTasks() {
         let now = SystemClock.boot()
-        guard nextStir <= now else { return }
-        nextStir = now + .seconds(60)
+        guard nextReseed <= now else { return }
+        nextReseed = now + .seconds(60)
         node.stir(SystemRandom.bytes32())
         store.catchUp(at: now, ledger: node.durableLedgerEntries)
-        saveWaiting()
-        if network?.changesSilently == true { refreshNetwork(isNew: false) }
+        savePending()
+        if network?.changesWithoutNotification == true { refreshNetwork(isNew: false) }
     }
 
     private func drainDataPlane() {
@@ -211,7 +211,7 @@ package actor NodeRuntime {
     ///   is otherwise indistinguishable.
     private func refreshNetwork(isNew: Bool = true) {
         guard
-            let found = try? NetworkView(
+            let found = try? NetworkSnapshot(
                 Netlink(), overlay: interface?.name, podNetworks: podNetworks)
         else { return }
         let former = network
@@ -256,12 +256,12 @@ package actor NodeRuntime {
             entries = []
             guard hasFailed == nil else { return }
             switch action {
-            case .send, .sendUnfragmented, .sendJoined, .sendShort:
-                if forwardingIsDirty { heldSends.append(action) } else { transmit(action) }
+            case .send, .sendUnfragmented, .sendSegmented, .sendWithTTL:
+                if forwardingIsDirty { deferredSends.append(action) } else { transmit(action) }
             case .socket(let command):
                 socketBridge.execute(command)
             case .gateway(let action):
-                tellGateway(action)
+                executeGatewayAction(action)
             case .sendMulticast(let bytes, let target):
                 multicast?.send(bytes, to: target)
             case .persist(let record):
@@ -287,7 +287,7 @@ package actor NodeRuntime {
             }
         }
         append(entries, at: now.boot)
-        noteDisk()
+        logDiskStatus()
     }
 
     private func transmit(_ action: NodeAction) {
@@ -296,9 +296,9 @@ package actor NodeRuntime {
             dataPlane.send(datagram: datagram, to: target)
         case .sendUnfragmented(let datagram, let target):
             dataPlane.send(unfragmented: datagram, to: target)
-        case .sendJoined(let datagrams, let target):
+        case .sendSegmented(let datagrams, let target):
             dataPlane.send(joined: datagrams, to: target)
-        case .sendShort(let datagram, let target, let hops):
+        case .sendWithTTL(let datagram, let target, let hops):
             dataPlane.send(datagram: datagram, to: target, hops: hops)
         default: return
         }
@@ -333,7 +333,7 @@ package actor NodeRuntime {
             nameServer?.listen(ipv4: ipv4, ipv6: ipv6)
         }
         exposure?.listen(ipv4: ipv4, ipv6: ipv6)
-        joinResolver()
+        updateSystemResolver()
     }
 
     func publish() {
@@ -343,14 +343,14 @@ package actor NodeRuntime {
                 ForwardingSnapshot(
                     node.forwarding, relaying: node.relaying, budget: node.configuration.relay))
             updateHost()
-            for held in heldSends { transmit(held) }
-            heldSends = []
+            for held in deferredSends { transmit(held) }
+            deferredSends = []
         }
         if namesAreDirty {
             namesAreDirty = false
             nameServer?.publish(node.names)
             proxy?.publish(node.names)
-            if nameServer?.setOfferedRoutes(node.nameRoutes) == true { joinResolver() }
+            if nameServer?.setAdvertisedRoutes(node.nameRoutes) == true { updateSystemResolver() }
         }
     }
 

@@ -11,10 +11,10 @@ extension NodeService {
     /// Returns one queue per packet thread, or none without an interface. Reuses an interface that
     /// an earlier run kept because other interfaces or routes depend on it.
     static func openDevice(
-        _ config: NodeConfig, _ shards: Int, _ logger: Logger
-    ) throws(ServiceProblem) -> [TunDevice] {
+        _ config: DaemonOptions, _ shards: Int, _ logger: Logger
+    ) throws(NodeServiceError) -> [TunDevice] {
         guard let name = config.interfaceName else { return [] }
-        PersistentDevice.awaitEarlier(name)
+        PersistentDevice.waitForPreviousGuard(name)
         let interfaces: [NetworkInterface]
         do throws(NetlinkError) {
             interfaces = try Netlink().interfaces()

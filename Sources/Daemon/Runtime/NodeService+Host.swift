@@ -13,7 +13,7 @@ extension NodeService {
     ///
     /// - Parameter port: the UDP port of the mesh.
     static func hostReconciler(
-        _ config: NodeConfig, _ node: Node, _ device: PersistentDevice?,
+        _ config: DaemonOptions, _ node: Node, _ device: PersistentDevice?,
         _ resolver: ResolverIntegration?, port: UInt16, _ logger: Logger
     ) throws(SystemCallError) -> HostReconciler? {
         guard device != nil || resolver != nil else { return nil }
@@ -24,7 +24,7 @@ extension NodeService {
     }
 
     private static func hostIntent(
-        _ config: NodeConfig, _ node: Node, _ device: PersistentDevice, port: UInt16
+        _ config: DaemonOptions, _ node: Node, _ device: PersistentDevice, port: UInt16
     ) -> HostIntent {
         var forwarding = ForwardingIntent()
         forwarding.subnets = config.offeredNetworks.map {
@@ -43,7 +43,7 @@ extension NodeService {
         if config.exitNode != nil {
             var exit = ExitIntent(
                 path: node.internetPath, blocks: config.exitFallback == .block, port: port)
-            exit.listensTLS = config.relay != .off && config.relaysByTLS
+            exit.listensTLS = config.relay != .off && config.relaysOverTLS
             let chosen = (config.dnsUpstreams ?? []) + config.dnsRoutes.map(\.upstream)
             exit.directDNSServers = config.dns == .off ? nil : chosen.map(\.address.ip)
             intent.exit = exit
@@ -52,7 +52,7 @@ extension NodeService {
     }
 
     /// Configures the host before the first packet is sent, so that none bypasses the exit node.
-    func startHost() throws(ServiceProblem) {
+    func startHost() throws(NodeServiceError) {
         guard let host else { return }
         let usesExit = config.exitNode != nil
         let status = try wrapSystem { () throws(SystemCallError) in
@@ -71,12 +71,12 @@ extension NodeService {
     func lookUp(_ place: HostAndPort) -> [SocketAddress] {
         let found = HostResolver.addresses(of: place.host, port: place.port)
         guard found.isEmpty, config.exitNode != nil else { return found }
-        return OutsideLookup.addresses(of: place.host, firewallMark: config.firewallMark)
+        return DirectDNSLookup.addresses(of: place.host, firewallMark: config.firewallMark)
             .map { SocketAddress(ip: $0, port: place.port) }
     }
 }
 
-extension NodeConfig {
+extension DaemonOptions {
     /// SO_MARK of the mesh's own datagrams; 0 for none.
     var firewallMark: UInt32 { choices.exitNode == nil ? 0 : ExitIntent.mark }
 }
@@ -86,7 +86,7 @@ extension Node {
     var interfaceAddresses: [InterfaceAddress] {
         [
             ipv4.flatMap {
-                InterfaceAddress($0, prefixLength: configuration.token.ipv4Plan.length)
+                InterfaceAddress($0, prefixLength: configuration.token.ipv4Range.length)
             },
             InterfaceAddress(ipv6, prefixLength: 48),
             servedAddress.flatMap { InterfaceAddress($0, prefixLength: 32) },

@@ -11,7 +11,7 @@ import NetAddress
 /// Sets up LAN discovery and DNS.
 extension NodeService {
     /// Opens the multicast DNS sockets. On failure, logs a warning and disables LAN discovery.
-    static func multicast(_ config: NodeConfig, _ logger: Logger) -> MulticastService? {
+    static func multicast(_ config: DaemonOptions, _ logger: Logger) -> MulticastService? {
         guard config.usesLocalDiscovery else { return nil }
         do throws(SystemCallError) {
             let service = try MulticastService()
@@ -27,8 +27,8 @@ extension NodeService {
     ///
     /// - Parameter isLocal: whether the system resolver will use it.
     static func nameServer(
-        _ config: NodeConfig, table: NameTable, isLocal: Bool, _ logger: Logger
-    ) -> NameServer? {
+        _ config: DaemonOptions, table: NameTable, isLocal: Bool, _ logger: Logger
+    ) -> DNSServer? {
         var fixed: [SocketAddress] = []
         switch config.dns {
         case .off: return nil
@@ -36,12 +36,12 @@ extension NodeService {
         case .address(let address): fixed = [address]
         }
         let loopback = [IPPrefix(.v4(0x7F00_0000), length: 8), IPPrefix(.v6(0, 1), length: 128)]
-        var configuration = NameServerConfiguration(
+        var configuration = DNSServerConfiguration(
             fixedAddresses: fixed, upstreams: (config.dnsUpstreams ?? []).map(\.address),
             clients: loopback.compactMap { $0 } + config.dnsClients.networks)
         configuration.servesContainers = config.dnsClients.includesContainers
         if config.dnsUpstreams == nil {
-            configuration.upstreamFiles = UpstreamFile.usualPaths
+            configuration.upstreamFiles = UpstreamFile.defaultPaths
             // Local applications used the same upstreams before, and got unfiltered responses.
             if isLocal { configuration.localSuffixes = [.root] }
         }
@@ -66,7 +66,7 @@ extension NodeService {
             }
         }
         do throws(SystemCallError) {
-            return try NameServer(configuration, table: table) { logger.warning("DNS: \($0)") }
+            return try DNSServer(configuration, table: table) { logger.warning("DNS: \($0)") }
         } catch {
             logger.warning("cannot start the DNS server: \(error)")
             return nil
@@ -76,12 +76,12 @@ extension NodeService {
     /// Returns the system resolver integration, or `nil` if it is off, or if it was not requested
     /// and could break existing DNS.
     ///
-    /// - Parameter isUsual: whether the integration is on by default for this node.
+    /// - Parameter isEnabledByDefault: whether the integration is on by default for this node.
     static func resolverIntegration(
-        _ config: NodeConfig, isUsual: Bool, table: NameTable, interface: String?,
+        _ config: DaemonOptions, isEnabledByDefault: Bool, table: NameTable, interface: String?,
         _ logger: Logger
     ) -> ResolverIntegration? {
-        let choice = config.dnsIntegration ?? (isUsual ? .auto : .off)
+        let choice = config.dnsIntegration ?? (isEnabledByDefault ? .auto : .off)
         guard choice != .off, config.dns != .off else { return nil }
         let isUnasked = config.dnsIntegration == nil
         if isUnasked {

@@ -31,11 +31,11 @@ package final class NodeService: Service {
     /// `nil` if the node changes nothing on the host.
     let host: HostReconciler?
     private let first: FirstActions
-    private let executor: any HostExecuting
+    private let executor: any HostCommandExecutor
     private let socketBridge: SocketBridge
     /// `nil` unless the node has no interface and a proxy is configured.
     package let proxy: MeshProxy?
-    let config: NodeConfig
+    let config: DaemonOptions
     let token: NetworkToken
     /// `nil` without an interface.
     package let inputProbe: InputProbe?
@@ -43,9 +43,9 @@ package final class NodeService: Service {
 
     /// Creates the datastore executor from the state directory's path, the key that decrypts
     /// grants, and a callback for reports.
-    package typealias ExecutorMaker =
+    package typealias ExecutorFactory =
         @Sendable (String, StaticPrivateKey, @escaping @Sendable (HostReport) -> Void)
-        -> any HostExecuting
+        -> any HostCommandExecutor
 
     /// The actions from the node's initialization, executed on the control thread.
     private struct FirstActions: Sendable {
@@ -56,10 +56,10 @@ package final class NodeService: Service {
     ///
     /// - Parameter datastorePaths: paths outside the state directory whose existence means that a
     ///   datastore was set up on this machine.
-    /// - Throws: ``ServiceProblem``, after cleaning up.
+    /// - Throws: ``NodeServiceError``, after cleaning up.
     package init(
-        _ config: NodeConfig, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
-        makeExecutor: ExecutorMaker
+        _ config: DaemonOptions, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
+        makeExecutor: ExecutorFactory
     ) throws {
         self.config = config
         self.token = token
@@ -91,7 +91,7 @@ package final class NodeService: Service {
             hadIdentity = try opened.holds(IdentityFile.name)
             identity = try store.identity()
         } catch {
-            throw ServiceProblem.storage(error)
+            throw NodeServiceError.storage(error)
         }
         let foundingLog = try wrapSystem { () throws(SystemCallError) in
             try config.foundingLog.map { path throws(SystemCallError) in
@@ -99,23 +99,23 @@ package final class NodeService: Service {
             } ?? FoundingLogFile()
         }
         // If this file cannot be created, the disk is full; continue without it.
-        if let trap = try? TrapRecord.exchange(at: store.directory.path(of: "trap")) {
-            store.leaveOut(trap, keepers: [identity.node, token.root])
+        if let trap = try? CrashRecord.exchange(at: store.directory.path(of: "trap")) {
+            store.quarantineAfterCrash(trap, trustedOwners: [identity.node, token.root])
         }
         for note in store.notes { logger.error("\(note)") }
-        let takesPart =
+        let isParticipating =
             config.clusterKind != .none
             && (config.clusterRole == .auto || config.clusterRole == .server)
         let certificate: MembershipCertificate
         do {
             certificate = try store.certificate(
-                for: identity, wantsVoter: takesPart, token: token)
+                for: identity, wantsVoter: isParticipating, token: token)
             if savedPort != port { store.savePort(port) }
         } catch let error as StorageError {
-            throw ServiceProblem.storage(error)
+            throw NodeServiceError.storage(error)
         }
 
-        var configuration = NodeConfiguration(
+        var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate,
             hostname: config.hostname, listenPort: port)
         configuration.choices = config.choices
@@ -131,12 +131,12 @@ package final class NodeService: Service {
         if token.soleFounder == identity.node {
             configuration.wantedServers =
                 (try? ServerCountFile.load(meshID: token.meshID, in: store.directory))
-                .flatMap { $0 } ?? NetworkToken.usualServers
+                .flatMap { $0 } ?? NetworkToken.defaultServerCount
         }
         configuration.quarantine = Set(store.quarantine)
-        configuration.notesEntry = { TrapRecord.note(entry: $0) }
+        configuration.onApplyEntry = { CrashRecord.note(entry: $0) }
         configuration.isDurable = store.directory.isDurable && store.savesVotes
-        configuration.isAmnesiac = store.isAmnesiac
+        configuration.hasLostVotes = store.hasLostVotes
         configuration.hasClusterData =
             store.hasClusterData || datastorePaths.contains { store.exists($0) }
         if !store.directory.isDurable {
@@ -156,7 +156,7 @@ package final class NodeService: Service {
             try PacketPlane(
                 DataPlaneConfiguration(
                     devices: queues, sockets: sockets, mtu: Int(token.mtu),
-                    workerName: "evpn-packets", followsSources: false))
+                    workerName: "evpn-packets", roamsEndpoints: false))
         }
         let interface: PersistentDevice?
         let changes: NetlinkEvents
@@ -168,10 +168,11 @@ package final class NodeService: Service {
             }
             changes = try NetlinkEvents()
         } catch {
-            throw ServiceProblem.netlink(error)
+            throw NodeServiceError.netlink(error)
         }
         let integration = NodeService.resolverIntegration(
-            config, isUsual: store.joinsResolver, table: node.names, interface: interface?.name,
+            config, isEnabledByDefault: store.enablesDNSIntegrationByDefault, table: node.names,
+            interface: interface?.name,
             logger)
         self.device = interface
         exposure = try wrapSystem { () throws(SystemCallError) in
@@ -186,18 +187,18 @@ package final class NodeService: Service {
         }
         let box = RuntimeBox()
         executor =
-            takesPart || config.clusterKind != .none
+            isParticipating || config.clusterKind != .none
             ? makeExecutor(store.directory.path, identity.staticKey) { box.report($0) }
-            : NoExecutor()
+            : NoOpExecutor()
         runtime = NodeRuntime(
-            NodeParts(
+            NodeComponents(
                 thread: thread, node: node, store: store, plane: plane, interface: interface,
                 multicast: NodeService.multicast(config, logger), changes: changes,
                 nameServer: NodeService.nameServer(
                     config, table: node.names, isLocal: integration != nil, logger),
                 exposure: exposure, host: host,
                 executor: executor, socketBridge: socketBridge, proxy: proxy,
-                gatewayTalker: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
+                gatewaySockets: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
                 foundingLog: foundingLog))
         box.runtime = runtime
     }
@@ -206,7 +207,7 @@ package final class NodeService: Service {
     package func run() async throws {
         let runtime = runtime
         let first = first
-        do throws(ServiceProblem) {
+        do throws(NodeServiceError) {
             try startHost()
             try wrapSystem { () throws(SystemCallError) in
                 try plane.start()
@@ -232,7 +233,7 @@ package final class NodeService: Service {
                             done.resume(returning: runtime.run(first.actions))
                         }.detach()
                     } catch {
-                        done.resume(throwing: ServiceProblem.system(error))
+                        done.resume(throwing: NodeServiceError.system(error))
                     }
                 }
                 group.cancelAll()
@@ -253,7 +254,7 @@ package final class NodeService: Service {
             keepsKillSwitch: config.exitNode != nil && (isRestart || ServiceRestart.isUnderWay))
         device?.end()
         executor.shutDown()
-        if let failure { throw ServiceProblem.failed(failure) }
+        if let failure { throw NodeServiceError.failed(failure) }
     }
 
     private func startSocketBridge() throws(SystemCallError) {
@@ -261,7 +262,7 @@ package final class NodeService: Service {
         let loop = try SocketBridgeLoop(
             socketBridge,
             SocketBridgeSettings(
-                port: plane.port, listens: isRelay, listensTLS: isRelay && config.relaysByTLS,
+                port: plane.port, listens: isRelay, listensTLS: isRelay && config.relaysOverTLS,
                 firewallMark: config.firewallMark),
             logger)
         try WorkerThread(name: "evpn-sockets") { loop.run() }.detach()
@@ -299,7 +300,7 @@ private final class RuntimeBox: @unchecked Sendable {
 }
 
 /// The components of a ``NodeRuntime``.
-struct NodeParts {
+struct NodeComponents {
     let thread: ControlThread
     let node: Node
     let store: NodeStore
@@ -307,13 +308,13 @@ struct NodeParts {
     let interface: PersistentDevice?
     let multicast: MulticastService?
     let changes: NetlinkEvents
-    let nameServer: NameServer?
+    let nameServer: DNSServer?
     let exposure: PortExposure?
     let host: HostReconciler?
-    let executor: any HostExecuting
+    let executor: any HostCommandExecutor
     let socketBridge: SocketBridge
     let proxy: MeshProxy?
-    let gatewayTalker: GatewaySockets?
+    let gatewaySockets: GatewaySockets?
     let logger: Logger
     let foundingLog: FoundingLogFile
 }
@@ -323,7 +324,7 @@ struct NodeParts {
 extension NodeService {
     private static func openSockets(
         _ shards: Int, configured: UInt16?, saved: UInt16?, firewallMark: UInt32, _ logger: Logger
-    ) throws(ServiceProblem) -> [UDPSocket] {
+    ) throws(NodeServiceError) -> [UDPSocket] {
         do throws(SystemCallError) {
             return try UDPSocket.group(
                 of: shards, port: configured ?? saved ?? 0, firewallMark: firewallMark)
@@ -352,7 +353,7 @@ extension NodeService {
     }
 
     /// Locks the state directory if it exists. A missing one is created later.
-    private static func findState(_ config: NodeConfig) throws(ServiceProblem)
+    private static func findState(_ config: DaemonOptions) throws(NodeServiceError)
         -> (StateLocation, StateDirectory?)
     {
         do throws(StorageError) {
@@ -363,7 +364,8 @@ extension NodeService {
         }
     }
 
-    private static func savedPort(in directory: StateDirectory?) throws(ServiceProblem) -> UInt16? {
+    private static func savedPort(in directory: StateDirectory?) throws(NodeServiceError) -> UInt16?
+    {
         guard let directory else { return nil }
         do throws(StorageError) {
             return try NodeStore.savedPort(in: directory)

@@ -27,14 +27,15 @@ extension NodeStore {
     /// Quarantines the entries that the previous run was processing when it crashed.
     ///
     /// A crash before any input was caused by stored data. In that case only the entries of
-    /// `keepers`, this node and the admin key, are kept; peers resend the rest one by one.
-    package func leaveOut(_ trap: TrapRecord, keepers: Set<NodeID>) {
+    /// `trustedOwners`, this node and the admin key, are kept; peers resend the rest one by one.
+    package func quarantineAfterCrash(_ trap: CrashRecord, trustedOwners: Set<NodeID>) {
         note(
             "the previous run crashed; see its log for details, and please report this bug"
         )
         if trap.isStart {
             let kept = restored.ledgerEntries.filter { bytes in
-                (try? LedgerEntry(decoding: bytes)).map { keepers.contains($0.owner) } ?? false
+                (try? LedgerEntry(decoding: bytes)).map { trustedOwners.contains($0.owner) }
+                    ?? false
             }
             note("it crashed during startup: fetching the members' ledger entries again")
             restored.ledgerEntries = kept

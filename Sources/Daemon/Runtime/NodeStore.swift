@@ -19,14 +19,14 @@ import WireGuard
 ///     timestamp     the newest handshake timestamp that may be used
 ///     peers, port   cached peer endpoints, and the UDP port
 ///     dht           cached DHT contacts
-///     trap          what the process was handling when it crashed; see TrapRecord
+///     trap          what the process was handling when it crashed; see CrashRecord
 ///     quarantine    ledger entries that are skipped because they caused a crash
 ///     exposed       exposed ports; see PortExposure
 ///     defaults      the version of the defaults that the node was created with
 ///
 /// Registers and leases are overwritten in place and need no free space. Failing to write a vote is
 /// an error. While the disk is full, everything else stays in memory until
-/// ``writeWaiting(ledger:)`` succeeds; peers resend it if it is lost.
+/// ``writePending(ledger:)`` succeeds; peers resend it if it is lost.
 package final class NodeStore {
     package let directory: StateDirectory
     private let founding: RegisterFile
@@ -41,19 +41,19 @@ package final class NodeStore {
     private var defaultsVersion: UInt8
     package internal(set) var restored = RestoredState()
     /// Whether the bootstrap record exists but cannot be read.
-    package let isAmnesiac: Bool
+    package let hasLostVotes: Bool
     /// Whether votes can be persisted. A full copy-on-write file system (btrfs) has no space for
     /// them.
     package let savesVotes: Bool
     /// Files that could not be written, with their newest content.
     private var waiting: [String: (file: AtomicFile, bytes: [UInt8])] = [:]
     /// Whether ledger entries are unsaved because a write failed.
-    package private(set) var ledgerWaits = false
+    package private(set) var hasUnsavedLedger = false
     private var ledgerBudget = LedgerWriteBudget()
     /// Whether peers' entries were deferred because the write budget was exhausted.
-    private var ledgerLags = false
+    private var hasDeferredEntries = false
     private var lastFailure: StorageError?
-    /// The SHA-256 hashes of the quarantined ledger entries; see ``leaveOut(_:keepers:)``.
+    /// The SHA-256 hashes of the quarantined ledger entries; see ``quarantineAfterCrash(_:trustedOwners:)``.
     package internal(set) var quarantine: [Bytes32]
     /// What had to be repaired, for the log.
     package private(set) var notes: [String] = []
@@ -73,14 +73,14 @@ package final class NodeStore {
             // A machine with a certificate may have voted, so a missing register means lost votes.
             founding = try Self.register(
                 "founding", Self.foundingKind, mayCreate: !hasCertificate, in: directory)
-            isAmnesiac = false
+            hasLostVotes = false
         } catch .corrupt(let path, let detail) {
             // The node does everything except vote. The damaged file is kept so that later starts
             // detect it too, and other nodes' decisions go to a separate file.
             notes.append("\(path) is damaged (\(detail)): this node will never vote again")
             founding = try Self.register(
                 "founding.amnesiac", Self.foundingKind, mayCreate: true, in: directory)
-            isAmnesiac = true
+            hasLostVotes = true
         }
         leaseVoters = AtomicFile(
             name: "voters", kind: FileKind(tag: "EVvo", version: 1), limit: 1 << 20, in: directory)
@@ -180,11 +180,11 @@ package final class NodeStore {
 
     /// Persists ledger entries with a single sync.
     package func append(_ entries: [[UInt8]]) {
-        guard !ledgerWaits else { return }
+        guard !hasUnsavedLedger else { return }
         do throws(StorageError) {
             try ledger.append(entries)
         } catch {
-            ledgerWaits = true
+            hasUnsavedLedger = true
             lastFailure = error
         }
     }
@@ -198,14 +198,14 @@ package final class NodeStore {
         ledger all: @autoclosure () -> some Sequence<[UInt8]>
     ) {
         var due = entries
-        if ledgerLags || !ledgerBudget.hasRoom(at: now) {
+        if hasDeferredEntries || !ledgerBudget.hasRoom(at: now) {
             due = entries.filter { bytes in
                 let entry = try? LedgerEntry(decoding: bytes)
                 return entry?.owner == node || entry?.bucket == LedgerBucket.policy
             }
-            if due.count < entries.count { ledgerLags = true }
+            if due.count < entries.count { hasDeferredEntries = true }
         }
-        guard !due.isEmpty, !ledgerWaits else { return }
+        guard !due.isEmpty, !hasUnsavedLedger else { return }
         if ledger.wantsCompaction { compactLedger(at: now, from: all) }
         ledgerBudget.charge(bytes: due.reduce(0) { $0 + $1.count }, at: now)
         append(due)
@@ -214,12 +214,12 @@ package final class NodeStore {
     /// Writes the deferred entries if the budget allows.
     package func catchUp(at now: BootInstant, ledger all: @autoclosure () -> some Sequence<[UInt8]>)
     {
-        if ledgerLags, ledgerBudget.hasRoom(at: now) { compactLedger(at: now, from: all) }
+        if hasDeferredEntries, ledgerBudget.hasRoom(at: now) { compactLedger(at: now, from: all) }
     }
 
     /// Writes the deferred entries regardless of the budget, before the node exits.
     package func flush(ledger all: @autoclosure () -> some Sequence<[UInt8]>) {
-        if ledgerLags { compactLedger(all()) }
+        if hasDeferredEntries { compactLedger(all()) }
     }
 
     private func compactLedger(at now: BootInstant, from all: () -> some Sequence<[UInt8]>) {
@@ -233,25 +233,25 @@ package final class NodeStore {
     package func compactLedger(_ entries: some Sequence<[UInt8]>) {
         do throws(StorageError) {
             try ledger.compact(entries)
-            ledgerWaits = false
-            ledgerLags = false
+            hasUnsavedLedger = false
+            hasDeferredEntries = false
         } catch {
-            ledgerWaits = true
+            hasUnsavedLedger = true
             lastFailure = error
         }
     }
 
     /// The error that blocks pending writes; `nil` if everything is saved.
     package var problem: StorageError? {
-        waiting.isEmpty && !ledgerWaits ? nil : lastFailure
+        waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure
     }
 
     /// Retries the pending writes.
     ///
     /// - Parameter entries: all entries that the ledger file must contain.
-    package func writeWaiting(ledger entries: @autoclosure () -> some Sequence<[UInt8]>) {
+    package func writePending(ledger entries: @autoclosure () -> some Sequence<[UInt8]>) {
         for (file, bytes) in waiting.values { replace(file, with: bytes) }
-        if ledgerWaits { compactLedger(entries()) }
+        if hasUnsavedLedger { compactLedger(entries()) }
     }
 
     /// Whether a datastore was ever set up with this state directory.
@@ -269,7 +269,7 @@ package final class NodeStore {
     private static let currentDefaults: UInt8 = 1
 
     /// Whether DNS integration is on by default, as it is since defaults version 1.
-    package var joinsResolver: Bool { defaultsVersion >= 1 }
+    package var enablesDNSIntegrationByDefault: Bool { defaultsVersion >= 1 }
 
     // MARK: - Keys and certificate
 
@@ -303,14 +303,16 @@ package final class NodeStore {
             let known = try? MembershipCertificate(decoding: stored)
         {
             guard (try? known.verify(meshID: token.meshID, root: token.root)) != nil else {
-                throw ServiceProblem.otherMesh(path: directory.path)
+                throw NodeServiceError.otherMesh(path: directory.path)
             }
             let hasRoles = known.roles.contains(.voter) || !mayVote
             if known.nodeID == identity.node, hasRoles { return known }
             serial = known.serial + 1
         }
         let roles: MembershipRoles = mayVote ? [.member, .voter] : .member
-        guard let issuer = token.issuer(for: roles, of: key) else { throw ServiceProblem.noIssuer }
+        guard let issuer = token.issuer(for: roles, of: key) else {
+            throw NodeServiceError.noIssuer
+        }
         let certificate = try MembershipCertificate.issue(
             nodeID: identity.node, staticKey: identity.staticKey.publicKey, roles: roles,
             serial: serial, meshID: token.meshID, delegation: issuer.delegation,

@@ -5,8 +5,8 @@ package enum ServiceRestart {
     /// Queries systemd, the only service manager that reports this. Blocks.
     static var isUnderWay: Bool {
         guard let groups = SystemFile.text("/proc/self/cgroup"),
-            let program = ChildProgram.find("systemctl"),
-            let jobs = ChildProgram.output(
+            let program = ChildCommand.find("systemctl"),
+            let jobs = ChildCommand.output(
                 of: [program, "list-jobs", "--no-legend"], limit: 65_536)
         else { return false }
         return isUnderWay(groups: groups, jobs: jobs)

@@ -15,14 +15,14 @@ struct ConfigFileEntry: Hashable {
 }
 
 /// Parses `text`, the content of the file at `path`, and appends errors to `problems`.
-func parseConfigFile(_ text: String, path: String, problems: inout [ConfigProblem])
+func parseConfigFile(_ text: String, path: String, problems: inout [ConfigError])
     -> [ConfigFileEntry]
 {
     var reader = ConfigFileReader(path: path)
     // No set of options needs more than a few kilobytes.
     guard text.utf8.count <= 65_536 else {
         problems.append(
-            ConfigProblem(
+            ConfigError(
                 path: path, message: "the file is larger than 64 KiB",
                 fix: "specify the node's configuration file"))
         return []
@@ -39,9 +39,9 @@ func parseConfigFile(_ text: String, path: String, problems: inout [ConfigProble
 private struct ConfigFileReader {
     let path: String
     var entries: [ConfigFileEntry] = []
-    var problems: [ConfigProblem] = []
+    var problems: [ConfigError] = []
     /// Whether the last entry is a key without a value, so that list items may follow.
-    private var mayTakeItems = false
+    private var acceptsListItems = false
     private var seen: Set<String> = []
     /// The indentation common to all lines, which pasted text often has.
     private var margin: Int?
@@ -58,11 +58,11 @@ private struct ConfigFileReader {
         margin = margin ?? indent
         if ["---", "..."].contains(line.prefix { !isBlank($0) }) { return }
         if content.hasPrefix("\t") {
-            complain(number, "the line is indented with a tab", fix: "indent with spaces")
+            addError(number, "the line is indented with a tab", fix: "indent with spaces")
         } else if content.first == "-", content.dropFirst().first.map(isBlank) ?? true {
             readItem(content.dropFirst(), number: number)
         } else if content.startIndex != line.startIndex {
-            complain(
+            addError(
                 number, "nested keys are not supported",
                 fix: "remove the indentation")
         } else {
@@ -71,14 +71,14 @@ private struct ConfigFileReader {
     }
 
     private mutating func readItem(_ text: Substring, number: Int) {
-        guard mayTakeItems, let last = entries.indices.last else {
-            complain(
+        guard acceptsListItems, let last = entries.indices.last else {
+            addError(
                 number, "the list item has no key", fix: "add KEY: above the list")
             return
         }
         guard let value = scalar(text, number: number) else { return }
         guard !value.isEmpty else {
-            complain(number, "the list item is empty", fix: "use - VALUE, or remove the line")
+            addError(number, "the list item is empty", fix: "use - VALUE, or remove the line")
             return
         }
         entries[last].values.append(value)
@@ -86,20 +86,20 @@ private struct ConfigFileReader {
     }
 
     private mutating func readPair(_ line: Substring, number: Int) {
-        mayTakeItems = false
+        acceptsListItems = false
         guard let colon = line.firstIndex(of: ":"),
             line[line.index(after: colon)...].first.map(isBlank) ?? true
         else {
-            complain(number, "invalid syntax", fix: "use KEY: VALUE")
+            addError(number, "invalid syntax", fix: "use KEY: VALUE")
             return
         }
         let key = String(line[..<colon])
         guard !key.isEmpty, key.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else {
-            complain(number, "the key is missing or invalid", fix: "use KEY: VALUE")
+            addError(number, "the key is missing or invalid", fix: "use KEY: VALUE")
             return
         }
         guard seen.insert(key).inserted else {
-            complain(number, "duplicate key \(quoted(key))", fix: "remove one of the two")
+            addError(number, "duplicate key \(quoted(key))", fix: "remove one of the two")
             return
         }
         let rest = line[line.index(after: colon)...].drop(while: isBlank)
@@ -109,7 +109,7 @@ private struct ConfigFileReader {
             return
         }
         guard let value = scalar(rest, number: number) else { return }
-        mayTakeItems = value.isEmpty && !rest.hasPrefix("\"") && !rest.hasPrefix("'")
+        acceptsListItems = value.isEmpty && !rest.hasPrefix("\"") && !rest.hasPrefix("'")
         entries.append(
             ConfigFileEntry(
                 key: key, values: value.isEmpty ? [] : [value], isList: false, line: number))
@@ -121,21 +121,21 @@ private struct ConfigFileReader {
         guard let first = text.first, first != "#" else { return "" }
         if first == "\"" || first == "'" {
             guard let (value, rest) = quotedScalar(text) else {
-                complain(
+                addError(
                     number, "unterminated quote or unknown escape sequence",
                     fix: "close the quote; in double quotes, escape with \\\\ and \\\"")
                 return nil
             }
             let behind = rest.drop(while: isBlank)
             guard behind.isEmpty || behind.hasPrefix("#") else {
-                complain(number, "unexpected text after the quoted value", fix: "remove it")
+                addError(number, "unexpected text after the quoted value", fix: "remove it")
                 return nil
             }
             return value
         }
         let value = withoutComment(text)
         if "[{&*!|>%@`,?".contains(first) || value.hasSuffix(":") || value.contains(": ") {
-            complain(
+            addError(
                 number, "unsupported YAML syntax in the value",
                 fix: "use a plain value, or put it in quotes")
             return nil
@@ -147,7 +147,7 @@ private struct ConfigFileReader {
     private mutating func flowList(_ text: Substring, number: Int) -> [String]? {
         let body = withoutComment(text)
         guard body.hasSuffix("]") else {
-            complain(number, "the list has no closing bracket on this line", fix: "use [A, B]")
+            addError(number, "the list has no closing bracket on this line", fix: "use [A, B]")
             return nil
         }
         var values: [String] = []
@@ -157,7 +157,7 @@ private struct ConfigFileReader {
             // A port in an IPv6 address needs brackets, and those need quotes inside a list.
             guard let value = scalar(item, number: number) else { return nil }
             guard !value.isEmpty else {
-                complain(number, "the list has an empty item", fix: "use [A, B]")
+                addError(number, "the list has an empty item", fix: "use [A, B]")
                 return nil
             }
             values.append(value)
@@ -165,8 +165,8 @@ private struct ConfigFileReader {
         return values
     }
 
-    private mutating func complain(_ line: Int, _ message: String, fix: String) {
-        problems.append(ConfigProblem(path: path, line: line, message: message, fix: fix))
+    private mutating func addError(_ line: Int, _ message: String, fix: String) {
+        problems.append(ConfigError(path: path, line: line, message: message, fix: fix))
     }
 }
 

@@ -4,10 +4,10 @@ extension ConfigSources {
     /// - Parameter path: used in error messages.
     package static func options(
         inFile text: String, path: String
-    ) throws(ConfigProblems) -> [NodeOption: [String]] {
-        var problems: [ConfigProblem] = []
+    ) throws(ConfigErrors) -> [NodeOption: [String]] {
+        var problems: [ConfigError] = []
         let settings = ConfigSources(file: (path, text)).settings(&problems)
-        guard problems.isEmpty else { throw ConfigProblems(problems) }
+        guard problems.isEmpty else { throw ConfigErrors(problems) }
         return settings.mapValues(\.values)
     }
 }

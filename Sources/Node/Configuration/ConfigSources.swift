@@ -34,14 +34,14 @@ package struct Setting: Sendable {
         self.line = line
     }
 
-    package func problem(_ message: String, fix: String) -> ConfigProblem {
-        ConfigProblem(path: path, line: line, message: message, fix: fix)
+    package func problem(_ message: String, fix: String) -> ConfigError {
+        ConfigError(path: path, line: line, message: message, fix: fix)
     }
 }
 
 extension ConfigSources {
     /// Returns the highest-precedence setting of each option, and appends errors to `problems`.
-    func settings(_ problems: inout [ConfigProblem]) -> [NodeOption: Setting] {
+    func settings(_ problems: inout [ConfigError]) -> [NodeOption: Setting] {
         var levels = [presets]
         levels.append(fileSettings(&problems))
         levels.append(environmentSettings(&problems))
@@ -66,18 +66,18 @@ extension ConfigSources {
         }
         return result.mapValues { setting in
             var setting = setting
-            setting.values = setting.values.map(setting.option.spelled)
+            setting.values = setting.values.map(setting.option.normalized)
             return setting
         }
     }
 
-    private func fileSettings(_ problems: inout [ConfigProblem]) -> [NodeOption: Setting] {
+    private func fileSettings(_ problems: inout [ConfigError]) -> [NodeOption: Setting] {
         guard let file else { return [:] }
         var result: [NodeOption: Setting] = [:]
         for entry in parseConfigFile(file.text, path: file.path, problems: &problems) {
             guard let option = NodeOption(rawValue: entry.key) else {
                 problems.append(
-                    ConfigProblem(
+                    ConfigError(
                         path: file.path, line: entry.line, message: "unknown key \(entry.key)",
                         fix: suggestion(for: entry.key, among: NodeOption.allCases.map(\.rawValue))
                     ))
@@ -85,7 +85,7 @@ extension ConfigSources {
             }
             if entry.isList, !option.isList {
                 problems.append(
-                    ConfigProblem(
+                    ConfigError(
                         path: file.path, line: entry.line,
                         message: "\(entry.key) does not accept a list",
                         fix: "use \(entry.key): VALUE"))
@@ -95,7 +95,7 @@ extension ConfigSources {
             guard entry.isList || !entry.values.isEmpty else { continue }
             guard result[option] == nil else {
                 problems.append(
-                    ConfigProblem(
+                    ConfigError(
                         path: file.path, line: entry.line,
                         message: "\(option.names.joined(separator: " and ")) are the same option",
                         fix: "remove one of the two"))
@@ -107,11 +107,11 @@ extension ConfigSources {
         return result
     }
 
-    private func environmentSettings(_ problems: inout [ConfigProblem]) -> [NodeOption: Setting] {
+    private func environmentSettings(_ problems: inout [ConfigError]) -> [NodeOption: Setting] {
         let found = EnvironmentSettings(environment)
         for name in found.unknown {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: name, message: "unknown environment variable",
                     fix: suggestion(for: name, among: EnvironmentSettings.known.sorted())))
         }
@@ -120,7 +120,7 @@ extension ConfigSources {
 
     /// The directories that contain cloud-config files, or `nil` if none are set.
     package var cloudConfig: Setting? {
-        var ignored: [ConfigProblem] = []
+        var ignored: [ConfigError] = []
         return settings(&ignored)[.cloudConfig]
     }
 }

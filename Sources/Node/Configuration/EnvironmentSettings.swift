@@ -12,7 +12,7 @@ package struct EnvironmentSettings {
     package init(_ environment: [String: String], isWhole: Bool = true) {
         // With DHCP, edgevpn's ADDRESS is only the start of a negotiation, which does not exist
         // here.
-        let negotiates = environment["DHCP"].flatMap(switchValue) ?? false
+        let negotiates = environment["DHCP"].flatMap(parseBoolean) ?? false
         for option in NodeOption.allCases {
             for name in option.environmentNames where settings[option] == nil {
                 guard let text = environment[name], !text.isEmpty,
@@ -25,10 +25,11 @@ package struct EnvironmentSettings {
             }
         }
         for name in environment.keys.sorted() where !Self.known.contains(name) {
-            let isFulfilled =
-                Self.fulfilled.contains(name) && environment[name].flatMap(switchValue) != false
-            if isFulfilled || Self.isPlatforms(name) { continue }
-            let isOwn = name.hasPrefix("EDGEVPN_") && !Self.edgevpns.contains(name)
+            let isNoOp =
+                Self.noOpVariables.contains(name)
+                && environment[name].flatMap(parseBoolean) != false
+            if isNoOp || Self.isInjectedByPlatform(name) { continue }
+            let isOwn = name.hasPrefix("EDGEVPN_") && !Self.edgevpnVariables.contains(name)
             if isWhole, !name.hasPrefix("EDGEVPN") { continue }
             if isOwn { unknown.append(name) } else { idle.append(name) }
         }
@@ -36,7 +37,7 @@ package struct EnvironmentSettings {
 
     /// Translates edgevpn's boolean values to option values. Returns `nil` for the default.
     private static func translated(_ text: String, of name: String) -> String? {
-        switch (name, switchValue(text)) {
+        switch (name, parseBoolean(text)) {
         case ("EDGEVPNDHT", false), ("EDGEVPN_RELAY_SERVICE", false): "off"
         case ("EDGEVPNDHT", true): "public"
         case ("EDGEVPN_RELAY_SERVICE", true): nil
@@ -55,7 +56,7 @@ package struct EnvironmentSettings {
 
     /// edgevpn variables that need no translation: the feature is always on, or they only set a
     /// file location.
-    private static let fulfilled: Set = [
+    private static let noOpVariables: Set = [
         "API", "APILISTENUNIXMODE", "DHCP", "DHCPLEASEDIR", "DNSFORWARD", "EDGEVPNAUTORELAY",
         "EDGEVPNBOOTSTRAPIFACE", "EDGEVPNHOLEPUNCH", "EDGEVPNLOWPROFILE", "EDGEVPNNATSERVICE",
         "EDGEVPNPRIVKEYCACHE",
@@ -63,7 +64,7 @@ package struct EnvironmentSettings {
 
     /// Variables of edgevpn (see its `cmd/util.go`), and one of Kairos, that have this program's
     /// prefix.
-    private static let edgevpns: Set = [
+    private static let edgevpnVariables: Set = [
         "EDGEVPN_CONNECTION_HIGH_WATER", "EDGEVPN_CONNECTION_LOW_WATER",
         "EDGEVPN_RELAY_SERVICE_NETWORK_ONLY", "EDGEVPN_RELAY_SERVICE_ACL_REFRESH",
         "EDGEVPN_RELAY_MAX_DATA", "EDGEVPN_RELAY_MAX_DURATION", "EDGEVPN_RELAY_MAX_CIRCUITS",
@@ -72,7 +73,7 @@ package struct EnvironmentSettings {
 
     /// Whether Kubernetes or Docker injected the variable for a service or container named edgevpn,
     /// as they do with `..._SERVICE_HOST`, `..._PORT=tcp://...` and others.
-    private static func isPlatforms(_ name: String) -> Bool {
+    private static func isInjectedByPlatform(_ name: String) -> Bool {
         guard name.hasPrefix("EDGEVPN_") else { return false }
         let words = name.split(separator: "_").dropFirst()
         return words.contains("PORT") || words.suffix(2) == ["SERVICE", "HOST"]

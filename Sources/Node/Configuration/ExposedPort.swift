@@ -7,7 +7,7 @@ package struct ExposedPort: Hashable, Sendable {
     /// The loopback port of the local server.
     package var target: UInt16
     /// Whether each connection starts with a PROXY protocol version 1 header. TCP only.
-    package var announcesClients = false
+    package var usesProxyProtocol = false
 
     package init(_ port: ServicePort, target: UInt16) {
         self.port = port

@@ -7,7 +7,7 @@ extension NodeOption {
         "Serve DNS on this address, or pass off to disable the DNS server. "
             + "(default: port 53 of the node's mesh addresses)",
         takes: "ADDRESS:PORT or off", dnsListen
-    ) { $0.dns = $1 }.saying(off: "off").called("DNSADDRESS")
+    ) { $0.dns = $1 }.withBooleanValues(off: "off").withEdgevpnName("DNSADDRESS")
 
     package static let dnsZone = NodeOption(
         "dns-zone", "zone",
@@ -21,7 +21,7 @@ extension NodeOption {
         "Forward queries for names outside the mesh to this DNS server. Can be repeated. "
             + "(default: the servers in resolv.conf)",
         takes: "ADDRESS, ADDRESS:PORT or tls://ADDRESS#NAME", upstream
-    ) { $0.dnsUpstreams = $1 }.called("DNSFORWARDSERVER")
+    ) { $0.dnsUpstreams = $1 }.withEdgevpnName("DNSFORWARDSERVER")
 
     package static let dnsRoute = NodeOption.list(
         "dns-route", "suffix=address",
@@ -36,7 +36,7 @@ extension NodeOption {
             + "a subnet, containers (on this machine) or none. Can be repeated. "
             + "(default: containers)",
         takes: "a subnet such as 192.168.7.0/24, containers or none", DNSClient.init
-    ) { $0.dnsClients = DNSClientChoice($1) }
+    ) { $0.dnsClients = AllowedDNSClients($1) }
 
     package static let dnsQueryLog = NodeOption.flag(
         "dns-query-log",
@@ -49,6 +49,6 @@ extension NodeOption {
         "Configure this machine's resolver to use the node's DNS server: auto, off, "
             + "resolved, resolvconf or file. (default: auto on new nodes if existing DNS keeps "
             + "working, otherwise off)",
-        takes: "auto, off, resolved, resolvconf or file", DNSIntegrationChoice.init(rawValue:)
-    ) { $0.dnsIntegration = $1 }.saying(on: "auto", off: "off")
+        takes: "auto, off, resolved, resolvconf or file", DNSIntegrationMode.init(rawValue:)
+    ) { $0.dnsIntegration = $1 }.withBooleanValues(on: "auto", off: "off")
 }

@@ -7,7 +7,7 @@ extension NodeOption {
         "token", nil,
         "Use this token. Prefer token-file or the environment variable: other users can read a "
             + "command line. (default: none)", takes: "a token", RedactedText.init
-    ) { $0.token = $1 }.called("EDGEVPNTOKEN")
+    ) { $0.token = $1 }.withEdgevpnName("EDGEVPNTOKEN")
 
     package static let tokenFile = NodeOption(
         "token-file", nil,
@@ -27,13 +27,14 @@ extension NodeOption {
         "Set the name of the TUN interface, or pass none to run without an interface and "
             + "without root. (default: edgevpn0)",
         takes: "none, or a name of 1 to 15 letters, digits, '.', '_' and '-'", interfaceName
-    ) { $0.interfaceName = $1 == "none" ? nil : $1 }.saying(off: "none").called("IFACE")
+    ) { $0.interfaceName = $1 == "none" ? nil : $1 }.withBooleanValues(off: "none").withEdgevpnName(
+        "IFACE")
 
     package static let address = NodeOption(
         "address", "address",
         "Use this IPv4 address in the mesh. (default: derived from the node's key)",
         takes: "IPV4 or IPV4/LENGTH, with a length from 8 to 28", overlayAddress
-    ) { ($0.fixedIPv4, $0.addressLength) = ($1.address, $1.length) }.called("ADDRESS")
+    ) { ($0.fixedIPv4, $0.addressLength) = ($1.address, $1.length) }.withEdgevpnName("ADDRESS")
 
     package static let hostname = NodeOption(
         "hostname", "name",
@@ -58,7 +59,7 @@ extension NodeOption {
         "dht", nil,
         "Discover peers through a DHT: off, private or public. (default: set by the token)",
         takes: "off, private or public", { named($0, among: DHTMode.self) }
-    ) { $0.dhtMode = $1 }.saying(off: "off").called("EDGEVPNDHT").shared
+    ) { $0.dhtMode = $1 }.withBooleanValues(off: "off").withEdgevpnName("EDGEVPNDHT").shared
 
     package static let dhtBootstrap = NodeOption.list(
         "dht-bootstrap", "host:port",
@@ -77,7 +78,7 @@ extension NodeOption {
 
     package static let mdns = NodeOption.flag(
         "mdns", "Discover peers on the LAN with multicast DNS. (default: on)"
-    ) { $0.usesLocalDiscovery = $1 }.called("EDGEVPNMDNS").shared
+    ) { $0.usesLocalDiscovery = $1 }.withEdgevpnName("EDGEVPNMDNS").shared
 
     package static let relay = NodeOption(
         "relay", "rate",
@@ -85,19 +86,21 @@ extension NodeOption {
             + "off, unlimited, or a rate in bits per second. (default: 10M)",
         takes: "off, unlimited or a rate in bits per second, such as 10M (at least 64k)",
         relayBudget
-    ) { $0.relay = $1 }.saying(off: "off").called("EDGEVPN_RELAY_SERVICE")
+    ) { $0.relay = $1 }.withBooleanValues(off: "off").withEdgevpnName("EDGEVPN_RELAY_SERVICE")
 
     package static let relayTLS = NodeOption(
         "relay-tls", "on|off",
         "Accept TLS connections on port 443 from peers whose network blocks all other "
             + "traffic. (default: off)", takes: "on or off", onOrOff
-    ) { $0.relaysByTLS = $1 }.saying(on: "on", off: "off").shared
+    ) { $0.relaysOverTLS = $1 }.withBooleanValues(on: "on", off: "off").shared
 
     package static let portMapping = NodeOption(
         "port-mapping", "auto|off",
         "Request a UDP port mapping from the gateway with PCP, NAT-PMP or UPnP. "
             + "(default: auto)", takes: "auto or off", { ["auto": true, "off": false][$0] }
-    ) { $0.mapsPorts = $1 }.saying(on: "auto", off: "off").called("EDGEVPNNATMAP").shared
+    ) { $0.mapsPorts = $1 }.withBooleanValues(on: "auto", off: "off").withEdgevpnName(
+        "EDGEVPNNATMAP"
+    ).shared
 
     package static let birthdayPunching = NodeOption(
         "birthday-punching", "on|off",
@@ -105,7 +108,7 @@ extension NodeOption {
             + "local ports or probing 512 ports of the peer's NAT. Set this on both nodes. "
             + "(default: off)",
         takes: "on or off", onOrOff
-    ) { $0.guessesPorts = $1 }.saying(on: "on", off: "off").shared
+    ) { $0.guessesPorts = $1 }.withBooleanValues(on: "on", off: "off").shared
 
     package static let openFirewall = NodeOption.flag(
         "open-firewall",
@@ -135,14 +138,14 @@ extension NodeOption {
         "Accept subnet routes that peers advertise: off, all, or only routes within the "
             + "listed prefixes. (default: off)",
         takes: "off, all or prefixes such as 192.168.7.0/24", acceptedNetworks
-    ) { $0.acceptedNetworks = $1.flatMap { $0 } }.saying(on: "all", off: "off")
+    ) { $0.acceptedNetworks = $1.flatMap { $0 } }.withBooleanValues(on: "all", off: "off")
 
     package static let routeMasquerade = NodeOption(
         "route-masquerade", "on|off",
         "Apply source NAT to traffic forwarded to --route subnets. Turn this off if "
             + "those subnets have a route back to the mesh. (default: on)",
         takes: "on or off", onOrOff
-    ) { $0.masqueradesRoutes = $1 }.saying(on: "on", off: "off")
+    ) { $0.masqueradesRoutes = $1 }.withBooleanValues(on: "on", off: "off")
 
     package static let routeDNS = NodeOption.list(
         "route-dns", "suffix=address",
@@ -164,7 +167,7 @@ extension NodeOption {
             + "specified by hostname or node ID. The local network stays reachable. "
             + "(default: off)",
         takes: "a member's hostname or node ID, or off", nonEmpty
-    ) { $0.exitNode = $1 == "off" ? nil : $1 }.saying(off: "off")
+    ) { $0.exitNode = $1 == "off" ? nil : $1 }.withBooleanValues(off: "off")
 
     package static let exitFallback = NodeOption(
         "exit-fallback", "block|direct",
@@ -183,8 +186,8 @@ extension NodeOption {
 
     package static let packetCipher = NodeOption(
         "packet-cipher", "library",
-        "Select the library that encrypts packets: \(cipherLibraryWords). auto selects "
+        "Select the library that encrypts packets: \(cipherLibraryChoices). auto selects "
             + "the fastest on this machine. (default: auto)",
-        takes: cipherLibraryWords, cipherLibrary
+        takes: cipherLibraryChoices, cipherLibrary
     ) { $0.cipherLibrary = $1 }
 }

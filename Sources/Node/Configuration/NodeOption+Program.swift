@@ -14,7 +14,7 @@ extension NodeOption {
         }
         config.clusterKind = chosen
         return []
-    }.saying(off: "none").shared
+    }.withBooleanValues(off: "none").shared
 
     package static let role = NodeOption(
         "role", nil,
@@ -22,13 +22,13 @@ extension NodeOption {
             + "as a server until the cluster has enough servers, and otherwise as an agent. "
             + "(default: auto)",
         takes: "auto, server, agent or none", { named($0, among: RolePreference.self) }
-    ) { $0.clusterRole = $1 }.saying(off: "none")
+    ) { $0.clusterRole = $1 }.withBooleanValues(off: "none")
 
     package static let initSystem = NodeOption(
         "init", nil,
         "Select what manages the K3s process: auto, systemd, openrc or supervise (the "
             + "node itself). (default: auto)",
-        takes: "auto, systemd, openrc or supervise", InitChoice.init(rawValue:)
+        takes: "auto, systemd, openrc or supervise", InitSystemMode.init(rawValue:)
     ) { $0.initSystem = $1 }
 
     package static let k3sBinary = NodeOption(
@@ -55,15 +55,15 @@ extension NodeOption {
         "bootstrap-log", "file",
         "Record the cluster bootstrap in this file, for `simulate --replay`. (default: none)",
         takes: "an absolute path", absolutePath
-    ) { $0.foundingLog = $1 }.formerly("founding-log")
+    ) { $0.foundingLog = $1 }.withFormerName("founding-log")
 
     package static let api = NodeOption(
         "api", "address",
         "Serve the HTTP API on unix:PATH or on ADDRESS:PORT (in addition to the default "
             + "socket), or pass off to disable it. (default: unix:/run/edgevpn/api.sock)",
         takes: "unix:/PATH (at most \(APIAddress.longestPath) bytes), ADDRESS:PORT or off",
-        APIChoice.init
-    ) { $0.api = $1.address }.saying(off: "off").called("APILISTEN")
+        APIOptionValue.init
+    ) { $0.api = $1.address }.withBooleanValues(off: "off").withEdgevpnName("APILISTEN")
 
     /// The cloud-config files are read before the other options.
     package static let cloudConfig = NodeOption.list(
@@ -77,11 +77,11 @@ extension NodeOption {
         "Set the log level: trace, debug, info, notice, warning, error or critical. "
             + "(default: info)",
         takes: "trace, debug, info, notice, warning, error or critical", loggerLevel
-    ) { $0.logLevel = $1 }.called("EDGEVPNLOGLEVEL")
+    ) { $0.logLevel = $1 }.withEdgevpnName("EDGEVPNLOGLEVEL")
 }
 
 /// The API's address, or `nil` for `off`.
-private struct APIChoice {
+private struct APIOptionValue {
     let address: APIAddress?
 
     init?(_ text: String) {

@@ -7,7 +7,7 @@ extension NodeOption {
         "Run a SOCKS5 and HTTP proxy into the mesh on this address, for example "
             + "127.0.0.1:1080. Requires --interface none. (default: off)",
         takes: "ADDRESS:PORT, a port on 127.0.0.1, or off", proxyAddress
-    ) { $0.proxy.address = $1 }.saying(off: "off")
+    ) { $0.proxy.address = $1 }.withBooleanValues(off: "off")
 
     package static let proxyLogin = NodeOption(
         "proxy-login", "file",

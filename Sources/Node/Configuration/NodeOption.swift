@@ -1,7 +1,7 @@
 import ClusterPlan
 
 /// The definition of an option of `up`: its names, its help, its accepted values and how it sets
-/// ``NodeConfig``. The options are declared in the NodeOption+*.swift files.
+/// ``DaemonOptions``. The options are declared in the NodeOption+*.swift files.
 package struct NodeOption: Sendable {
     /// The name shared by the flag (`--relay`), the configuration key (`relay:`) and the
     /// environment variable (`EDGEVPN_RELAY`).
@@ -26,7 +26,7 @@ package struct NodeOption: Sendable {
     private var edgevpnName: String?
     /// The option's own values for on and off. YAML has several synonyms for each, and tools that
     /// write YAML convert between them.
-    private var switchWords: (on: String?, off: String)?
+    private var booleanValues: (on: String?, off: String)?
     private let read: Read
 
     /// Applies the highest-precedence setting of an option.
@@ -34,7 +34,7 @@ package struct NodeOption: Sendable {
     /// - Parameter datastores: the supported cluster types.
     /// - Returns: the errors in the setting.
     typealias Read =
-        @Sendable (Setting, inout NodeConfig, _ datastores: [DatastoreKind]) -> [ConfigProblem]
+        @Sendable (Setting, inout DaemonOptions, _ datastores: [DatastoreKind]) -> [ConfigError]
 
     init(_ name: String, _ valueName: String?, _ help: String, read: @escaping Read) {
         rawValue = name
@@ -48,7 +48,7 @@ package struct NodeOption: Sendable {
     init<Value>(
         _ name: String, _ valueName: String? = nil, _ help: String, takes expected: String,
         _ parse: @escaping @Sendable (String) -> Value?,
-        set: @escaping @Sendable (inout NodeConfig, Value) -> Void
+        set: @escaping @Sendable (inout DaemonOptions, Value) -> Void
     ) {
         self.init(name, valueName, help) { setting, config, _ in
             guard let text = setting.values.last else { return [] }
@@ -64,7 +64,7 @@ package struct NodeOption: Sendable {
     static func list<Value>(
         _ name: String, _ valueName: String, _ help: String, takes expected: String,
         _ parse: @escaping @Sendable (String) -> Value?,
-        set: @escaping @Sendable (inout NodeConfig, [Value]) -> Void
+        set: @escaping @Sendable (inout DaemonOptions, [Value]) -> Void
     ) -> NodeOption {
         var option = NodeOption(name, valueName, help) { setting, config, _ in
             set(&config, setting.values.compactMap(parse))
@@ -79,25 +79,25 @@ package struct NodeOption: Sendable {
 
     /// Creates a boolean option.
     static func flag(
-        _ name: String, _ help: String, set: @escaping @Sendable (inout NodeConfig, Bool) -> Void
+        _ name: String, _ help: String, set: @escaping @Sendable (inout DaemonOptions, Bool) -> Void
     ) -> NodeOption {
         NodeOption(name, nil, help, takes: "true or false", { Bool($0) }, set: set)
-            .saying(on: "true", off: "false")
+            .withBooleanValues(on: "true", off: "false")
     }
 
-    func saying(on: String? = nil, off: String) -> NodeOption {
+    func withBooleanValues(on: String? = nil, off: String) -> NodeOption {
         var option = self
-        option.switchWords = (on, off)
+        option.booleanValues = (on, off)
         return option
     }
 
-    func called(_ name: String) -> NodeOption {
+    func withEdgevpnName(_ name: String) -> NodeOption {
         var option = self
         option.edgevpnName = name
         return option
     }
 
-    func formerly(_ name: String) -> NodeOption {
+    func withFormerName(_ name: String) -> NodeOption {
         var option = self
         option.formerName = name
         return option
@@ -153,14 +153,14 @@ extension NodeOption: CaseIterable {
         let keyword = text.prefix { $0 != "/" }
         let folded = keyword.lowercased() + text[keyword.endIndex...]
         // `None` would also be valid as an interface name.
-        guard let isValid, folded != switchWords?.off else { return folded }
+        guard let isValid, folded != booleanValues?.off else { return folded }
         return !isValid(text) && isValid(folded) ? folded : text
     }
 
     /// Normalizes the letter case of `text`, and synonyms of on and off.
-    func spelled(_ text: String) -> String {
+    func normalized(_ text: String) -> String {
         let text = foldingCase(text)
-        guard let words = switchWords, let isOn = switchValue(text) else { return text }
+        guard let words = booleanValues, let isOn = parseBoolean(text) else { return text }
         // If the option has no value for on, a single letter may be a name.
         if words.on == nil, text.utf8.count == 1 { return text }
         return isOn ? words.on ?? text : words.off
@@ -172,15 +172,15 @@ extension NodeOption: CaseIterable {
     }
 
     func apply(
-        _ setting: Setting, to config: inout NodeConfig, _ datastores: [DatastoreKind]
-    ) -> [ConfigProblem] {
+        _ setting: Setting, to config: inout DaemonOptions, _ datastores: [DatastoreKind]
+    ) -> [ConfigError] {
         read(setting, &config, datastores)
     }
 }
 
 extension Setting {
     /// Returns the error for an invalid value.
-    func problem(_ text: String, _ expected: String) -> ConfigProblem {
+    func problem(_ text: String, _ expected: String) -> ConfigError {
         problem("invalid value \(quoted(text)) for \(option.rawValue)", fix: "use \(expected)")
     }
 }

@@ -6,7 +6,7 @@ import NetAddress
 // Parsers for option values. Each returns `nil` for invalid input.
 
 /// Parses a boolean as YAML or Go spells it, ignoring case.
-package func switchValue(_ text: String) -> Bool? {
+package func parseBoolean(_ text: String) -> Bool? {
     switch text.lowercased() {
     case "on", "yes", "true", "t", "1": true
     case "off", "no", "false", "f", "0": false
@@ -77,7 +77,7 @@ package func cipherLibrary(_ text: String) -> CipherLibrary?? {
 }
 
 /// The values that ``cipherLibrary(_:)`` accepts.
-package let cipherLibraryWords = "auto, ipsec-mb, boringssl or libsodium"
+package let cipherLibraryChoices = "auto, ipsec-mb, boringssl or libsodium"
 
 func absolutePath(_ text: String) -> String? {
     text.hasPrefix("/") && !text.utf8.contains(0) ? text : nil
@@ -154,7 +154,7 @@ func socketAddress(_ text: String, port: UInt16) -> SocketAddress? {
 
 /// Parses a subnet that can be advertised.
 func offeredNetwork(_ text: String) -> IPPrefix? {
-    IPPrefix(text).flatMap { RouteRules.refusalEverywhere(of: $0) == nil ? $0 : nil }
+    IPPrefix(text).flatMap { RouteRules.unconditionalRejection(of: $0) == nil ? $0 : nil }
 }
 
 /// Parses `off`, `all`, or a prefix.

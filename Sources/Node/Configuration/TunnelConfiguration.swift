@@ -25,7 +25,7 @@ package struct TunnelConfiguration: Sendable {
     static let noPrivateKey = StaticPrivateKey(SecretBytes(.zero))
 
     /// The inner MTU of WireGuard over IPv6 on an Ethernet path.
-    package static let usualMTU = 1420
+    package static let defaultMTU = 1420
     /// The capacity of the packet threads' peer tables.
     package static let peerLimit = 4096
 }
@@ -103,16 +103,16 @@ extension TunnelConfiguration {
     /// - Parameter bytes: the file's content.
     /// - Parameter path: the file's name, for error messages.
     /// - Throws: all errors in the file, by line. Secrets are never quoted.
-    package init(parsing bytes: [UInt8], path: String) throws(ConfigProblems) {
+    package init(parsing bytes: [UInt8], path: String) throws(ConfigErrors) {
         var parser = TunnelConfigurationParser(path: path)
         guard bytes.count <= TunnelConfiguration.sizeLimit else {
-            throw ConfigProblems([
-                ConfigProblem(
+            throw ConfigErrors([
+                ConfigError(
                     path: path, message: "the file is larger than 2 MiB",
                     fix: "specify a WireGuard configuration file")
             ])
         }
-        let text = savedText(bytes)
+        let text = normalizedText(bytes)
         for (index, line) in text.split(separator: 10, omittingEmptySubsequences: false)
             .enumerated()
         {

@@ -28,7 +28,7 @@ struct TunnelConfigurationParser {
     private enum Place { case nowhere, interface, peer, unknown }
 
     private let path: String
-    private var problems: [ConfigProblem] = []
+    private var problems: [ConfigError] = []
     private var place = Place.nowhere
     private var interface: Section?
     private(set) var peers: [Section] = []
@@ -43,7 +43,7 @@ struct TunnelConfigurationParser {
         // A comment may be in any encoding.
         let code = bytes.prefix { $0 != UInt8(ascii: "#") }
         guard let line = String(validating: code, as: UTF8.self), !code.contains(0) else {
-            complain(number, "the line is not UTF-8 text", fix: "save the file as UTF-8")
+            addError(number, "the line is not UTF-8 text", fix: "save the file as UTF-8")
             return
         }
         let content = trimmed(line[...])
@@ -62,7 +62,7 @@ struct TunnelConfigurationParser {
             interface = interface ?? Section(line: number)
         case "[peer]":
             guard peers.count < TunnelConfiguration.peerLimit else {
-                complain(
+                addError(
                     number, "more than \(TunnelConfiguration.peerLimit) peers",
                     fix: "split them over several tunnels")
                 place = .unknown
@@ -71,7 +71,7 @@ struct TunnelConfigurationParser {
             place = .peer
             peers.append(Section(line: number))
         default:
-            complain(
+            addError(
                 number, "unknown section \(quoted(header))", fix: "use [Interface] or [Peer]")
             place = .unknown
         }
@@ -79,7 +79,7 @@ struct TunnelConfigurationParser {
 
     private mutating func readPair(_ content: Substring, _ number: Int) {
         guard let equals = content.firstIndex(of: "=") else {
-            complain(number, "invalid syntax", fix: "use KEY = VALUE")
+            addError(number, "invalid syntax", fix: "use KEY = VALUE")
             return
         }
         let key = trimmed(content[..<equals])
@@ -87,7 +87,7 @@ struct TunnelConfigurationParser {
         let name = key.lowercased()
         switch place {
         case .nowhere:
-            complain(
+            addError(
                 number, "\(quoted(key)) appears before the first section",
                 fix: "begin the file with [Interface]")
         case .unknown: break
@@ -109,7 +109,7 @@ struct TunnelConfigurationParser {
         _ number: Int, others: String
     ) {
         guard let setter else {
-            complain(
+            addError(
                 number, "unknown key \(quoted(key)) in this section",
                 fix: "remove the line; valid keys are \(others)")
             return
@@ -118,14 +118,14 @@ struct TunnelConfigurationParser {
         section.seen[key.lowercased()] = number
         if let wrong = setter.apply(value, number, &section) {
             let shown = setter.isSecret ? "the value" : quoted(value)
-            complain(number, "\(key): \(shown) is not \(wrong.expected)", fix: wrong.fix)
+            addError(number, "\(key): \(shown) is not \(wrong.expected)", fix: wrong.fix)
         }
     }
 
-    private mutating func complain(_ line: Int, _ message: String, fix: String) {
+    private mutating func addError(_ line: Int, _ message: String, fix: String) {
         // A file in another format would fill the screen with errors.
         guard problems.count < 100 else { return }
-        problems.append(ConfigProblem(path: path, line: line, message: message, fix: fix))
+        problems.append(ConfigError(path: path, line: line, message: message, fix: fix))
     }
 }
 
@@ -133,7 +133,7 @@ struct TunnelConfigurationParser {
 
 extension TunnelConfigurationParser {
     /// Describes the expected value after a parse error.
-    struct Wrong {
+    struct ValueError {
         var expected: String
         var fix: String
     }
@@ -141,10 +141,10 @@ extension TunnelConfigurationParser {
     private struct Setter {
         var isSecret = false
         /// Stores the value, or returns what was expected.
-        var apply: @Sendable (Substring, Int, inout Section) -> Wrong?
+        var apply: @Sendable (Substring, Int, inout Section) -> ValueError?
     }
 
-    private static let keyFormat = Wrong(
+    private static let keyFormat = ValueError(
         expected: "a 32-byte key in base64", fix: "paste the 44 characters that wg prints")
     private static let interfaceKeyNames =
         "PrivateKey, ListenPort, Address, MTU, DNS, Table, FwMark, PreUp, PostUp, PreDown, PostDown, "
@@ -160,14 +160,14 @@ extension TunnelConfigurationParser {
         },
         "listenport": Setter { value, _, section in
             guard let port = decimal(value).flatMap({ UInt16(exactly: $0) }) else {
-                return Wrong(expected: "a port", fix: "use a number from 0 to 65535")
+                return ValueError(expected: "a port", fix: "use a number from 0 to 65535")
             }
             section.listenPort = port
             return nil
         },
         "fwmark": Setter { value, _, section in
             guard let mark = value == "off" ? 0 : number32(value) else {
-                return Wrong(
+                return ValueError(
                     expected: "a firewall mark", fix: "use a 32-bit number such as 0x1234, or off"
                 )
             }
@@ -176,7 +176,7 @@ extension TunnelConfigurationParser {
         },
         "mtu": Setter { value, _, section in
             guard let mtu = decimal(value), mtu == 0 || (576...65_535).contains(mtu) else {
-                return Wrong(expected: "an MTU", fix: "use a number from 576 to 65535")
+                return ValueError(expected: "an MTU", fix: "use a number from 576 to 65535")
             }
             section.mtu = mtu == 0 ? nil : mtu
             return nil
@@ -188,7 +188,7 @@ extension TunnelConfigurationParser {
                 } else if isHost(String(item)) {
                     section.searchDomains.append(String(item))
                 } else {
-                    return Wrong(
+                    return ValueError(
                         expected: "a list of DNS servers and domains",
                         fix: "use a comma-separated list of addresses and domains")
                 }
@@ -202,7 +202,7 @@ extension TunnelConfigurationParser {
             case "main": section.routing = .table(254)
             default:
                 guard let table = number32(value), table > 0 else {
-                    return Wrong(
+                    return ValueError(
                         expected: "a routing table", fix: "use a table number, auto or off")
                 }
                 section.routing = .table(table)
@@ -221,7 +221,7 @@ extension TunnelConfigurationParser {
         "address": Setter { value, _, section in
             for item in items(value) {
                 guard let address = interfaceAddress(item) else {
-                    return Wrong(
+                    return ValueError(
                         expected: "a list of addresses", fix: "use ADDRESS/LENGTH, ADDRESS/LENGTH"
                     )
                 }
@@ -250,8 +250,8 @@ extension TunnelConfigurationParser {
         },
         "allowedips": Setter { value, _, section in
             for item in items(value) {
-                guard let prefix = IPPrefix(String(item)) ?? maskedBlock(item) else {
-                    return Wrong(
+                guard let prefix = IPPrefix(String(item)) ?? netmaskPrefix(item) else {
+                    return ValueError(
                         expected: "a list of prefixes",
                         fix: "use ADDRESS/LENGTH, ADDRESS/LENGTH")
                 }
@@ -261,7 +261,7 @@ extension TunnelConfigurationParser {
         },
         "endpoint": Setter { value, _, section in
             guard let (host, port) = splitHostPort(String(value)), isHost(host) else {
-                return Wrong(
+                return ValueError(
                     expected: "a host and port", fix: "use HOST:PORT, or [ADDRESS]:PORT for IPv6")
             }
             section.endpoint = TunnelEndpoint(host: host, port: port)
@@ -269,7 +269,7 @@ extension TunnelConfigurationParser {
         },
         "persistentkeepalive": Setter { value, _, section in
             guard let seconds = value == "off" ? 0 : decimal(value), seconds <= 65_535 else {
-                return Wrong(
+                return ValueError(
                     expected: "an interval", fix: "use 1 to 65535 seconds, or off")
             }
             section.persistentKeepalive = seconds == 0 ? nil : .seconds(seconds)
@@ -282,11 +282,11 @@ extension TunnelConfigurationParser {
 
 extension TunnelConfigurationParser {
     /// Runs the checks that span several lines, and returns the configuration if it is valid.
-    consuming func finish() throws(ConfigProblems) -> TunnelConfiguration {
+    consuming func finish() throws(ConfigErrors) -> TunnelConfiguration {
         checkInterface()
         checkPeers()
         guard problems.isEmpty, let interface else {
-            throw ConfigProblems(problems.sorted { ($0.line ?? 0) < ($1.line ?? 0) })
+            throw ConfigErrors(problems.sorted { ($0.line ?? 0) < ($1.line ?? 0) })
         }
         return TunnelConfiguration(
             privateKey: interface.privateKey ?? TunnelConfiguration.noPrivateKey,
@@ -298,7 +298,7 @@ extension TunnelConfigurationParser {
 
     private mutating func checkInterface() {
         guard let interface else {
-            complain(
+            addError(
                 lastLine, "the [Interface] section is missing",
                 fix: "add [Interface] with a PrivateKey")
             return
@@ -306,13 +306,13 @@ extension TunnelConfigurationParser {
         // wg-quick(8) can load the key from a file with `PostUp = wg set %i private-key FILE`.
         let isSetLater = interface.hooks.postUp.contains { $0.contains("private-key") }
         if interface.seen["privatekey"] == nil, !isSetLater {
-            complain(
+            addError(
                 interface.line, "[Interface] has no PrivateKey", fix: "add PrivateKey = KEY")
         }
         if let mtu = interface.mtu, mtu < 1280, let line = interface.seen["mtu"],
             interface.addresses.contains(where: { !$0.ip.isIPv4 })
         {
-            complain(
+            addError(
                 line, "an IPv6 address needs an MTU of at least 1280", fix: "set MTU = 1280")
         }
     }
@@ -321,12 +321,12 @@ extension TunnelConfigurationParser {
         for peer in peers {
             guard let key = peer.publicKey else {
                 if peer.seen["publickey"] == nil {
-                    complain(peer.line, "[Peer] has no PublicKey", fix: "add PublicKey = KEY")
+                    addError(peer.line, "[Peer] has no PublicKey", fix: "add PublicKey = KEY")
                 }
                 continue
             }
             if key == interface?.privateKey?.publicKey {
-                complain(
+                addError(
                     peer.seen["publickey"] ?? peer.line, "this is the interface's own public key",
                     fix: "use the peer's public key")
             }

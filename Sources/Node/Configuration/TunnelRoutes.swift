@@ -17,7 +17,7 @@ package struct TunnelRoutes: Hashable, Sendable {
     package private(set) var hasRules = false
 
     /// The first mark that wg-quick(8) tries.
-    private static let usualMark: UInt32 = 51_820
+    private static let defaultMark: UInt32 = 51_820
     private static let mainTable: UInt32 = 254
 
     /// - Parameter endpoints: the peers' known endpoint addresses.
@@ -31,13 +31,13 @@ package struct TunnelRoutes: Hashable, Sendable {
             others = blocks
             number = table
         case .automatic:
-            let leadsAstray = { (block: IPPrefix) in
+            let wouldLoop = { (block: IPPrefix) in
                 block.length == 0 || endpoints.contains { block.contains($0) }
             }
-            others = blocks.filter(leadsAstray)
-            main = blocks.filter { !leadsAstray($0) }
+            others = blocks.filter(wouldLoop)
+            main = blocks.filter { !wouldLoop($0) }
             guard !others.isEmpty else { return }
-            if mark == 0 { mark = Self.usualMark }
+            if mark == 0 { mark = Self.defaultMark }
             number = mark
             hasRules = true
         }

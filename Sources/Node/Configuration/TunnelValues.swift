@@ -40,7 +40,7 @@ func items(_ value: Substring) -> [Substring] {
     value.split(separator: ",").map(trimmed).filter { !$0.isEmpty }
 }
 
-func add(_ line: Substring, to lines: inout [String]) -> TunnelConfigurationParser.Wrong? {
+func add(_ line: Substring, to lines: inout [String]) -> TunnelConfigurationParser.ValueError? {
     if !line.isEmpty { lines.append(String(line)) }
     return nil
 }
@@ -83,7 +83,7 @@ func prefixLength(_ text: Substring, of ip: IPAddress) -> Int? {
     return mask.nonzeroBitCount
 }
 
-func maskedBlock(_ text: Substring) -> IPPrefix? {
+func netmaskPrefix(_ text: Substring) -> IPPrefix? {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false)
     guard parts.count == 2, let ip = IPAddress(String(parts[0])) else { return nil }
     return prefixLength(parts[1], of: ip).flatMap { IPPrefix(ip, length: $0) }

@@ -13,27 +13,27 @@ package enum BootKind: Hashable, Sendable {
     ///     did not boot from a disk.
     package init(commandLine: String, loaderEntry: String? = nil) {
         let words = commandLine.split(whereSeparator: \.isWhitespace)
-        func says(_ marks: String...) -> Bool { marks.contains { commandLine.contains($0) } }
+        func containsAny(_ marks: String...) -> Bool { marks.contains { commandLine.contains($0) } }
         // Follows the rules of kairos-sdk's `state.detectBoot`, in the same order.
         if words.contains(where: {
             $0 == "kairos.ram" || $0.hasPrefix("kairos.ram.") || $0.hasPrefix("kairos.ram=")
         }) {
             self = .installed
-        } else if says("rd.immucore.uki") {
+        } else if containsAny("rd.immucore.uki") {
             guard let loaderEntry else {
                 self = .live
                 return
             }
             let isRepair = ["recovery", "statereset"].contains { loaderEntry.hasPrefix($0) }
             self = isRepair ? .recovery : .installed
-        } else if says("kairos.reset") {
+        } else if containsAny("kairos.reset") {
             self = .recovery
-        } else if says("COS_ACTIVE", "COS_PASSIVE") {
+        } else if containsAny("COS_ACTIVE", "COS_PASSIVE") {
             self = .installed
-        } else if says("COS_RECOVERY", "COS_SYSTEM", "recovery-mode") {
+        } else if containsAny("COS_RECOVERY", "COS_SYSTEM", "recovery-mode") {
             self = .recovery
         } else {
-            self = says("live:LABEL", "live:CDLABEL", "netboot") ? .live : .installed
+            self = containsAny("live:LABEL", "live:CDLABEL", "netboot") ? .live : .installed
         }
     }
 }

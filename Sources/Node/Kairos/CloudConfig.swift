@@ -6,9 +6,9 @@ package struct Located<Value: Hashable & Sendable>: Hashable, Sendable {
     package var value: Value
     /// The key path, such as `p2p.auto.enable`.
     package var path: String
-    package var place: YAMLPlace
+    package var place: YAMLLocation
 
-    func problem(_ message: String, fix: String) -> ConfigProblem {
+    func problem(_ message: String, fix: String) -> ConfigError {
         place.problem("\(path): \(message)", fix: fix)
     }
 }
@@ -29,13 +29,13 @@ package struct CloudConfig: Hashable, Sendable {
         package var environment: [Located<String>] = []
         package var isAutomatic: Located<Bool>?
         package var isHighlyAvailable: Located<Bool>?
-        package var furtherMasters: Located<Int>?
+        package var additionalMasters: Located<Int>?
         package var externalDatabase: Located<RedactedText>?
         /// The keys of `p2p` and `p2p.auto.ha` that are in use.
         var keys: [Located<String>] = []
 
         /// Whether the cloud-config asks for more than one server.
-        var hasSeveralMasters: Bool { isHighlyAvailable?.value ?? (furtherMasters != nil) }
+        var hasSeveralMasters: Bool { isHighlyAvailable?.value ?? (additionalMasters != nil) }
     }
 
     /// `k3s`, `k3s-agent`, `k0s` or `k0s-worker`.
@@ -61,7 +61,7 @@ package struct CloudConfig: Hashable, Sendable {
     /// The names below `stages`.
     var stages: [Located<String>]
     /// Warnings about settings that have no effect, with their locations.
-    package var warnings: [ConfigProblem] = []
+    package var warnings: [ConfigError] = []
 
     /// All known keys, by section.
     static let keys: [String: Set<String>] = [
@@ -85,13 +85,13 @@ package struct CloudConfig: Hashable, Sendable {
     /// Parses and merges the files. Later files override earlier ones.
     ///
     /// - Throws: all type errors together.
-    package init(_ files: [CloudConfigFile]) throws(ConfigProblems) {
+    package init(_ files: [CloudConfigFile]) throws(ConfigErrors) {
         var whole: YAMLValue?
-        var problems: [ConfigProblem] = []
+        var problems: [ConfigError] = []
         for file in files {
-            do throws(ConfigProblem) {
+            do throws(ConfigError) {
                 let entries = try readYAML(file.text, file: file.name, sections: Self.sections)
-                let place = YAMLPlace(file: file.name, line: nil)
+                let place = YAMLLocation(file: file.name, line: nil)
                 var value = YAMLValue(content: .mapping(entries), place: place)
                 if !file.hasLines { value = value.withoutLines }
                 whole = try whole?.merged(with: value, key: "") ?? value
@@ -110,7 +110,7 @@ package struct CloudConfig: Hashable, Sendable {
         stages = files.flatMap(\.stages)
         warnings = reader.strangers()
         problems += reader.problems
-        guard problems.isEmpty else { throw ConfigProblems(problems) }
+        guard problems.isEmpty else { throw ConfigErrors(problems) }
     }
 }
 
@@ -133,7 +133,8 @@ package struct CloudConfigFile: Sendable {
     package var isMarked: Bool {
         text.split(separator: "\n", maxSplits: 10, omittingEmptySubsequences: false).prefix(10)
             .contains { line in
-                ["#cloud-config", "#kairos-config", "#node-config"].contains(withoutEnd(line))
+                ["#cloud-config", "#kairos-config", "#node-config"].contains(
+                    trimmingTrailingWhitespace(line))
             }
     }
 
@@ -145,7 +146,7 @@ package struct CloudConfigFile: Sendable {
         return entries.map { Located(value: $0.key, path: "stages.\($0.key)", place: $0.place) }
     }
 
-    private func withoutEnd(_ line: Substring) -> Substring {
+    private func trimmingTrailingWhitespace(_ line: Substring) -> Substring {
         var line = line
         while line.last?.isWhitespace ?? false { line.removeLast() }
         return line

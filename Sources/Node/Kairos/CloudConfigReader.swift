@@ -4,7 +4,7 @@ import YAML
 /// Looks up values by key path, and collects errors.
 struct CloudConfigReader {
     let root: YAMLValue?
-    var problems: [ConfigProblem] = []
+    var problems: [ConfigError] = []
 
     init(root: YAMLValue?) {
         self.root = root
@@ -22,7 +22,7 @@ struct CloudConfigReader {
             createsVPN: bool("p2p.vpn.create"), usesVPN: bool("p2p.vpn.use"),
             environment: texts("p2p.vpn.env"), isAutomatic: bool("p2p.auto.enable"),
             isHighlyAvailable: bool("p2p.auto.ha.enable"),
-            furtherMasters: number("p2p.auto.ha.master_nodes"),
+            additionalMasters: number("p2p.auto.ha.master_nodes"),
             externalDatabase: secret("p2p.auto.ha.external_db"),
             keys: keysInUse(below: "p2p") + keysInUse(below: "p2p.auto.ha"))
     }
@@ -42,7 +42,7 @@ struct CloudConfigReader {
             guard CloudConfig.keys[path]?.contains(entry.key) ?? true else { return false }
             return switch entry.value.content {
             case .null: false
-            case .text(let text): !text.isEmpty && switchValue(text) != false
+            case .text(let text): !text.isEmpty && parseBoolean(text) != false
             case .list(let items): !items.isEmpty
             case .mapping(let entries): !entries.isEmpty
             }
@@ -50,8 +50,8 @@ struct CloudConfigReader {
     }
 
     /// Returns a warning for each unknown key.
-    func strangers() -> [ConfigProblem] {
-        CloudConfig.keys.keys.sorted().flatMap { path -> [ConfigProblem] in
+    func strangers() -> [ConfigError] {
+        CloudConfig.keys.keys.sorted().flatMap { path -> [ConfigError] in
             guard let known = CloudConfig.keys[path],
                 case .mapping(let entries) = found(path)?.content
             else { return [] }
@@ -89,12 +89,12 @@ struct CloudConfigReader {
 
     private mutating func section(_ value: YAMLValue, _ path: String) -> Bool {
         if case .mapping = value.content { return true }
-        complain(
+        addProblem(
             value, "\(path) is \(value.kind)", fix: "indent its settings on the following lines")
         return false
     }
 
-    private mutating func complain(_ value: YAMLValue, _ message: String, fix: String) {
+    private mutating func addProblem(_ value: YAMLValue, _ message: String, fix: String) {
         let problem = value.place.problem(message, fix: fix)
         if !problems.contains(problem) { problems.append(problem) }
     }
@@ -108,7 +108,7 @@ struct CloudConfigReader {
         }
         var shown = found.kind
         if case .text(let text) = found.content, !isSecret { shown = quoted(text) }
-        complain(found, "\(path) is \(shown)", fix: "use \(expecting)")
+        addProblem(found, "\(path) is \(shown)", fix: "use \(expecting)")
         return nil
     }
 
@@ -121,7 +121,7 @@ struct CloudConfigReader {
     }
 
     private mutating func bool(_ path: String) -> Located<Bool>? {
-        scalar(path, expecting: "true or false") { switchValue($0) }
+        scalar(path, expecting: "true or false") { parseBoolean($0) }
     }
 
     private mutating func number(_ path: String) -> Located<Int>? {
@@ -138,7 +138,7 @@ struct CloudConfigReader {
         case .list(let values): items = values
         case .text: items = [found]
         case .null, .mapping:
-            complain(found, "\(path) is \(found.kind)", fix: "use a list: - VALUE")
+            addProblem(found, "\(path) is \(found.kind)", fix: "use a list: - VALUE")
             return []
         }
         return items.compactMap { item in
@@ -146,7 +146,7 @@ struct CloudConfigReader {
             case .null: return nil
             case .text(let text): return Located(value: text, path: path, place: item.place)
             case .list, .mapping:
-                complain(
+                addProblem(
                     item, "\(path) contains \(item.kind)",
                     fix: "use one string per item, and quote it if it contains a colon")
                 return nil
@@ -158,7 +158,7 @@ struct CloudConfigReader {
     private mutating func texts(_ path: String) -> [Located<String>] {
         guard let found = value(path) else { return [] }
         guard case .mapping(let entries) = found.content else {
-            complain(found, "\(path) is \(found.kind)", fix: "use indented NAME: VALUE lines")
+            addProblem(found, "\(path) is \(found.kind)", fix: "use indented NAME: VALUE lines")
             return []
         }
         return entries.sorted { $0.key < $1.key }.compactMap { entry in
@@ -167,7 +167,7 @@ struct CloudConfigReader {
             case .null: return Located(value: "", path: name, place: entry.place)
             case .text(let text): return Located(value: text, path: name, place: entry.place)
             case .list, .mapping:
-                complain(
+                addProblem(
                     entry.value, "\(name) is \(entry.value.kind)", fix: "use a string")
                 return nil
             }

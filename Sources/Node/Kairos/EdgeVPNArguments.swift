@@ -68,13 +68,13 @@ private enum EdgeVPNFlags {
     /// edgevpn's flags that take a value, with their equivalents.
     static let values = ["api-listen": "--api", "dns-forward-server": "--dns-upstream"]
     /// edgevpn's Boolean flags that have no equivalent.
-    static let idleSwitches: Set = [
+    static let ignoredSwitches: Set = [
         "debug", "transient-conn", "egress", "autorelay-static-only", "nat-ratelimit",
         "relay-service-network-only", "limit-enable", "peerguard", "peergate",
         "peergate-autoclean", "peergate-relaxed",
     ]
     /// edgevpn's flags that take a value and have no equivalent.
-    static let idleValues: Set = [
+    static let ignoredValueFlags: Set = [
         "lease-dir", "egress-announce-time", "dns-cache-size", "router", "listen-maddrs",
         "dht-announce-maddrs", "timeout", "mtu", "packet-mtu", "channel-buffer-size",
         "discovery-interval", "ledger-announce-interval", "autorelay-discovery-interval",
@@ -114,15 +114,15 @@ private struct Reader {
             let name = EdgeVPNArguments.name(of: word)
             let value = word.firstIndex(of: "=").map { String(word[word.index(after: $0)...]) }
             switch name {
-            case "g": isGenerating = value.flatMap(switchValue) ?? true
-            case "b": isToken = value.flatMap(switchValue) ?? true
+            case "g": isGenerating = value.flatMap(parseBoolean) ?? true
+            case "b": isToken = value.flatMap(parseBoolean) ?? true
             case "key-otp-interval": interval = Int(value ?? words.popFirst() ?? "") ?? interval
             case "address" where negotiates:
                 // With --dhcp, edgevpn starts negotiating at this address. edgevpn-swift does not
                 // negotiate.
                 _ = value ?? words.popFirst()
-            case "api" where value.flatMap(switchValue) != nil || value == nil && !hasValue:
-                if value.flatMap(switchValue) ?? true { address = address ?? "127.0.0.1:8080" }
+            case "api" where value.flatMap(parseBoolean) != nil || value == nil && !hasValue:
+                if value.flatMap(parseBoolean) ?? true { address = address ?? "127.0.0.1:8080" }
             case "api-listen": address = value ?? words.popFirst()
             case "listen" where isAPI: address = value ?? words.popFirst()
             default: read(word, name, value)
@@ -139,13 +139,13 @@ private struct Reader {
         if let meaning = EdgeVPNFlags.switches[name] {
             // `--dht private` and `--no-mdns` are native edgevpn-swift flags.
             if value == nil, name == "dht", hasValue { return result.append(word) }
-            let isOn = value.map(switchValue) ?? true
+            let isOn = value.map(parseBoolean) ?? true
             if let isOn { result += isOn ? meaning.on : meaning.off } else { result.append(word) }
         } else if let own = EdgeVPNFlags.values[name], let value = value ?? words.popFirst() {
             result += value.split(separator: ",").flatMap { [own, String($0)] }
-        } else if EdgeVPNFlags.idleSwitches.contains(name) {
-            if value.flatMap(switchValue) ?? true { idle.append("--\(name)") }
-        } else if EdgeVPNFlags.idleValues.contains(name) {
+        } else if EdgeVPNFlags.ignoredSwitches.contains(name) {
+            if value.flatMap(parseBoolean) ?? true { idle.append("--\(name)") }
+        } else if EdgeVPNFlags.ignoredValueFlags.contains(name) {
             if value == nil { _ = words.popFirst() }
             idle.append("--\(name)")
         } else {

@@ -16,7 +16,7 @@ package struct K0sRoleFiles: Hashable, Sendable {
     package init() {}
 
     /// - Parameter isCoordinated: whether the node starts k0s and sets the flags that it needs.
-    init(_ config: CloudConfig, isCoordinated: Bool, _ notes: inout KairosNotes) {
+    init(_ config: CloudConfig, isCoordinated: Bool, _ notes: inout KairosDiagnostics) {
         for (role, section) in [(K3sRoleFiles.Role.server, config.k0s), (.agent, config.k0sWorker)]
         {
             let words = Self.words(section.arguments, &notes)
@@ -29,7 +29,7 @@ package struct K0sRoleFiles: Hashable, Sendable {
 
     /// provider-kairos joins the items into one command line, so an item may hold several words.
     private static func words(
-        _ items: [Located<String>], _ notes: inout KairosNotes
+        _ items: [Located<String>], _ notes: inout KairosDiagnostics
     ) -> [Located<String>] {
         items.flatMap { item -> [Located<String>] in
             let words = commandWords(of: item.value)
@@ -47,7 +47,9 @@ package struct K0sRoleFiles: Hashable, Sendable {
     }
 
     /// Returns one `--flag` or `--flag=value` per flag, without the reserved flags.
-    private static func flags(_ words: [Located<String>], _ notes: inout KairosNotes) -> [String] {
+    private static func flags(_ words: [Located<String>], _ notes: inout KairosDiagnostics)
+        -> [String]
+    {
         var remaining = words[...]
         var flags: [String] = []
         while let word = remaining.popFirst() {

@@ -17,7 +17,7 @@ package struct K3sRoleFiles: Hashable, Sendable {
     package init() {}
 
     /// - Parameter isCoordinated: whether the node starts K3s and sets the keys that it needs.
-    init(_ config: CloudConfig, isCoordinated: Bool, _ notes: inout KairosNotes) {
+    init(_ config: CloudConfig, isCoordinated: Bool, _ notes: inout KairosDiagnostics) {
         var server = K3sFlags(config.k3s.arguments, isCoordinated: isCoordinated, &notes)
         if config.k3s.hasEmbeddedRegistry { server.add("embedded-registry", "true") }
         if let address = config.virtualAddress, !address.value.isEmpty {
@@ -60,7 +60,7 @@ struct K3sFlags {
         "advertise-address", "datastore-endpoint", "data-dir", "config",
     ]
 
-    init(_ arguments: [Located<String>], isCoordinated: Bool, _ notes: inout KairosNotes) {
+    init(_ arguments: [Located<String>], isCoordinated: Bool, _ notes: inout KairosDiagnostics) {
         var open: String?
         for argument in arguments {
             for word in commandWords(of: argument.value) {

@@ -22,19 +22,19 @@ struct KairosMesh {
     // MARK: - Token
 
     /// Kairos' default `network_id`.
-    private static let usualNetwork = "kairos"
+    private static let defaultNetworkID = "kairos"
 
     /// Returns the token. A token derived from an edgevpn token gets its bootstrap policy from the
     /// rest of the section, which is the same on all machines.
-    func token(_ notes: inout KairosNotes) -> NetworkToken? {
+    func token(_ notes: inout KairosDiagnostics) -> NetworkToken? {
         let variable = NodeOption.token.environmentNames.compactMap { environment[$0] }.first
         let given = variable.map {
             Located(value: RedactedText($0.value), path: $0.path, place: $0.place)
         }
-        guard let said = given ?? mesh.networkToken else { return nil }
-        guard said.value.text.contains(where: { !$0.isWhitespace }) else {
+        guard let source = given ?? mesh.networkToken else { return nil }
+        guard source.value.text.contains(where: { !$0.isWhitespace }) else {
             notes.warnings.append(
-                said.problem(
+                source.problem(
                     "the token is empty, so this machine does not join a mesh",
                     fix: "set it to the output of `edgevpn-swift token new --nodes 3`, the same on "
                         + "all machines"))
@@ -44,16 +44,16 @@ struct KairosMesh {
         if isAutomatic { request.policy = policy(&notes) }
         let network = mesh.networkID?.value ?? ""
         do throws(TokenProblem) {
-            let derived = try PredecessorToken.token(
-                from: said.value.text, network: network == Self.usualNetwork ? "" : network,
+            let derived = try EdgevpnToken.token(
+                from: source.value.text, network: network == Self.defaultNetworkID ? "" : network,
                 request: request)
             if let derived { return derived }
-            let token = try NetworkToken(parsing: said.value.text)
-            tellWhatTheTokenSays(&notes)
+            let token = try NetworkToken(parsing: source.value.text)
+            warnAboutOverriddenKeys(&notes)
             return token
         } catch {
             notes.problems.append(
-                said.problem(
+                source.problem(
                     "\(error)",
                     fix: "set it to the output of `edgevpn-swift token new` or `edgevpn-swift -g "
                         + "-b`"))
@@ -62,14 +62,14 @@ struct KairosMesh {
     }
 
     /// Warns about keys that a native token overrides: it has its own policy and a single cluster.
-    private func tellWhatTheTokenSays(_ notes: inout KairosNotes) {
-        let counts = [mesh.minimumNodes, mesh.furtherMasters].compactMap(\.self)
+    private func warnAboutOverriddenKeys(_ notes: inout KairosDiagnostics) {
+        let counts = [mesh.minimumNodes, mesh.additionalMasters].compactMap(\.self)
         notes.warnings += counts.map {
             $0.problem(
                 "has no effect: an edgevpn-swift token contains its own bootstrap policy",
                 fix: "remove it; `token show` prints the policy")
         }
-        if let network = mesh.networkID, !["", Self.usualNetwork].contains(network.value) {
+        if let network = mesh.networkID, !["", Self.defaultNetworkID].contains(network.value) {
             notes.warnings.append(
                 network.problem(
                     "has no effect: a mesh has only one cluster",
@@ -79,9 +79,9 @@ struct KairosMesh {
 
     /// Kairos waits for `minimum_nodes` machines before it picks a master. Here, that many machines
     /// vote.
-    private func policy(_ notes: inout KairosNotes) -> GenesisPolicy? {
-        let servers = mesh.hasSeveralMasters ? 1 + (mesh.furtherMasters?.value ?? 2) : 1
-        if let further = mesh.furtherMasters, servers.isMultiple(of: 2) {
+    private func policy(_ notes: inout KairosDiagnostics) -> GenesisPolicy? {
+        let servers = mesh.hasSeveralMasters ? 1 + (mesh.additionalMasters?.value ?? 2) : 1
+        if let further = mesh.additionalMasters, servers.isMultiple(of: 2) {
             notes.problems.append(
                 further.problem(
                     "\(servers) servers tolerate no more failures than \(servers - 1)",
@@ -92,12 +92,12 @@ struct KairosMesh {
         let minimum = mesh.minimumNodes.flatMap { $0.value == 0 ? nil : $0.value } ?? 2
         let policy = GenesisPolicy(voterLimit: max(minimum, servers), servers: servers)
         guard policy.problems.isEmpty else {
-            let said = minimum >= servers ? mesh.minimumNodes : mesh.furtherMasters
+            let source = minimum >= servers ? mesh.minimumNodes : mesh.additionalMasters
             let limit = GenesisPolicy.voterLimitMaximum
-            if let said {
+            if let source {
                 notes.problems.append(
-                    said.problem(
-                        "\(said.value) machines are too many to elect a founder",
+                    source.problem(
+                        "\(source.value) machines are too many to elect a founder",
                         fix: "use at most \(limit - 1); any number can join later"))
             }
             return nil
@@ -107,11 +107,11 @@ struct KairosMesh {
 
     // MARK: - Options
 
-    func options(_ config: CloudConfig, hasToken: Bool, _ notes: inout KairosNotes)
+    func options(_ config: CloudConfig, hasToken: Bool, _ notes: inout KairosDiagnostics)
         -> [NodeOption: Setting]
     {
         var options: [NodeOption: Setting] = [:]
-        func set(_ option: NodeOption, _ value: String, _ place: YAMLPlace?) {
+        func set(_ option: NodeOption, _ value: String, _ place: YAMLLocation?) {
             options[option] = Setting(
                 option: option, values: [value], path: place?.file ?? "cloud-config",
                 line: place?.line)
@@ -122,18 +122,18 @@ struct KairosMesh {
         let role = role(&notes)
         if hasToken, isAutomatic, let cluster = cluster(config, &notes) {
             set(.cluster, cluster, nil)
-            if let role, let said = mesh.role { set(.role, role, said.place) }
+            if let role, let source = mesh.role { set(.role, role, source.place) }
             if let database = mesh.externalDatabase, !database.value.text.isEmpty {
                 notes.problems.append(
                     database.problem(
                         "an external database is not supported: the servers store the cluster's "
                             + "data", fix: "remove it"))
             }
-            if let said = [mesh.createsVPN, mesh.usesVPN].compactMap(\.self).first(where: {
+            if let source = [mesh.createsVPN, mesh.usesVPN].compactMap(\.self).first(where: {
                 !$0.value
             }) {
                 notes.warnings.append(
-                    said.problem(
+                    source.problem(
                         "has no effect: cluster traffic always uses the mesh interface",
                         fix: "remove it"))
             }
@@ -144,29 +144,29 @@ struct KairosMesh {
         return options
     }
 
-    private func role(_ notes: inout KairosNotes) -> String? {
-        guard let said = mesh.role else { return nil }
-        switch said.value {
+    private func role(_ notes: inout KairosDiagnostics) -> String? {
+        guard let source = mesh.role else { return nil }
+        switch source.value {
         case "", "none", "auto": return nil
         case "master", "master/ha", "master/clusterinit": return "server"
         case "worker": return "agent"
         default:
             notes.problems.append(
-                said.problem(
-                    "\(quoted(said.value)) is not a valid role",
+                source.problem(
+                    "\(quoted(source.value)) is not a valid role",
                     fix: "use master or worker, or remove it to have roles assigned automatically"))
             return nil
         }
     }
 
     /// Selects the enabled distribution, or else the installed one, as provider-kairos does.
-    private func cluster(_ config: CloudConfig, _ notes: inout KairosNotes) -> String? {
+    private func cluster(_ config: CloudConfig, _ notes: inout KairosDiagnostics) -> String? {
         if config.k3s.isEnabled || config.k3sAgent.isEnabled { return "k3s" }
         if config.k0s.isEnabled || config.k0sWorker.isEnabled { return "k0s" }
         if machine.hasK3s { return "k3s" }
         if machine.hasK0s { return "k0s" }
         notes.warnings.append(
-            ConfigProblem(
+            ConfigError(
                 path: "cloud-config",
                 message:
                     "neither k3s nor k0s is installed, so this machine joins the mesh without a "
@@ -176,8 +176,9 @@ struct KairosMesh {
     }
 
     /// Applies the edgevpn variables in `p2p.vpn.env`.
-    private func addEnvironment(to options: inout [NodeOption: Setting], _ notes: inout KairosNotes)
-    {
+    private func addEnvironment(
+        to options: inout [NodeOption: Setting], _ notes: inout KairosDiagnostics
+    ) {
         let variables = EnvironmentSettings(environment.mapValues(\.value), isWhole: false)
         for (option, setting) in variables.settings where option != .token {
             guard let place = environment[setting.path]?.place else { continue }
@@ -187,9 +188,9 @@ struct KairosMesh {
             options[option] = setting
         }
         for name in variables.idle {
-            guard let said = environment[name] else { continue }
+            guard let source = environment[name] else { continue }
             notes.warnings.append(
-                said.problem(
+                source.problem(
                     "has no effect: edgevpn-swift has no equivalent setting", fix: "remove it"))
         }
     }

@@ -32,11 +32,11 @@ package struct KairosSettings: Sendable {
     /// `nil` unless the mesh coordinates a cluster and Kairos can run stages.
     package private(set) var stages: BootstrapStages?
     /// Warnings about settings that have no effect, with their locations.
-    package private(set) var warnings: [ConfigProblem] = []
+    package private(set) var warnings: [ConfigError] = []
 
     /// - Throws: all configuration errors together.
-    package init(_ config: CloudConfig, on machine: KairosMachine) throws(ConfigProblems) {
-        var notes = KairosNotes(warnings: config.warnings)
+    package init(_ config: CloudConfig, on machine: KairosMachine) throws(ConfigErrors) {
+        var notes = KairosDiagnostics(warnings: config.warnings)
         let mesh = config.mesh.map { KairosMesh($0, machine) }
         token = mesh?.token(&notes)
         if let mesh { options = mesh.options(config, hasToken: token != nil, &notes) }
@@ -56,7 +56,7 @@ package struct KairosSettings: Sendable {
         if isCoordinated, machine.hasAgent { stages = config.mesh.map(BootstrapStages.init) }
         notes.warnings += UnusedKeys(config: config, settings: self).warnings
         warnings = notes.warnings
-        guard notes.problems.isEmpty else { throw ConfigProblems(notes.problems) }
+        guard notes.problems.isEmpty else { throw ConfigErrors(notes.problems) }
     }
 
     /// Limits the machine to joining the mesh. Used for a recovery or live boot, which is
@@ -74,9 +74,9 @@ package struct KairosSettings: Sendable {
 }
 
 /// The diagnostics for a cloud-config.
-struct KairosNotes {
+struct KairosDiagnostics {
     /// Settings that have no effect.
-    var warnings: [ConfigProblem]
+    var warnings: [ConfigError]
     /// Invalid settings.
-    var problems: [ConfigProblem] = []
+    var problems: [ConfigError] = []
 }

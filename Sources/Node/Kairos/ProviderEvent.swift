@@ -3,7 +3,7 @@ import FoundationEssentials
 import YAML
 
 /// An event from the Kairos agent. A provider gets the event name as its only argument and this
-/// JSON on stdin, and writes a ``ProviderAnswer`` to stdout (go-pluggable, `Event` and
+/// JSON on stdin, and writes a ``ProviderResponse`` to stdout (go-pluggable, `Event` and
 /// `EventResponse`).
 package struct ProviderEvent: Hashable, Sendable {
     /// The payload, which is itself JSON.
@@ -41,7 +41,7 @@ package struct ProviderEvent: Hashable, Sendable {
 }
 
 /// The response to the Kairos agent. If `error` is set, the agent reports it and exits.
-package struct ProviderAnswer: Hashable, Sendable, Encodable {
+package struct ProviderResponse: Hashable, Sendable, Encodable {
     package var state: String
     package var data = ""
     package var error = ""
@@ -81,7 +81,7 @@ package enum ProviderEventName: String, CaseIterable, Sendable {
     case providerInfo = "init.provider.info"
 }
 
-extension ProviderAnswer {
+extension ProviderResponse {
     /// Creates the response to an event that needs no inspection of the machine. Returns `nil` for
     /// the bootstrap and version events.
     ///

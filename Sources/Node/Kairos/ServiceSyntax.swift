@@ -4,7 +4,7 @@ import Configuration
 ///
 /// - Parameter reserved: variables that the node sets itself. Each is dropped with a warning.
 func environmentLines(
-    _ variables: [Located<String>], reserved: Set<String>, _ notes: inout KairosNotes
+    _ variables: [Located<String>], reserved: Set<String>, _ notes: inout KairosDiagnostics
 ) -> [String] {
     variables.compactMap { variable in
         let name = variable.name

@@ -8,13 +8,13 @@ struct UnusedKeys {
     /// `k3s` or `k0s` if the mesh coordinates a cluster.
     private var cluster: String? { settings.options[.cluster]?.values.last }
 
-    var warnings: [ConfigProblem] {
+    var warnings: [ConfigError] {
         mesh + section(config.k3s, of: "k3s", .server) + section(config.k3sAgent, of: "k3s", .agent)
             + section(config.k0s, of: "k0s", .server) + section(config.k0sWorker, of: "k0s", .agent)
             + virtualAddress + stages
     }
 
-    private var mesh: [ConfigProblem] {
+    private var mesh: [ConfigError] {
         guard let mesh = config.mesh else { return [] }
         let clusterKeys: Set = ["role", "minimum_nodes", "enable", "master_nodes", "external_db"]
         return mesh.keys.compactMap { key in
@@ -37,7 +37,7 @@ struct UnusedKeys {
 
     private func section(
         _ section: CloudConfig.Distribution, of distribution: String, _ role: K3sRoleFiles.Role
-    ) -> [ConfigProblem] {
+    ) -> [ConfigError] {
         let plainRole = distribution == "k3s" ? settings.plainK3s : settings.plainK0s
         let isK3sAgent = distribution == "k3s" && role == .agent
         return section.keys.compactMap { key in
@@ -58,7 +58,7 @@ struct UnusedKeys {
     }
 
     /// With K3s and an address, ``K3sRoleFiles`` has reported the section already.
-    private var virtualAddress: [ConfigProblem] {
+    private var virtualAddress: [ConfigError] {
         let hasAddress = !(config.virtualAddress?.value.isEmpty ?? true)
         guard !hasAddress || cluster == "k0s" || settings.plainK0s != nil else { return [] }
         return config.virtualAddressKeys.map {
@@ -66,7 +66,7 @@ struct UnusedKeys {
         }
     }
 
-    private var stages: [ConfigProblem] {
+    private var stages: [ConfigError] {
         config.stages.filter { $0.value.hasPrefix(BootstrapStages.prefix) }.compactMap { stage in
             guard let stages = settings.stages else {
                 return stage.unused(
@@ -84,7 +84,7 @@ struct UnusedKeys {
 }
 
 extension Located {
-    fileprivate func unused(_ reason: String, fix: String = "remove it") -> ConfigProblem {
+    fileprivate func unused(_ reason: String, fix: String = "remove it") -> ConfigError {
         problem("has no effect: \(reason)", fix: fix)
     }
 }

@@ -5,7 +5,7 @@ extension YAMLValue {
     /// Merges a later file's value over this one, following kairos-sdk's `DeepMerge`. Mappings
     /// merge key by key, lists of mappings are concatenated, other lists gain their missing items,
     /// and the later string wins. A null value clears the earlier one.
-    func merged(with later: YAMLValue, key: String) throws(ConfigProblem) -> YAMLValue {
+    func merged(with later: YAMLValue, key: String) throws(ConfigError) -> YAMLValue {
         switch (content, later.content) {
         case (.null, _), (_, .null), (.text, .text): return later
         case (.mapping(var entries), .mapping(let others)):

@@ -7,19 +7,19 @@ import MeshBase
 /// Component outputs go on a stack. Actions are returned to the interpreter in order. Events go to
 /// their handlers, whose own outputs are processed before the rest of the stack.
 extension Node {
-    typealias Hearer = @Sendable (inout Node) -> Void
+    typealias EventHandler = @Sendable (inout Node) -> Void
 
     /// Returns the handlers for an event, in order. Each runs after all effects of the previous
     /// one. Handlers also pass in any state that one component needs from another.
-    func hearers(of event: NodeEvent) -> [Hearer] {
+    func eventHandlers(of event: NodeEvent) -> [EventHandler] {
         switch event {
         // Sessions and frames
         case .send(let datagram, let address):
             [{ $0.reachability.send(datagram, to: address, &$0.context) }]
         case .sendUnfragmented(let datagram, let address):
             [{ $0.reachability.sendUnfragmented(datagram, to: address, &$0.context) }]
-        case .sendJoined(let datagrams, let address):
-            [{ $0.reachability.sendJoined(datagrams, to: address, &$0.context) }]
+        case .sendSegmented(let datagrams, let address):
+            [{ $0.reachability.sendSegmented(datagrams, to: address, &$0.context) }]
         case .message(let body, let member):
             [{ $0.reachability.sendMessage(body, to: member, &$0.context) }]
         case .messageReceived(let body, let member):
@@ -74,14 +74,15 @@ extension Node {
                         to: member, candidates: candidates, at: $0.context.now.boot)
                 }
             ]
-        case .tunnelHeard(let member, let address):
+        case .tunnelPacketReceived(let member, let address):
             [
                 {
                     let activity = $0.members[member]?.activity
-                    $0.reachability.tunnelHeard(member, from: address, activity, &$0.context)
+                    $0.reachability.tunnelPacketReceived(
+                        member, from: address, activity, &$0.context)
                 },
                 {
-                    guard !$0.reachability.leadsThroughMesh(address) else { return }
+                    guard !$0.reachability.isRoutedThroughMesh(address) else { return }
                     let path = $0.reachability.selectedPath(to: member)
                     $0.membership.updateEndpoint(of: member, to: path, &$0.context)
                 },
@@ -97,7 +98,9 @@ extension Node {
             ]
         case .searchDue:
             [
-                { if $0.membership.missesSomebody { $0.reachability.askLinks(&$0.context) } },
+                {
+                    if $0.membership.isMissingPeers { $0.reachability.queryLocalLinks(&$0.context) }
+                },
                 { $0.membership.searchMissingMembers(&$0.context) },
                 {
                     let now = $0.context.now.boot
@@ -105,7 +108,7 @@ extension Node {
                         watched: $0.membership.watched, inUse: $0.membership.inUse(at: now),
                         at: now)
                 },
-                { $0.records.endAddressTrial($0.mesh, &$0.context) },
+                { $0.records.endAddressProbation($0.mesh, &$0.context) },
             ]
         case .interfacesChanged:
             [
@@ -154,7 +157,7 @@ extension Node {
             ]
         case .memberForgotten(let member):
             [{ $0.reachability.forget(member, &$0.context) }, { $0.updateGuestKeys() }]
-        case .strangerAlive(let stranger):
+        case .unadmittedNodeAlive(let stranger):
             [{ $0.records.findCertificate(of: stranger, &$0.context) }]
         case .memberStateChanged(let member, let state):
             [{ $0.membership.stateChanged(of: member, to: state, &$0.context) }]
@@ -168,15 +171,15 @@ extension Node {
         case .keyContested(let certificate, let holder):
             [
                 {
-                    guard !$0.reachability.provesKey(holder) else { return }
-                    if let former = $0.membership.addKeyRival(certificate) {
+                    guard !$0.reachability.hasProvenKey(holder) else { return }
+                    if let former = $0.membership.addKeyClaimant(certificate) {
                         $0.reachability.forget(former, &$0.context)
                     }
                     // The claimant's messages can now be decrypted, if it really holds that key.
-                    $0.reachability.openMessages(of: certificate)
+                    $0.reachability.acceptMessages(of: certificate)
                 }
             ]
-        case .keyRivalWon(let certificate):
+        case .keyClaimProven(let certificate):
             [
                 { $0.membership.admit(certificate, isHeard: true, &$0.context) },
                 {
@@ -198,14 +201,14 @@ extension Node {
         case .certificateRenewed(let certificate):
             [
                 { $0.configuration.certificate = certificate },
-                { $0.reachability.introduceWith(certificate) },
+                { $0.reachability.setIntroductionCertificate(certificate) },
                 { $0.records.publish(certificate, &$0.context) },
             ]
         case .leaving:
             [
-                { $0.reachability.leaveOutside(&$0.context) },
-                { $0.membership.sayGoodbye(&$0.context) },
-                { $0.reachability.leaveLinks(&$0.context) },
+                { $0.reachability.stopPortMappingAndDHT(&$0.context) },
+                { $0.membership.announceDeparture(&$0.context) },
+                { $0.reachability.stopLocalDiscovery(&$0.context) },
             ]
 
         // Records
@@ -229,7 +232,7 @@ extension Node {
                     $0.membership.known[member]?.facts = facts
                     $0.podClaimsChanged(from: former, to: facts.podNetworks)
                 },
-                { $0.records.updatePlan($0.mesh, &$0.context) },
+                { $0.records.updateAddressRange($0.mesh, &$0.context) },
                 { $0.routes.reconsider(at: $0.context.now.boot) },
                 { if facts.release == .knowsGuests { $0.recordGuestRemovals() } },
             ]
@@ -244,9 +247,9 @@ extension Node {
                 { $0.updateGuestAddresses() },
                 { $0.records.updateNames($0.mesh, &$0.context) },
             ]
-        case .planObstaclesChanged:
+        case .rangeConflictsChanged:
             [
-                { $0.records.updatePlan($0.mesh, &$0.context) },
+                { $0.records.updateAddressRange($0.mesh, &$0.context) },
                 { $0.records.reconsiderAddress($0.mesh, &$0.context) },
             ]
         case .addressable(let isAddressable):
@@ -271,7 +274,7 @@ extension Node {
             ]
         case .foundingAdvanced:
             [
-                { $0.records.updatePlan($0.mesh, &$0.context) },
+                { $0.records.updateAddressRange($0.mesh, &$0.context) },
                 {
                     let news = $0.cluster.updateSummary()
                     $0.membership.election = $0.cluster.election
@@ -307,14 +310,14 @@ extension Node {
             [{ $0.cluster.stepFounding(.datastoreFailed(reason: reason), &$0.context) }]
         case .datastoreSetAside:
             [
-                { $0.records.weakenClaim(&$0.context) },
+                { $0.records.resetClaimPriority(&$0.context) },
                 { $0.cluster.stepFounding(.datastoreFenced, &$0.context) },
             ]
         }
     }
 
     /// Passes the connected members to the failure detector and the bootstrap state machine.
-    static let connectionsChanged: Hearer = {
+    static let connectionsChanged: EventHandler = {
         let connected = $0.membership.connected
         $0.membership.swim.setProbeTargets(connected)
         $0.cluster.stepFounding(.reachable(connected), &$0.context)

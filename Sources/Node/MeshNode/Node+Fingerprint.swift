@@ -21,7 +21,7 @@ extension Node {
         fingerprint.mix(UInt64(records.address.priority.rawValue))
         fingerprint.mix(records.address.provenAt)
         fingerprint.mix(records.address.isSettled)
-        for certificate in membership.keyRivals { fingerprint.mix(certificate.nodeID) }
+        for certificate in membership.keyClaimants { fingerprint.mix(certificate.nodeID) }
         fingerprint.mix(membership.nextSearch)
         fingerprint.mix(membership.isLeaving)
         fingerprint.mix(identityCheckEnd)

@@ -32,13 +32,13 @@ extension Node {
         let endpoint = member.endpoint.flatMap { reachability.paths.route([], to: $0)?.address }
         return ForwardingPeer(
             key: member.certificate.staticKey, endpoint: endpoint, prefixes: prefixes,
-            exitBlocks: exitBlocks(through: node), standbyPrefixes: routes.standbys[node] ?? [],
+            exitPrefixes: exitPrefixes(through: node), standbyPrefixes: routes.standbys[node] ?? [],
             // Without an endpoint, packets are queued and the node is notified.
             sending: endpoint == nil ? nil : member.sending, receiving: member.sessions,
             channel: member.endpoint?.relayChannel ?? 0, address: member.endpoint,
-            pathLimit: member.pathMTU?.limit, joinsPieces: member.joinsPieces,
+            pathLimit: member.pathMTU?.limit, reassemblesFragments: member.reassemblesFragments,
             usesSegmentation: member.segmentation.isUsable,
-            propagatesMarks: member.propagatesMarks)
+            propagatesECN: member.propagatesECN)
     }
 
     /// Decapsulates a relayed datagram, for an interpreter that decrypts packets itself.

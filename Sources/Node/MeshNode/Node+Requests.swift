@@ -12,8 +12,8 @@ extension Node {
     /// - Throws: if the entry exceeds a ledger limit, in which case nothing has changed.
     package mutating func put(
         bucket: String, key: String, value: [UInt8], at now: Now, into actions: inout [NodeAction]
-    ) throws(LedgerProblem) {
-        try step(at: now, into: &actions) { node throws(LedgerProblem) in
+    ) throws(LedgerWriteError) {
+        try step(at: now, into: &actions) { node throws(LedgerWriteError) in
             try node.records.put(bucket: bucket, key: key, value: value, &node.context)
         }
     }
@@ -21,8 +21,8 @@ extension Node {
     /// Deletes an entry owned by this node.
     package mutating func delete(
         bucket: String, key: String, at now: Now, into actions: inout [NodeAction]
-    ) throws(LedgerProblem) {
-        try step(at: now, into: &actions) { node throws(LedgerProblem) in
+    ) throws(LedgerWriteError) {
+        try step(at: now, into: &actions) { node throws(LedgerWriteError) in
             try node.records.delete(bucket: bucket, key: key, &node.context)
         }
     }
@@ -63,7 +63,7 @@ extension Node {
         name: String, type: String?, data: String?, at now: Now, into actions: inout [NodeAction]
     ) throws(NameProblem) -> [NameRecord] {
         try step(at: now, into: &actions) { node throws(NameProblem) in
-            try node.records.withdrawName(name, type: type, data: data, &node.context)
+            try node.records.deleteNameRecords(name, type: type, data: data, &node.context)
         }
     }
 
@@ -87,8 +87,8 @@ extension Node {
     package var ipv4: IPAddress? { records.address.ipv4 }
     package var ipv6: IPAddress { configuration.certificate.ipv6 }
     /// The mesh's IPv4 address range and the local networks that conflict with it.
-    package var plans: AddressPlans { records.plans }
-    package var ipv4Plan: IPPrefix { records.plans.current }
+    package var plans: MeshAddressRanges { records.plans }
+    package var ipv4Range: IPPrefix { records.plans.current }
 
     // MARK: - Machines
 
@@ -110,7 +110,7 @@ extension Node {
     ///
     /// Absent members do not count, so the result can revert to `false` when one returns. Check
     /// before each write, and use the older format if it is `false`.
-    package func everyMemberSpeaks(_ release: ProtocolRelease, at now: Now) -> Bool {
-        members.allUnderstand(release, at: now.boot)
+    package func everyMemberSupports(_ release: ProtocolRelease, at now: Now) -> Bool {
+        members.allSupport(release, at: now.boot)
     }
 }

@@ -4,7 +4,7 @@ import MeshBase
 extension Node {
     private enum Item {
         case output(StepOutput)
-        case hearer(Hearer)
+        case handler(EventHandler)
     }
 
     /// Runs `first`, then processes all events and actions that result from it.
@@ -18,15 +18,15 @@ extension Node {
     }
 
     private mutating func finishStep(into actions: inout [NodeAction]) {
-        var agenda: [Item] = []
+        var pendingWork: [Item] = []
         while true {
-            agenda += context.takeOutputs().reversed().map(Item.output)
-            switch agenda.popLast() {
+            pendingWork += context.takeOutputs().reversed().map(Item.output)
+            switch pendingWork.popLast() {
             case nil: return
             case .output(.action(let action))?: actions.append(action)
             case .output(.event(let event))?:
-                agenda += hearers(of: event).reversed().map(Item.hearer)
-            case .hearer(let hear)?: hear(&self)
+                pendingWork += eventHandlers(of: event).reversed().map(Item.handler)
+            case .handler(let hear)?: hear(&self)
             }
         }
     }
@@ -38,7 +38,7 @@ extension Node {
 
     /// The steps that run once, before the first input. Revocations are read before certificates,
     /// which they may invalidate.
-    static func start(_ restored: RestoredState) -> [Hearer] {
+    static func start(_ restored: RestoredState) -> [EventHandler] {
         [
             { $0.beginIdentityCheck() },
             { $0.cluster.beginLog($0.configuration, record: restored.founding, &$0.context) },
@@ -50,7 +50,7 @@ extension Node {
             { $0.reachability.addCached(restored.peerCache ?? [], at: $0.context.now.boot) },
             { $0.updateGuests() },
             { $0.records.publish($0.configuration.certificate, &$0.context) },
-            { $0.records.restorePlan($0.mesh) },
+            { $0.records.restoreAddressRange($0.mesh) },
             { $0.records.chooseAddress($0.mesh, &$0.context) },
             { $0.records.updateFacts(&$0.context) { $0.release = .current } },
             { $0.publishNetworks() },
@@ -62,12 +62,12 @@ extension Node {
             { $0.records.updateMembers($0.mesh, isForced: true, &$0.context) },
             { $0.records.trustRestoredAddresses(of: $0.members, &$0.context) },
             Node.connectionsChanged,
-            { $0.records.updatePlan($0.mesh, &$0.context) },
+            { $0.records.updateAddressRange($0.mesh, &$0.context) },
         ]
     }
 
     /// All timer handlers. Each checks its own deadline.
-    static let timers: [Hearer] = [
+    static let timers: [EventHandler] = [
         { $0.membership.runTunnelTimers(&$0.context) },
         { $0.reachability.checkPathTimers(&$0.context) },
         { $0.reachability.runLocalDiscoveryTimers(&$0.context) },
@@ -82,7 +82,7 @@ extension Node {
         { $0.membership.runPathMTUTimers(&$0.context) },
         { $0.membership.runSegmentationTimers(&$0.context) },
         { $0.membership.runSearchTimer(&$0.context) },
-        { $0.membership.endOverduePings(&$0.context) },
+        { $0.membership.expirePings(&$0.context) },
         { $0.runRouteTimer() },
         { $0.runGuestTimer() },
         { $0.runExitTimer() },

@@ -17,7 +17,7 @@ import PathDiscovery
 ///
 /// An interpreter passes in one ``NodeInput`` at a time and executes the returned actions in order.
 package struct Node {
-    package internal(set) var configuration: NodeConfiguration
+    package internal(set) var configuration: NodeParameters
     var context: StepContext
     var reachability: Reachability
     var membership: Members
@@ -34,7 +34,7 @@ package struct Node {
     ///   - now: the start time.
     ///   - actions: receives the actions to execute before the first input.
     package init(
-        configuration: NodeConfiguration, restored: RestoredState, seed: Bytes32, at now: Now,
+        configuration: NodeParameters, restored: RestoredState, seed: Bytes32, at now: Now,
         into actions: inout [NodeAction]
     ) {
         self.configuration = configuration
@@ -47,7 +47,7 @@ package struct Node {
         cluster = Cluster(configuration, restored: restored, at: now.boot)
         routes = Routes(configuration)
         guests = Guests(node: configuration.identity.node)
-        identityCheck = IdentityCheck(configuration, previous: records.formerRecord, at: now.boot)
+        identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
         membership.election = cluster.election
         for next in Node.start(restored) { step(at: now, into: &actions) { next(&$0) } }
     }
@@ -71,7 +71,7 @@ package struct Node {
             step(at: now, into: &actions) { $0.records.updateMembers($0.mesh, &$0.context) }
         }
         records.finishReading()
-        reachability.updateSearchPace(at: now.boot)
+        reachability.updateDHTQueryRate(at: now.boot)
     }
 
     /// Dispatches an input to its component.
@@ -100,11 +100,11 @@ package struct Node {
             membership.receive(payload, from: key, &context)
         case .sessionWanted(let key):
             membership.requestSession(withKey: key, &context)
-            if guests.tunnels[key] != nil { membership.callGuest(key, &context) }
+            if guests.tunnels[key] != nil { membership.connectGuest(key, &context) }
         case .sessionConfirmed(let index):
             membership.sessionConfirmed(index, &context)
         case .endpointMoved(let key, let address):
-            membership.tunnelHeard(key, from: address, &context)
+            membership.tunnelPacketReceived(key, from: address, &context)
             guestMoved(key, to: address)
         case .bulkSent(let key):
             membership.bulkSent(to: key, &context)
@@ -127,7 +127,9 @@ package struct Node {
             publishNetworks()
         case .host(let report):
             cluster.hostReported(report, &context)
-            if case .refused(let joiner, _, .withoutPodRoutes) = report { tellOutdated(joiner) }
+            if case .refused(let joiner, _, .withoutPodRoutes) = report {
+                warnOutdatedJoiner(joiner)
+            }
         case .timeout:
             break
         }

@@ -41,7 +41,7 @@ enum NodeEvent: Sendable {
     /// Tunnel datagrams; see the actions with the same names. The address may represent a relay.
     case send([UInt8], to: SocketAddress)
     case sendUnfragmented([UInt8], to: SocketAddress)
-    case sendJoined([[UInt8]], to: SocketAddress)
+    case sendSegmented([[UInt8]], to: SocketAddress)
     /// A message for a member outside of its tunnel.
     case message([UInt8], to: NodeID)
     case frameReceived(ControlFrame, from: NodeID)
@@ -52,13 +52,13 @@ enum NodeEvent: Sendable {
     /// The same change, for the components that do not manage sessions.
     case presenceChanged(NodeID, MemberState)
     /// Peers report a node as alive that this node has not admitted.
-    case strangerAlive(NodeID)
+    case unadmittedNodeAlive(NodeID)
     /// Start a handshake over the member's current path.
     case handshakeNeeded(NodeID)
     /// A handshake or a timer changed a tunnel's sessions or endpoint.
     case tunnelChanged(TunnelAction)
     /// An authenticated packet of a member came from this address.
-    case tunnelHeard(NodeID, from: SocketAddress)
+    case tunnelPacketReceived(NodeID, from: SocketAddress)
     case sessionUsable(NodeID)
     /// The ledger and bootstrap protocols can now send to a member.
     case memberConnected(NodeID)
@@ -70,7 +70,7 @@ enum NodeEvent: Sendable {
     /// A certificate contests a member's unproven tunnel key.
     case keyContested(MembershipCertificate, holder: NodeID)
     /// The contesting node proved possession of the key.
-    case keyRivalWon(MembershipCertificate)
+    case keyClaimProven(MembershipCertificate)
     /// The cumulative revocation list changed.
     case certificatesRevoked(RevocationList)
     /// This machine has a new certificate.
@@ -98,7 +98,7 @@ enum NodeEvent: Sendable {
     /// Machines joined, left, or changed their addresses or names.
     case machinesChanged
     /// The local networks that conflict with candidate address ranges changed.
-    case planObstaclesChanged
+    case rangeConflictsChanged
     /// Whether this machine has an IPv4 address in the mesh, or can have one.
     case addressable(Bool)
 

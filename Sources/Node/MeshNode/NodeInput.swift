@@ -107,9 +107,9 @@ package enum NodeAction: Sendable {
     /// Send a datagram with fragmentation disabled, to test the path MTU.
     case sendUnfragmented([UInt8], to: SocketAddress)
     /// Send equal-sized datagrams in one call with UDP GSO, as the data plane does.
-    case sendJoined([[UInt8]], to: SocketAddress)
+    case sendSegmented([[UInt8]], to: SocketAddress)
     /// Send with a low TTL, so that the datagram opens the local NAT but does not arrive.
-    case sendShort([UInt8], to: SocketAddress, hops: UInt8)
+    case sendWithTTL([UInt8], to: SocketAddress, hops: UInt8)
     /// A command for streams and extra UDP sockets.
     case socket(SocketCommand)
     /// A command for the port mapping client.

@@ -21,13 +21,13 @@ extension Simulation {
     }
 
     func checkEverything() {
-        checkBeliefs()
+        checkFounderAgreement()
         checkDatastores()
         checkAddresses()
     }
 
     /// I1, I5: all nodes that know a founder agree on it.
-    private func checkBeliefs() {
+    private func checkFounderAgreement() {
         var founders: Set<NodeID> = []
         for machine in machines {
             guard let view = machine.node?.foundingView else { continue }
@@ -74,7 +74,7 @@ extension Simulation {
     }
 
     /// I2: a host command must be valid at the moment the node issues it.
-    func checkOrder(_ command: HostCommand, of machine: SimulatedMachine) {
+    func checkHostCommand(_ command: HostCommand, of machine: SimulatedMachine) {
         guard let view = machine.node?.foundingView else { return }
         switch command {
         case .found(_, let generation, let deadline):
@@ -120,14 +120,14 @@ extension Simulation {
 /// The liveness conditions, which must hold after the faults end.
 extension Simulation {
     /// The liveness conditions that are not met yet.
-    package var complaints: [String] {
+    package var outstandingProblems: [String] {
         var result: [String] = []
         if !machines.allSatisfy(\.isUp) { result.append("machines are down") }
         if !isFullyConnected { result.append("some nodes are not connected") }
         if !ledgersAgree { result.append("ledgers differ") }
-        result += addressComplaints
-        result += writeComplaints
-        if let policy = options.policy, policy.foundsFromTokenAlone, !needsAPerson {
+        result += addressProblems
+        result += writeProblems
+        if let policy = options.policy, policy.foundsFromTokenAlone, !needsOperator {
             let (servers, agents) = clusterMembers
             let wanted = min(policy.servers, machines.count - options.agents)
             if servers != wanted || servers + agents != machines.count {
@@ -139,7 +139,7 @@ extension Simulation {
 
     /// Whether a disk that the bootstrap or a datastore member depended on was lost, so that an
     /// operator must intervene.
-    package var needsAPerson: Bool {
+    package var needsOperator: Bool {
         lostClaim || !lostIdentities.isDisjoint(with: datastores.known)
     }
 
@@ -166,7 +166,7 @@ extension Simulation {
     }
 
     /// Checks that addresses are unique and that all nodes agree on them.
-    private var addressComplaints: [String] {
+    private var addressProblems: [String] {
         var owners: [IPAddress: Int] = [:]
         for machine in machines {
             guard let node = machine.node else { continue }
@@ -186,7 +186,7 @@ extension Simulation {
     }
 
     /// Checks that every acknowledged write can be read on every machine.
-    private var writeComplaints: [String] {
+    private var writeProblems: [String] {
         for author in machines {
             guard let owner = author.node?.configuration.identity.node else { continue }
             for (key, value) in author.written.sorted(by: { $0.key < $1.key }) {
@@ -220,7 +220,7 @@ extension Simulation {
     // MARK: - For tests
 
     /// Returns the last lines of the trace, for a failing test.
-    package func storyTail(_ count: Int = 60) -> String {
+    package func traceTail(_ count: Int = 60) -> String {
         story.suffix(count).joined(separator: "\n")
     }
 

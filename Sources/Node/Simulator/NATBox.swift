@@ -30,8 +30,8 @@ struct NATBox {
     }
 
     private struct Contact {
-        var spokenAt: BootInstant
-        var isAnswered = false
+        var lastSentAt: BootInstant
+        var hasReply = false
     }
 
     let kind: SimulatedNAT
@@ -43,13 +43,13 @@ struct NATBox {
     private var ports: [Flow: UInt16] = [:]
     private var inners: [UInt16: SocketAddress] = [:]
     /// When each external port last sent to each remote address.
-    private var spoken: [UInt16: [SocketAddress: Contact]] = [:]
+    private var contactsByPort: [UInt16: [SocketAddress: Contact]] = [:]
     /// When each flow addressed to the router itself was last active.
     private var inputFlows: [Flow: BootInstant] = [:]
 
     /// Linux's conntrack timeouts for replied and unreplied UDP flows.
-    private static let memory = Duration.seconds(120)
-    private static let shortMemory = Duration.seconds(30)
+    private static let flowTimeout = Duration.seconds(120)
+    private static let unrepliedFlowTimeout = Duration.seconds(30)
     /// The next port for sequential allocation.
     private var nextPort: UInt16 = 40_000
 
@@ -72,8 +72,8 @@ struct NATBox {
         let port = known ?? freePort(for: inner, to: remote, at: now, random: &random)
         ports[flow] = port
         inners[port] = inner
-        let isAnswered = known != nil && spoken[port]?[remote]?.isAnswered == true
-        spoken[port, default: [:]][remote] = Contact(spokenAt: now, isAnswered: isAnswered)
+        let hasReply = known != nil && contactsByPort[port]?[remote]?.hasReply == true
+        contactsByPort[port, default: [:]][remote] = Contact(lastSentAt: now, hasReply: hasReply)
         return SocketAddress(ip: address, port: port)
     }
 
@@ -82,8 +82,8 @@ struct NATBox {
     mutating func incoming(
         to port: UInt16, from remote: SocketAddress, at now: BootInstant
     ) -> SocketAddress? {
-        if let inner = inners[port], let contacts = spoken[port] {
-            let isLetIn = contacts.contains { contact, entry in
+        if let inner = inners[port], let contacts = contactsByPort[port] {
+            let isAllowed = contacts.contains { contact, entry in
                 guard isFresh(entry, at: now) else { return false }
                 return switch kind {
                 case .fullCone: true
@@ -92,8 +92,8 @@ struct NATBox {
                     contact == remote
                 }
             }
-            if isLetIn {
-                if contacts[remote] != nil { spoken[port]?[remote]?.isAnswered = true }
+            if isAllowed {
+                if contacts[remote] != nil { contactsByPort[port]?[remote]?.hasReply = true }
                 return inner
             }
         }
@@ -106,7 +106,7 @@ struct NATBox {
         self.address = address
         ports = [:]
         inners = [:]
-        spoken = [:]
+        contactsByPort = [:]
         inputFlows = [:]
     }
 
@@ -115,12 +115,13 @@ struct NATBox {
     }
 
     private func isFresh(_ contact: Contact, at now: BootInstant) -> Bool {
-        let memory = acceptsInput && !contact.isAnswered ? Self.shortMemory : Self.memory
-        return now - contact.spokenAt < memory
+        let flowTimeout =
+            acceptsInput && !contact.hasReply ? Self.unrepliedFlowTimeout : Self.flowTimeout
+        return now - contact.lastSentAt < flowTimeout
     }
 
     private func isFresh(_ port: UInt16, to remote: SocketAddress?, at now: BootInstant) -> Bool {
-        guard let contacts = spoken[port] else { return false }
+        guard let contacts = contactsByPort[port] else { return false }
         if let remote { return contacts[remote].map { isFresh($0, at: now) } ?? false }
         return contacts.values.contains { isFresh($0, at: now) }
     }
@@ -134,7 +135,8 @@ struct NATBox {
         if kind == .firewall { return inner.port }
         let owner = inners[inner.port]
         let isTaken =
-            inputFlows[inputFlow(inner.port, remote)].map { now - $0 < Self.shortMemory } ?? false
+            inputFlows[inputFlow(inner.port, remote)].map { now - $0 < Self.unrepliedFlowTimeout }
+            ?? false
         if !kind.isSymmetric, owner == nil || acceptsInput && owner == inner, !isTaken {
             return inner.port
         }

@@ -5,7 +5,7 @@
 /// Each line is one finished batch and ends with the seeds that failed. For `crowds`, WHOLE counts
 /// the runs in which two groups that could not know of each other both bootstrapped.
 package struct SeedProgress: Hashable, Sendable {
-    package let kind: WorldKind
+    package let kind: SimulationKind
     package private(set) var next: UInt64
     package private(set) var count: UInt64 = 0
     package private(set) var events: UInt64 = 0
@@ -13,14 +13,14 @@ package struct SeedProgress: Hashable, Sendable {
     package private(set) var whole: UInt64 = 0
     package private(set) var broken: [UInt64] = []
 
-    package init(kind: WorldKind, first: UInt64) {
+    package init(kind: SimulationKind, first: UInt64) {
         self.kind = kind
         next = first
     }
 
     /// Resumes from the text of an earlier run. Returns `nil` if a line does not match this run. A
     /// truncated last line is ignored, and its batch runs again.
-    package init?(kind: WorldKind, first: UInt64, text: String) {
+    package init?(kind: SimulationKind, first: UInt64, text: String) {
         self.init(kind: kind, first: first)
         for line in text.split(separator: "\n", omittingEmptySubsequences: false).dropLast() {
             let words = line.split(separator: " ")
@@ -38,7 +38,7 @@ package struct SeedProgress: Hashable, Sendable {
     }
 
     /// Adds a batch that started at ``next``, and returns its line.
-    package mutating func add(_ outcomes: [WorldOutcome]) -> String {
+    package mutating func add(_ outcomes: [SimulationOutcome]) -> String {
         let first = next
         let broken = outcomes.filter { $0.violation != nil }.map(\.seed)
         let numbers = [

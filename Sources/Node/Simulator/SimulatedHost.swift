@@ -53,7 +53,7 @@ struct SimulatedHost {
 extension Simulation {
     /// Accepts a command from the node's coordinator.
     func order(_ command: HostCommand, on machine: SimulatedMachine) {
-        checkOrder(command, of: machine)
+        checkHostCommand(command, of: machine)
         switch command {
         case .extendDeadline(let deadline):
             machine.host.deadline = deadline

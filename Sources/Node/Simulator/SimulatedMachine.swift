@@ -116,7 +116,7 @@ final class SimulatedMachine {
                     serial: 1, meshID: token.meshID, delegation: issuer.delegation,
                     issuerKey: issuer.key))
         else { preconditionFailure("the simulation's token issues certificates") }
-        var configuration = NodeConfiguration(
+        var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate, hostname: name,
             listenPort: address.port)
         configuration.clusterKind = token.policy == nil ? .none : .etcd
@@ -135,7 +135,7 @@ final class SimulatedMachine {
         configuration.hasClusterData = disk.datastore != .none
         configuration.identityOrigin = identityOrigin
         if token.soleFounder == identity.node {
-            configuration.wantedServers = NetworkToken.usualServers
+            configuration.wantedServers = NetworkToken.defaultServerCount
         }
         configuration.keepsFoundingLog = keepsLog
         if keepsLog { foundingLogs.append("") }

@@ -61,9 +61,11 @@ extension Simulation {
 
     /// Returns the machine with this public address.
     func machine(at ip: IPAddress) -> SimulatedMachine? {
-        if let known = places[ip], machines[known].outerAddress == ip { return machines[known] }
+        if let known = machineByAddress[ip], machines[known].outerAddress == ip {
+            return machines[known]
+        }
         let found = machines.first { $0.outerAddress == ip }
-        places[ip] = found?.index
+        machineByAddress[ip] = found?.index
         return found
     }
 

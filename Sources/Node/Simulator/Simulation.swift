@@ -29,7 +29,7 @@ package final class Simulation {
     /// The machines whose networks block UDP.
     var withoutUDP: Set<Int> = []
     /// The machines whose kernels corrupt GSO sends.
-    package var garblesJoined: Set<Int> = []
+    package var machinesWithBrokenGSO: Set<Int> = []
     var diskLosses = 0
     /// The sender and receiver pairs whose first handshake initiation has been dropped.
     var initiationsLost: Set<[Int]> = []
@@ -48,7 +48,7 @@ package final class Simulation {
     package var observer: ((_ machine: Int, NodeInput) -> Void)?
     private var queue = EventQueue<SimulatedEvent>()
     /// A cache of machine indexes, by public address.
-    var places: [IPAddress: Int] = [:]
+    var machineByAddress: [IPAddress: Int] = [:]
     private var trace = Fingerprint()
     private var nextCheck = BootInstant.zero
     private var pace = (second: UInt64(0), steps: 0)
@@ -98,7 +98,7 @@ package final class Simulation {
                     options.routersAcceptInput || options.guessesPorts || options.usesStreams
                 machines[index].guessesPorts = options.guessesPorts
             }
-            queue.add(.start(machine: index), at: now + (options.latecomers[index] ?? delay))
+            queue.add(.start(machine: index), at: now + (options.startDelays[index] ?? delay))
         }
         scheduleFaults()
     }
@@ -144,7 +144,7 @@ package final class Simulation {
         pace.steps += 1
         precondition(
             pace.steps < Self.stepLimit * machines.count * machines.count,
-            "simulated time does not advance:\n\(storyTail())")
+            "simulated time does not advance:\n\(traceTail())")
     }
 
     private func handle(_ event: SimulatedEvent) {
@@ -264,10 +264,10 @@ package final class Simulation {
             // The virtual network has no MTU.
             case .send(let bytes, let target), .sendUnfragmented(let bytes, let target):
                 transmit(bytes, from: machine, to: target)
-            case .sendJoined(let datagrams, let target):
-                guard !garblesJoined.contains(machine.index) else { break }
+            case .sendSegmented(let datagrams, let target):
+                guard !machinesWithBrokenGSO.contains(machine.index) else { break }
                 for bytes in datagrams { transmit(bytes, from: machine, to: target) }
-            case .sendShort(let bytes, let target, _):
+            case .sendWithTTL(let bytes, let target, _):
                 transmit(bytes, from: machine, to: target, arrives: false)
             case .sendMulticast(let bytes, let target):
                 transmitMulticast(bytes, from: machine, to: target)
@@ -318,7 +318,7 @@ package final class Simulation {
     }
 
     func tell(_ text: String) {
-        guard story.count < SimulationOptions.storyLimit else { return }
+        guard story.count < SimulationOptions.traceLimit else { return }
         story.append("\(now) \(text)")
     }
 }

@@ -21,7 +21,7 @@ package struct SimulationOptions: Sendable {
     /// never vote or bootstrap.
     package var growth = 0
     /// The mesh's address range. A small range causes address conflicts.
-    package var ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 16)
+    package var ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 16)
     /// Without local discovery, every machine is given the address of the first one.
     package var usesLocalDiscovery = true
     /// Whether machines discover each other through the private DHT, with the first machine as its
@@ -40,7 +40,7 @@ package struct SimulationOptions: Sendable {
     /// Machines start at random times within this period.
     package var startSpread: Duration = .seconds(3)
     /// The start delays of machines that start late.
-    package var latecomers: [Int: Duration] = [:]
+    package var startDelays: [Int: Duration] = [:]
     /// Statically configured mesh addresses.
     package var fixedAddresses: [Int: IPAddress] = [:]
     /// The networks that each machine reaches outside the mesh.
@@ -73,7 +73,7 @@ package struct SimulationOptions: Sendable {
         policy.map { machines - growth - agents > $0.identityLimit } ?? false
     }
 
-    static let storyLimit = 20_000
+    static let traceLimit = 20_000
 
     package init(seed: UInt64, machines: Int, policy: GenesisPolicy? = nil) {
         self.seed = seed
@@ -85,9 +85,9 @@ package struct SimulationOptions: Sendable {
 extension SimulationOptions {
     /// Generates a size, a policy and faults from a seed.
     package static func hostile(seed: UInt64) -> SimulationOptions {
-        var dice = SeededGenerator(seed: seed ^ 0x0DD_D1CE)
-        func oneIn(_ count: UInt64) -> Bool { dice.next(upperBound: count) == 0 }
-        func number(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &dice) }
+        var rng = SeededGenerator(seed: seed ^ 0x0DD_D1CE)
+        func oneIn(_ count: UInt64) -> Bool { rng.next(upperBound: count) == 0 }
+        func number(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &rng) }
 
         let machines = number(3...6)
         let servers = machines >= 4 && oneIn(2) ? 3 : oneIn(3) ? 1 : 3
@@ -95,7 +95,7 @@ extension SimulationOptions {
         var options = SimulationOptions(seed: seed, machines: machines, policy: policy)
         // Limit the agents so that a quorum of voters remains.
         if oneIn(3) { options.agents = min(number(1...2), machines - policy.quorum) }
-        if oneIn(3) { options.ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 28) }
+        if oneIn(3) { options.ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 28) }
         options.usesLocalDiscovery = !oneIn(4)
         options.startSpread = oneIn(3) ? .zero : .seconds(number(1...20))
 
@@ -133,7 +133,7 @@ struct SimulationToken {
         var request = TokenRequest()
         request.name = "sim"
         request.policy = options.policy
-        request.ipv4Plan = options.ipv4Plan
+        request.ipv4Range = options.ipv4Range
         guard let made = try? NetworkToken.make(request, random: &random) else {
             preconditionFailure("the simulation's token request is valid")
         }
@@ -145,7 +145,7 @@ struct SimulationToken {
     init(options: SimulationOptions, founder: NodeID, random: inout SeededGenerator) {
         var request = TokenRequest()
         request.name = "sim"
-        request.ipv4Plan = options.ipv4Plan
+        request.ipv4Range = options.ipv4Range
         guard let made = try? NetworkToken.make(request, founder: founder, random: &random) else {
             preconditionFailure("the simulation's token request is valid")
         }

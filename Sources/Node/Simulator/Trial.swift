@@ -23,14 +23,14 @@ package struct Trial {
         if simulation.violations.isEmpty {
             simulation.heal()
             let healed = simulation.now
-            let isWell = simulation.run(until: healed + limit) {
-                !$0.violations.isEmpty || $0.complaints.isEmpty
+            let hasConverged = simulation.run(until: healed + limit) {
+                !$0.violations.isEmpty || $0.outstandingProblems.isEmpty
             }
-            if isWell { recovery = simulation.now - healed }
+            if hasConverged { recovery = simulation.now - healed }
         }
         self.simulation = simulation
         self.recovery = recovery
-        problems = simulation.violations + (recovery == nil ? simulation.complaints : [])
+        problems = simulation.violations + (recovery == nil ? simulation.outstandingProblems : [])
     }
 
     /// Returns the problems and the end of the trace, for a failing test.
@@ -38,7 +38,7 @@ package struct Trial {
         let seed = simulation.options.seed
         return """
             seed \(seed): \(problems.joined(separator: "; "))
-            \(simulation.storyTail(lines))
+            \(simulation.traceTail(lines))
             replay: EDGEVPN_SEED=\(seed) swift test --filter oneChosenWorld
             """
     }

@@ -16,7 +16,7 @@ struct YAMLEvents: ~Copyable {
         }
 
         var kind: Kind
-        var place: YAMLPlace
+        var place: YAMLLocation
         /// `&NAME`, for later aliases.
         var anchor: String?
     }
@@ -43,7 +43,7 @@ struct YAMLEvents: ~Copyable {
     }
 
     /// - Returns: `nil` at the end of a list, a mapping, a document or the text.
-    mutating func next() throws(ConfigProblem) -> Event? {
+    mutating func next() throws(ConfigError) -> Event? {
         while true {
             var event = yaml_event_t()
             guard yaml_parser_parse(parser, &event) == 1 else { throw problem }
@@ -73,8 +73,8 @@ struct YAMLEvents: ~Copyable {
         }
     }
 
-    private func place(_ mark: yaml_mark_t) -> YAMLPlace {
-        YAMLPlace(file: file, line: Int(clamping: mark.line) + 1)
+    private func place(_ mark: yaml_mark_t) -> YAMLLocation {
+        YAMLLocation(file: file, line: Int(clamping: mark.line) + 1)
     }
 }
 
@@ -102,7 +102,7 @@ extension YAMLEvents {
     ]
 
     /// The parser's current error.
-    private var problem: ConfigProblem {
+    private var problem: ConfigError {
         let words = parser.pointee.problem.map { String(cString: $0) } ?? "out of memory"
         var place = place(parser.pointee.problem_mark)
         if parser.pointee.error == YAML_READER_ERROR {

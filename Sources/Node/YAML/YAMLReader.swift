@@ -7,7 +7,7 @@ import Configuration
 ///
 /// - Parameter file: the name that error messages use for the text.
 package func readYAML(_ text: String, file: String, sections names: Set<String>)
-    throws(ConfigProblem) -> [YAMLEntry]
+    throws(ConfigError) -> [YAMLEntry]
 {
     var reader = YAMLReader(text, file: file)
     return try reader.sections(names)
@@ -16,7 +16,7 @@ package func readYAML(_ text: String, file: String, sections names: Set<String>)
 /// Parses every document in `text`. An empty document is a null value.
 ///
 /// - Parameter file: the name that error messages use for the text.
-package func readYAMLDocuments(_ text: String, file: String) throws(ConfigProblem) -> [YAMLValue] {
+package func readYAMLDocuments(_ text: String, file: String) throws(ConfigError) -> [YAMLValue] {
     var reader = YAMLReader(text, file: file)
     return try reader.documents()
 }
@@ -26,7 +26,7 @@ private struct YAMLReader: ~Copyable {
     private var names: Set<String> = []
     private var events: YAMLEvents
     /// Whether the section that is being read is one of `names`.
-    private var isAskedFor = true
+    private var isRequestedSection = true
 
     private struct Anchored {
         var value: YAMLValue
@@ -49,7 +49,7 @@ private struct YAMLReader: ~Copyable {
         events = YAMLEvents(text, file: file)
     }
 
-    mutating func documents() throws(ConfigProblem) -> [YAMLValue] {
+    mutating func documents() throws(ConfigError) -> [YAMLValue] {
         var documents: [YAMLValue] = []
         while let event = try events.next() {
             documents.append(try value(event, depth: 0))
@@ -59,13 +59,13 @@ private struct YAMLReader: ~Copyable {
         return documents
     }
 
-    mutating func sections(_ names: Set<String>) throws(ConfigProblem) -> [YAMLEntry] {
+    mutating func sections(_ names: Set<String>) throws(ConfigError) -> [YAMLEntry] {
         self.names = names
         guard let event = try events.next(), case .mapping = event.kind else { return [] }
         return try entries(depth: 0).filter { names.contains($0.key) }
     }
 
-    private mutating func value(_ event: YAMLEvents.Event, depth: Int) throws(ConfigProblem)
+    private mutating func value(_ event: YAMLEvents.Event, depth: Int) throws(ConfigError)
         -> YAMLValue
     {
         let before = count
@@ -75,8 +75,8 @@ private struct YAMLReader: ~Copyable {
         switch event.kind {
         case .text(let text, let isPlain):
             // An unquoted null (YAML 1.2 section 10.3.2).
-            let isNothing = isPlain && ["", "~", "null", "Null", "NULL"].contains(text)
-            if !isNothing { value.content = .text(text) }
+            let isNull = isPlain && ["", "~", "null", "Null", "NULL"].contains(text)
+            if !isNull { value.content = .text(text) }
             value.isPlain = isPlain
         case .list:
             var items: [YAMLValue] = []
@@ -104,21 +104,21 @@ private struct YAMLReader: ~Copyable {
     }
 
     /// Reads the entries of a mapping, including those merged with `<<`.
-    private mutating func entries(depth: Int) throws(ConfigProblem) -> [YAMLEntry] {
+    private mutating func entries(depth: Int) throws(ConfigError) -> [YAMLEntry] {
         var entries: [YAMLEntry] = []
         var seen: Set<String> = []
         var defaults: [YAMLValue] = []
         while let event = try events.next() {
             let key = try value(event, depth: depth)
             let name: String? = if case .text(let text) = key.content { text } else { nil }
-            if depth == 0 { isAskedFor = name.map(names.contains) ?? false }
+            if depth == 0 { isRequestedSection = name.map(names.contains) ?? false }
             guard let event = try events.next() else { break }
             let value = try value(event, depth: depth)
             if name == "<<" {
                 defaults.append(value)
             } else if let name, seen.insert(name).inserted {
                 entries.append(YAMLEntry(key: name, place: key.place, value: value))
-            } else if isAskedFor {
+            } else if isRequestedSection {
                 throw key.place.problem(
                     name.map { "duplicate key \"\($0)\"" } ?? "a key is \(key.kind)",
                     fix: name == nil
@@ -131,7 +131,7 @@ private struct YAMLReader: ~Copyable {
         return entries
     }
 
-    private func check(_ depth: Int, _ place: YAMLPlace) throws(ConfigProblem) {
+    private func check(_ depth: Int, _ place: YAMLLocation) throws(ConfigError) {
         guard depth < Self.depthLimit else {
             throw place.problem(
                 "the value is nested too deeply", fix: "use fewer levels of nesting")

@@ -1,7 +1,7 @@
 import Configuration
 
 /// A location in a file.
-package struct YAMLPlace: Hashable, Sendable {
+package struct YAMLLocation: Hashable, Sendable {
     package var file: String
     /// The 1-based line number, or `nil` for generated text.
     package var line: Int?
@@ -11,8 +11,8 @@ package struct YAMLPlace: Hashable, Sendable {
         self.line = line
     }
 
-    package func problem(_ message: String, fix: String) -> ConfigProblem {
-        ConfigProblem(path: file, line: line, message: message, fix: fix)
+    package func problem(_ message: String, fix: String) -> ConfigError {
+        ConfigError(path: file, line: line, message: message, fix: fix)
     }
 }
 
@@ -26,11 +26,11 @@ package struct YAMLValue: Hashable, Sendable {
     }
 
     package var content: Content
-    package var place: YAMLPlace
+    package var place: YAMLLocation
     /// Whether a scalar is unquoted, so that it may be a number or a Boolean.
     package var isPlain = false
 
-    package init(content: Content, place: YAMLPlace) {
+    package init(content: Content, place: YAMLLocation) {
         self.content = content
         self.place = place
     }
@@ -45,10 +45,10 @@ package struct YAMLValue: Hashable, Sendable {
 package struct YAMLEntry: Hashable, Sendable {
     package var key: String
     /// The location of the key.
-    package var place: YAMLPlace
+    package var place: YAMLLocation
     package var value: YAMLValue
 
-    package init(key: String, place: YAMLPlace, value: YAMLValue) {
+    package init(key: String, place: YAMLLocation, value: YAMLValue) {
         self.key = key
         self.place = place
         self.value = value

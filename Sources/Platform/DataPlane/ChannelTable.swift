@@ -4,7 +4,7 @@ import NetAddress
 /// The relay channels that the packet threads handle.
 package struct ForwardingChannels: Sendable {
     /// A channel that this node relays between two peers.
-    package struct Carried: Sendable {
+    package struct TransitChannel: Sendable {
         package var channel: UInt32
         package var first: SocketAddress
         package var second: SocketAddress
@@ -17,7 +17,7 @@ package struct ForwardingChannels: Sendable {
     }
 
     /// A channel that terminates at this node.
-    package struct Ended: Sendable {
+    package struct TerminatedChannel: Sendable {
         package var channel: UInt32
         package var relay: SocketAddress
         /// The virtual address that identifies the remote peer in events.
@@ -30,12 +30,15 @@ package struct ForwardingChannels: Sendable {
         }
     }
 
-    package var carried: [Carried]
-    package var ended: [Ended]
+    package var carried: [TransitChannel]
+    package var ended: [TerminatedChannel]
     /// The rate limit for all relayed traffic, or `nil` for no limit.
     package var bytesPerSecond: UInt64?
 
-    package init(carried: [Carried] = [], ended: [Ended] = [], bytesPerSecond: UInt64? = nil) {
+    package init(
+        carried: [TransitChannel] = [], ended: [TerminatedChannel] = [],
+        bytesPerSecond: UInt64? = nil
+    ) {
         self.carried = carried
         self.ended = ended
         self.bytesPerSecond = bytesPerSecond
@@ -67,7 +70,7 @@ enum RelayHeader {
 struct ChannelEntry: BitwiseCopyable {
     /// 0 marks an empty entry.
     var channel: UInt32 = 0
-    var isCarried = false
+    var isRelayed = false
     /// For a relayed channel, one endpoint. For a terminated channel, the relay.
     var first = clinux_address()
     /// For a relayed channel, the other endpoint. For a terminated channel, the peer's virtual
@@ -95,7 +98,7 @@ struct ChannelTable: BitwiseCopyable {
         for carried in channels.carried {
             insert(
                 ChannelEntry(
-                    channel: carried.channel, isCarried: true,
+                    channel: carried.channel, isRelayed: true,
                     first: clinux_address(carried.first), second: clinux_address(carried.second),
                     firstSlot: slots[carried.first] ?? RouteTable.none,
                     secondSlot: slots[carried.second] ?? RouteTable.none))
@@ -103,7 +106,7 @@ struct ChannelTable: BitwiseCopyable {
         for ended in channels.ended {
             insert(
                 ChannelEntry(
-                    channel: ended.channel, isCarried: false, first: clinux_address(ended.relay),
+                    channel: ended.channel, isRelayed: false, first: clinux_address(ended.relay),
                     second: clinux_address(ended.address)))
         }
     }
@@ -132,7 +135,7 @@ struct ChannelTable: BitwiseCopyable {
 }
 
 /// A token bucket for relayed bytes. It holds at most 100 ms of traffic.
-struct RelayAllowance: BitwiseCopyable {
+struct RelayTokenBucket: BitwiseCopyable {
     private var bytes: UInt64 = 0
     private var updated: UInt64 = 0
 

@@ -39,10 +39,10 @@ struct FlowTable: ~Copyable {
 
     init() {
         flows = .allocate(capacity: FlowTable.capacity)
-        vectors = PacketMemory.touched(
+        vectors = PacketMemory.prefaulted(
             FlowTable.capacity * FlowTable.vectorsPerFlow, of: iovec())
         let bytes = FlowTable.capacity * 16
-        headers = PacketMemory.touched(bytes).bindMemory(to: UInt8.self, capacity: bytes)
+        headers = PacketMemory.prefaulted(bytes).bindMemory(to: UInt8.self, capacity: bytes)
     }
 
     deinit {

@@ -31,7 +31,7 @@ package enum DataPlaneEvent: Hashable, Sendable {
     /// An authenticated packet arrived on a session newer than the sending session. May repeat
     /// until a snapshot sends on that session.
     case sessionConfirmed(peer: StaticPublicKey, localIndex: UInt32)
-    /// An authenticated packet arrived from a new source. With `followsSources`, the data plane has
+    /// An authenticated packet arrived from a new source. With `roamsEndpoints`, the data plane has
     /// already switched to it. Otherwise the event repeats every second.
     case endpointMoved(peer: StaticPublicKey, SocketAddress)
 }

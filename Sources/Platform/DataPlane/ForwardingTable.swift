@@ -35,7 +35,7 @@ final class ForwardingTable: @unchecked Sendable {
                 slotsByAddress[endpoint] = slot.index
             }
             routes += peer.prefixes.map { ($0, slot.index) }
-            exits += peer.exitBlocks.map { ($0, slot.index) }
+            exits += peer.exitPrefixes.map { ($0, slot.index) }
             standbys += peer.standbyPrefixes.map { ($0, slot.index) }
             if peer.isGuest { guests.append((peer.guestDestinations, slot.index)) }
             let all = peer.receiving + (peer.sending.map { [$0] } ?? [])
@@ -104,10 +104,10 @@ struct PeerEntry: BitwiseCopyable {
     var session: SessionHandle?
     /// The largest inner packet that is sent unfragmented, including padding.
     var innerLimit = 0
-    var joinsPieces = false
+    var reassemblesFragments = false
     var usesSegmentation = true
     var isGuest = false
-    var propagatesMarks = false
+    var propagatesECN = false
 
     init() {}
 
@@ -125,10 +125,10 @@ struct PeerEntry: BitwiseCopyable {
         // Every IPv4 host must accept datagrams of 576 bytes (RFC 1122 section 3.3.3).
         let carried = peer.pathLimit.map { max($0, 548) - SessionHandle.overhead }
         innerLimit = min(carried ?? mtu, mtu)
-        joinsPieces = peer.joinsPieces
+        reassemblesFragments = peer.reassemblesFragments
         usesSegmentation = peer.usesSegmentation
         isGuest = peer.isGuest
-        propagatesMarks = peer.propagatesMarks
+        propagatesECN = peer.propagatesECN
     }
 }
 

@@ -40,11 +40,11 @@ package struct HandshakeLimiter: ~Copyable {
 
     private let limits: Limits
     /// Networks that hash to the same bucket share its rate.
-    private static let places = 1024
+    private static let bucketCount = 1024
 
     /// The time at which each bucket will be empty again, followed by the global bucket. Always 8
     /// KiB.
-    private let filled: UnsafeMutablePointer<UInt64>
+    private let emptyAt: UnsafeMutablePointer<UInt64>
     /// Secret, so that an attacker cannot choose which networks share a bucket.
     private let multiplier: UInt64
 
@@ -52,11 +52,11 @@ package struct HandshakeLimiter: ~Copyable {
     package init(_ limits: Limits, seed: UInt64) {
         self.limits = limits
         multiplier = seed | 1
-        filled = PacketMemory.touched(HandshakeLimiter.places + 1, of: 0)
+        emptyAt = PacketMemory.prefaulted(HandshakeLimiter.bucketCount + 1, of: 0)
     }
 
     deinit {
-        filled.deallocate()
+        emptyAt.deallocate()
     }
 
     /// Whether a datagram from `source` is within the limits at `now` (nanoseconds).
@@ -67,18 +67,18 @@ package struct HandshakeLimiter: ~Copyable {
         let isLoopback = high == 0 && low >> 24 & 0xFF == 127
         let network =
             isLoopback ? low ^ UInt64(source.port) << 48 : high == 0 ? low : high
-        let place = Int(truncatingIfNeeded: (network &* multiplier) >> 54)
-        return HandshakeLimiter.take(filled + place, limits.perNetwork, now)
-            && HandshakeLimiter.take(filled + HandshakeLimiter.places, limits.total, now)
+        let bucket = Int(truncatingIfNeeded: (network &* multiplier) >> 54)
+        return HandshakeLimiter.take(emptyAt + bucket, limits.perNetwork, now)
+            && HandshakeLimiter.take(emptyAt + HandshakeLimiter.bucketCount, limits.total, now)
     }
 
     @inline(__always)
     private static func take(
-        _ filled: UnsafeMutablePointer<UInt64>, _ rate: Rate, _ now: UInt64
+        _ emptyAt: UnsafeMutablePointer<UInt64>, _ rate: Rate, _ now: UInt64
     ) -> Bool {
-        let before = max(filled.pointee, now)
+        let before = max(emptyAt.pointee, now)
         guard before &- now <= rate.room else { return false }
-        filled.pointee = before &+ rate.interval
+        emptyAt.pointee = before &+ rate.interval
         return true
     }
 }

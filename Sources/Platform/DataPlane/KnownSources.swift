@@ -4,8 +4,8 @@ import LinuxIO
 /// A set of 64-bit hashes of peer endpoints. It takes 8 KiB and is queried only during a flood.
 struct KnownSources: ~Copyable {
     /// The same as the kernel filter's capacity. The table is at most half full.
-    static let capacity = DatagramSampling.knownCapacity
-    private static let places = 2 * capacity
+    static let capacity = DatagramSamplingFilter.knownCapacity
+    private static let bucketCount = 2 * capacity
 
     private let digests: UnsafeMutablePointer<UInt64>
     private var count = 0
@@ -14,7 +14,7 @@ struct KnownSources: ~Copyable {
 
     init(seed: UInt64) {
         multiplier = seed | 1
-        digests = PacketMemory.touched(KnownSources.places, of: 0)
+        digests = PacketMemory.prefaulted(KnownSources.bucketCount, of: 0)
     }
 
     deinit {
@@ -22,7 +22,7 @@ struct KnownSources: ~Copyable {
     }
 
     mutating func removeAll() {
-        digests.update(repeating: 0, count: KnownSources.places)
+        digests.update(repeating: 0, count: KnownSources.bucketCount)
         count = 0
     }
 
@@ -30,24 +30,24 @@ struct KnownSources: ~Copyable {
     mutating func insert(_ source: clinux_address) {
         guard count < KnownSources.capacity, !contains(source) else { return }
         let digest = digest(of: source)
-        var place = firstPlace(of: digest)
-        while digests[place] != 0 { place = (place + 1) % KnownSources.places }
-        digests[place] = digest
+        var bucket = firstBucket(of: digest)
+        while digests[bucket] != 0 { bucket = (bucket + 1) % KnownSources.bucketCount }
+        digests[bucket] = digest
         count += 1
     }
 
     func contains(_ source: clinux_address) -> Bool {
         let digest = digest(of: source)
-        var place = firstPlace(of: digest)
-        while digests[place] != 0 {
-            if digests[place] == digest { return true }
-            place = (place + 1) % KnownSources.places
+        var bucket = firstBucket(of: digest)
+        while digests[bucket] != 0 {
+            if digests[bucket] == digest { return true }
+            bucket = (bucket + 1) % KnownSources.bucketCount
         }
         return false
     }
 
-    private func firstPlace(of digest: UInt64) -> Int {
-        Int(truncatingIfNeeded: digest >> 32) % KnownSources.places
+    private func firstBucket(of digest: UInt64) -> Int {
+        Int(truncatingIfNeeded: digest >> 32) % KnownSources.bucketCount
     }
 
     private func digest(of source: clinux_address) -> UInt64 {

@@ -85,7 +85,7 @@ package enum DatagramFilter {
     package static let minimumEnvelope = 4 + 24 + 16
 
     @inline(__always)
-    package static func mayConcernControl(_ bytes: UnsafePointer<UInt8>, count: Int) -> Bool {
+    package static func isControlCandidate(_ bytes: UnsafePointer<UInt8>, count: Int) -> Bool {
         guard count >= 4, count <= EventRing.maximumPayload else { return false }
         let word = UnsafeRawPointer(bytes).loadUnaligned(as: UInt32.self).littleEndian
         switch word {

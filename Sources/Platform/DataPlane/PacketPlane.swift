@@ -24,12 +24,12 @@ package struct DataPlaneConfiguration: Sendable {
     /// The maximum number of peers, which sizes the per-peer tables.
     package var peerCapacity: Int
     /// Whether a peer's endpoint roams at once to the source of its latest authenticated packet.
-    package var followsSources: Bool
+    package var roamsEndpoints: Bool
 
     package init(
         devices: [TunDevice], sockets: [UDPSocket], mtu: Int = 1420,
         workerName: String = "packets", ringCapacity: Int = 512, peerCapacity: Int = 4096,
-        followsSources: Bool = true
+        roamsEndpoints: Bool = true
     ) {
         self.devices = devices
         self.sockets = sockets
@@ -38,18 +38,18 @@ package struct DataPlaneConfiguration: Sendable {
         processors = []
         self.ringCapacity = ringCapacity
         self.peerCapacity = peerCapacity
-        self.followsSources = followsSources
+        self.roamsEndpoints = roamsEndpoints
     }
 
     /// Creates a configuration with one worker.
     package init(
         device: TunDevice?, socket: UDPSocket, mtu: Int = 1420, workerName: String = "packets",
-        ringCapacity: Int = 512, peerCapacity: Int = 4096, followsSources: Bool = true
+        ringCapacity: Int = 512, peerCapacity: Int = 4096, roamsEndpoints: Bool = true
     ) {
         self.init(
             devices: device.map { [$0] } ?? [], sockets: [socket], mtu: mtu,
             workerName: workerName, ringCapacity: ringCapacity, peerCapacity: peerCapacity,
-            followsSources: followsSources)
+            roamsEndpoints: roamsEndpoints)
     }
 }
 

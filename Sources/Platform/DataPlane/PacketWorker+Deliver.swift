@@ -16,7 +16,7 @@ extension PacketWorker {
         guard isPlain, isTCP ? count >= transport &+ 20 : count >= transport &+ 8,
             isTCP || (kind == TransportProtocol.udp && offloadsUDP)
         else {
-            writeAlone(packet, count: count)
+            writeUncoalesced(packet, count: count)
             return
         }
         gatherTransport(packet, count: count, isIPv6: isIPv6, isTCP: isTCP, transport: transport)
@@ -57,11 +57,11 @@ extension PacketWorker {
         }
         guard isEligible else {
             if flags & TransportProtocol.synchronize != 0 {
-                clampSegmentSize(
+                clampMSS(
                     packet, count: count, to: view.peers[Int(current.slot)].innerLimit,
-                    isSummed: true)
+                    hasFullChecksum: true)
             }
-            writeAlone(packet, count: count)
+            writeUncoalesced(packet, count: count)
             return
         }
         if flows.count == FlowTable.capacity { writeFlows() }
@@ -72,7 +72,7 @@ extension PacketWorker {
                 headerCount: header, segmentSize: payload, total: count,
                 nextSequence: isTCP
                     ? bytes.network32(transport &+ 4) &+ UInt32(truncatingIfNeeded: payload) : 0,
-                hash: hash, isClosed: isPushed || refusesJoined, hasPush: isPushed,
+                hash: hash, isClosed: isPushed || rejectsCoalesced, hasPush: isPushed,
                 isVerified: false, vectorCount: 0))
     }
 
@@ -105,14 +105,14 @@ extension PacketWorker {
         if !flow.pointee.isVerified {
             // The kernel trusts the checksum of a coalesced packet, so verify every segment here.
             guard
-                hasRightChecksum(
+                hasValidChecksum(
                     head, count: header &+ flow.pointee.segmentSize, isIPv6: flow.pointee.isIPv6,
                     isTCP: flow.pointee.isTCP, transport: transport)
             else { return false }
             flow.pointee.isVerified = true
         }
         guard
-            hasRightChecksum(
+            hasValidChecksum(
                 bytes, count: count, isIPv6: flow.pointee.isIPv6, isTCP: flow.pointee.isTCP,
                 transport: transport)
         else { return false }
@@ -137,7 +137,7 @@ extension PacketWorker {
     }
 
     @inline(__always)
-    private func hasRightChecksum(
+    private func hasValidChecksum(
         _ packet: UnsafePointer<UInt8>, count: Int, isIPv6: Bool, isTCP: Bool, transport: Int
     ) -> Bool {
         let pseudo = InternetChecksum.pseudoHeader(
@@ -181,7 +181,7 @@ extension PacketWorker {
         finish(flow, header)
         let status = queue.write(flows.vectors(index), count: flow.pointee.vectorCount)
         if status == Int(-EINVAL) {
-            writeRefused(index)
+            writeSegmentsAfterRejection(index)
         } else if status < 0 {
             drop(.deviceRefused, UInt64(flow.pointee.vectorCount &- 1))
         }
@@ -229,7 +229,7 @@ extension PacketWorker {
     }
 
     @inline(never)
-    mutating func writeAlone(_ packet: UnsafeMutablePointer<UInt8>, count: Int) {
+    mutating func writeUncoalesced(_ packet: UnsafeMutablePointer<UInt8>, count: Int) {
         var header: (UInt64, UInt64) = (0, 0)
         withUnsafeMutableBytes(of: &header) { zeroes in
             var vectors = (

@@ -9,7 +9,7 @@ extension PacketWorker {
     ///
     /// - Returns: `false` if the packet is for this machine or for a network that it routes to.
     @inline(never)
-    mutating func passOn(_ packet: UnsafeMutablePointer<UInt8>, count: Int) -> Bool {
+    mutating func forwardGuestTraffic(_ packet: UnsafeMutablePointer<UInt8>, count: Int) -> Bool {
         let isFromGuest = view.peers[Int(current.slot)].isGuest
         if isFromGuest, view.guestDestinations?.allows(packet, from: current.slot) != true {
             drop(.forbiddenDestination)
@@ -33,7 +33,7 @@ extension PacketWorker {
             return true
         }
         let limit = view.peers[Int(slot)].innerLimit
-        clampSegmentSize(packet, count: count, to: limit, isSummed: true)
+        clampMSS(packet, count: count, to: limit, hasFullChecksum: true)
         guard count <= limit else {
             transmitLarge(packet, count: count, to: slot)
             return true

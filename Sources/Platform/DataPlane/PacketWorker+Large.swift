@@ -18,21 +18,21 @@ extension PacketWorker {
         }
         let entry = view.peers[Int(slot)]
         let isIPv6 = packet[0] >> 4 == 6
-        let mayNotBeCut = isIPv6 || packet[6] & 0x40 != 0
+        let dontFragment = isIPv6 || packet[6] & 0x40 != 0
         // IPv6 senders need not go below 1,280 bytes (RFC 8200 section 5).
-        let told = isIPv6 ? max(entry.innerLimit, 1280) : entry.innerLimit
-        let isTellable = mayNotBeCut && count > told
-        if entry.joinsPieces {
+        let reportedMTU = isIPv6 ? max(entry.innerLimit, 1280) : entry.innerLimit
+        let canSendError = dontFragment && count > reportedMTU
+        if entry.reassemblesFragments {
             // TCP adapts and is faster unfragmented. Other protocols may keep using the interface's
             // MTU.
-            if isTellable, packet[isIPv6 ? 6 : 9] == TransportProtocol.tcp {
-                tellTooLarge(packet, count: count, limit: told)
+            if canSendError, packet[isIPv6 ? 6 : 9] == TransportProtocol.tcp {
+                sendTooBigError(packet, count: count, limit: reportedMTU)
             }
-            transmitPieces(packet, count: count, limit: entry.innerLimit, to: slot)
+            transmitFragments(packet, count: count, limit: entry.innerLimit, to: slot)
             return
         }
-        if isTellable {
-            tellTooLarge(packet, count: count, limit: told)
+        if canSendError {
+            sendTooBigError(packet, count: count, limit: reportedMTU)
             drop(.tooLarge)
             return
         }
@@ -47,7 +47,7 @@ extension PacketWorker {
     }
 
     @inline(never)
-    private mutating func transmitPieces(
+    private mutating func transmitFragments(
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, limit: Int, to slot: Int32
     ) {
         guard let session = sendingSession(slot) else {
@@ -55,7 +55,8 @@ extension PacketWorker {
             return
         }
         let first = count / 2
-        guard count &- first &+ PieceHeader.count <= limit, let counter = session.reserve(2) else {
+        guard count &- first &+ FragmentHeader.count <= limit, let counter = session.reserve(2)
+        else {
             drop(.tooLarge)
             return
         }
@@ -63,10 +64,10 @@ extension PacketWorker {
         var bytes = 0
         for index in 0..<2 {
             let length = index == 0 ? first : count &- first
-            PieceHeader.write(scratch, isSecond: index == 1, length: length)
-            memcpy(scratch + PieceHeader.count, index == 0 ? packet : packet + first, length)
+            FragmentHeader.write(scratch, isSecond: index == 1, length: length)
+            memcpy(scratch + FragmentHeader.count, index == 0 ? packet : packet + first, length)
             bytes &+= seal(
-                scratch, count: length &+ PieceHeader.count, limit: limit, mark: mark,
+                scratch, count: length &+ FragmentHeader.count, limit: limit, mark: mark,
                 with: session, counter: counter &+ UInt64(index), to: slot)
         }
         recordSent(session, slot, packets: 2, bytes: UInt64(bytes))
@@ -74,14 +75,15 @@ extension PacketWorker {
 
     /// Sends the ICMP error that a router on the path would send (RFC 1191 section 4, RFC 4443
     /// section 3.2).
-    private mutating func tellTooLarge(_ packet: UnsafePointer<UInt8>, count: Int, limit: Int) {
-        guard toldTooLargeAt == 0 || now &- toldTooLargeAt >= PacketWorker.tellingInterval else {
+    private mutating func sendTooBigError(_ packet: UnsafePointer<UInt8>, count: Int, limit: Int) {
+        guard lastTooBigErrorAt == 0 || now &- lastTooBigErrorAt >= PacketWorker.tooBigErrorInterval
+        else {
             return
         }
-        let length = TooLargeAnswer.write(scratch, about: packet, count: count, limit: limit)
+        let length = ICMPTooBig.write(scratch, about: packet, count: count, limit: limit)
         guard length > 0 else { return }
-        toldTooLargeAt = now
-        writeAlone(scratch, count: length)
+        lastTooBigErrorAt = now
+        writeUncoalesced(scratch, count: length)
     }
 
     /// Clamps the MSS option of a TCP SYN (RFC 9293 section 3.7.1), so that the connection never
@@ -89,10 +91,10 @@ extension PacketWorker {
     ///
     /// - Parameters:
     ///   - limit: The maximum packet size.
-    ///   - isSummed: Whether the checksum is complete and must be updated.
+    ///   - hasFullChecksum: Whether the checksum is complete and must be updated.
     @inline(never)
-    func clampSegmentSize(
-        _ packet: UnsafeMutablePointer<UInt8>, count: Int, to limit: Int, isSummed: Bool
+    func clampMSS(
+        _ packet: UnsafeMutablePointer<UInt8>, count: Int, to limit: Int, hasFullChecksum: Bool
     ) {
         guard limit < mtu else { return }
         let isIPv6 = packet[0] >> 4 == 6
@@ -115,14 +117,15 @@ extension PacketWorker {
             let length = Int(packet[offset &+ 1])
             guard length >= 2, offset &+ length <= end else { return }
             if packet[offset] == 2, length == 4 {
-                let asked = UnsafePointer(packet).network16(offset &+ 2)
-                guard asked > largest else { return }
+                let requestedMSS = UnsafePointer(packet).network16(offset &+ 2)
+                guard requestedMSS > largest else { return }
                 packet.storeNetwork(UInt16(truncatingIfNeeded: largest), at: offset &+ 2)
-                if isSummed {
+                if hasFullChecksum {
                     // At an odd offset, the value straddles two 16-bit words of the checksum.
                     let isOdd = (offset &- transport) & 1 == 1
                     InternetChecksum.replace(
-                        isOdd ? swapped(asked) : asked, by: isOdd ? swapped(largest) : largest,
+                        isOdd ? swapped(requestedMSS) : requestedMSS,
+                        by: isOdd ? swapped(largest) : largest,
                         in: packet + transport + 16)
                 }
                 return
@@ -137,11 +140,11 @@ extension PacketWorker {
 
     /// A sender needs only one ICMP error to adapt, so 1,000 per second are enough for many
     /// senders.
-    private static var tellingInterval: UInt64 { 1_000_000 }
+    private static var tooBigErrorInterval: UInt64 { 1_000_000 }
 }
 
 /// Builds ICMP "fragmentation needed" and ICMPv6 "packet too big" errors for the inner sender.
-enum TooLargeAnswer {
+enum ICMPTooBig {
     /// The maximum size of an error. ICMPv6 quotes as much as fits the minimum MTU.
     static let capacity = 1280
 

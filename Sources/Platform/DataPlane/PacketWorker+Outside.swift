@@ -5,10 +5,10 @@ import WireGuard
 // Unauthenticated datagrams, which are rate-limited and passed to the control thread.
 extension PacketWorker {
     @inline(never)
-    mutating func receiveOther(
+    mutating func receiveUnauthenticated(
         _ datagram: UnsafePointer<UInt8>, count: Int, from message: UnsafePointer<clinux_incoming>
     ) {
-        guard DatagramFilter.mayConcernControl(datagram, count: count) else {
+        guard DatagramFilter.isControlCandidate(datagram, count: count) else {
             drop(.unrecognized)
             gate.count(isRefused: true, at: now)
             return
@@ -45,16 +45,16 @@ extension PacketWorker {
     /// peer endpoints.
     @inline(never)
     mutating func updateFloodFilter() {
-        let hasChanged = gate.closeWindow(at: now, greatest: DatagramSampling.greatestShift)
+        let hasChanged = gate.closeWindow(at: now, greatest: DatagramSamplingFilter.maximumShift)
         guard gate.shift > 0 else {
-            if hasChanged { DatagramSampling.detach(from: socket) }
+            if hasChanged { DatagramSamplingFilter.detach(from: socket) }
             return
         }
         sources.removeAll()
-        sampling.forgetSources()
+        sampling.removeKnownSources()
         for index in 0..<min(view.peerCount, peerCapacity) where peers[index].hasEndpoint {
             sources.insert(endpoints[index])
-            sampling.know(endpoints[index])
+            sampling.addKnownSource(endpoints[index])
         }
         // If attaching fails, the rate limits still apply, at a higher CPU cost.
         _ = sampling.attach(

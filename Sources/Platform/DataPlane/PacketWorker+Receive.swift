@@ -43,7 +43,7 @@ extension PacketWorker {
             } else if !RelayHeader.matches(datagram, count: count)
                 || !decapsulate(datagram, count: count, from: message)
             {
-                receiveOther(datagram, count: count, from: message)
+                receiveUnauthenticated(datagram, count: count, from: message)
             }
             offset &+= count
         }
@@ -108,18 +108,18 @@ extension PacketWorker {
             }
             source = view.routes.slot6(bytes.network128(8))
         default:
-            deliverOther(packet, count: count, counter: counter, mark: mark)
+            deliverNonIP(packet, count: count, counter: counter, mark: mark)
             return
         }
         guard source == current.slot || isFromStandby(packet) else {
             drop(.wrongSource)
             return
         }
-        if CongestionMark.matters(mark), !CongestionMark.decapsulate(packet, from: mark) {
+        if ECNField.matters(mark), !ECNField.decapsulate(packet, from: mark) {
             drop(.congested)
             return
         }
-        if view.hasGuests, passOn(packet, count: length) { return }
+        if view.hasGuests, forwardGuestTraffic(packet, count: length) { return }
         guard hasDevice else {
             drop(.deviceRefused)
             return
@@ -135,10 +135,10 @@ extension PacketWorker {
 
     /// Handles a non-IP payload: a control frame or a fragment.
     @inline(never)
-    private mutating func deliverOther(
+    private mutating func deliverNonIP(
         _ payload: UnsafeMutablePointer<UInt8>, count: Int, counter: UInt64, mark: UInt8
     ) {
-        guard payload[0] & PieceHeader.mask == PieceHeader.marker else {
+        guard payload[0] & FragmentHeader.mask == FragmentHeader.marker else {
             deliverControl(payload, count: count)
             return
         }
@@ -148,7 +148,7 @@ extension PacketWorker {
             payload, count: count, session: current.localIndex, counter: counter, mark: mark)
         switch outcome {
         case .joined(let packet, let length, let mark):
-            deliverJoined(packet, count: length, mark: mark)
+            deliverReassembled(packet, count: length, mark: mark)
         case .waits(let hasReplaced): if hasReplaced { drop(.pieceWithoutOther) }
         case .malformed: drop(.malformedPayload)
         }
@@ -156,10 +156,10 @@ extension PacketWorker {
 
     /// Delivers a reassembled packet, which must not itself be a fragment.
     @inline(never)
-    private mutating func deliverJoined(
+    private mutating func deliverReassembled(
         _ packet: UnsafeMutablePointer<UInt8>, count: Int, mark: UInt8
     ) {
-        guard packet[0] & PieceHeader.mask != PieceHeader.marker else {
+        guard packet[0] & FragmentHeader.mask != FragmentHeader.marker else {
             drop(.malformedPayload)
             return
         }
@@ -227,19 +227,19 @@ extension PacketWorker {
         }
         // A peer that sets the outer ECN field also decapsulates it. Other implementations do
         // neither.
-        if message.pointee.ecn != CongestionMark.notCapable { state.pointee.sendsMarks = true }
+        if message.pointee.ecn != ECNField.notCapable { state.pointee.peerSendsECN = true }
         let source = message.pointee.from
         if state.pointee.hasEndpoint, sameAddress(state.pointee.address, source) { return }
-        if followsSources {
+        if roamsEndpoints {
             endpoints[Int(current.slot)] = source
             state.pointee.address = source
             state.pointee.channel = 0
             state.pointee.hasEndpoint = true
         } else {
-            let isTold =
+            let wasReported =
                 sameAddress(state.pointee.reported, source)
                 && now &- state.pointee.reportedAt < PacketWorker.sourceInterval
-            if isTold { return }
+            if wasReported { return }
             state.pointee.reported = source
             state.pointee.reportedAt = now
         }

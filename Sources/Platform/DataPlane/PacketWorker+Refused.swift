@@ -7,19 +7,19 @@ extension PacketWorker {
     ///
     /// Linux 6.1.103, 6.6.44 and 6.10.3 reject coalesced packets whose last segment is short.
     @inline(never)
-    mutating func writeRefused(_ index: Int) {
-        refusesJoined = true
+    mutating func writeSegmentsAfterRejection(_ index: Int) {
+        rejectsCoalesced = true
         let flow = flows.flows + index
         restoreHead(flow)
         let header = flow.pointee.headerCount
-        writeAlone(flow.pointee.head, count: header &+ flow.pointee.segmentSize)
+        writeUncoalesced(flow.pointee.head, count: header &+ flow.pointee.segmentSize)
         // The other packets were decrypted in place, so their headers still precede their payloads.
         let vectors = flows.vectors(index)
         var position = 2
         while position < flow.pointee.vectorCount {
             let payload = vectors[position]
             if let start = payload.iov_base?.assumingMemoryBound(to: UInt8.self) {
-                writeAlone(start - header, count: header &+ payload.iov_len)
+                writeUncoalesced(start - header, count: header &+ payload.iov_len)
             }
             position &+= 1
         }

@@ -13,7 +13,7 @@ extension PacketWorker {
         let total = Int(message.pointee.count)
         let channel = RelayHeader.channel(base)
         let position = view.channels.find(channel)
-        guard position >= 0, view.channels.entries[position].isCarried else { return false }
+        guard position >= 0, view.channels.entries[position].isRelayed else { return false }
         let segment = max(Int(message.pointee.segment), 1)
         var offset = segment
         while offset < total {
@@ -42,8 +42,8 @@ extension PacketWorker {
         outgoing.bytes = base
         outgoing.count = UInt32(truncatingIfNeeded: total)
         outgoing.segment = total > segment ? UInt32(truncatingIfNeeded: segment) : 0
-        if leavesSingly(&outgoing, to: slot) {
-            sendSingly(&outgoing, waits: 0)
+        if mustSendWithoutGSO(&outgoing, to: slot) {
+            sendWithoutGSO(&outgoing, waits: 0)
         } else {
             sendMessages(&outgoing, count: 1, waits: 0)
         }
@@ -58,7 +58,7 @@ extension PacketWorker {
         from message: UnsafeMutablePointer<clinux_incoming>
     ) -> Bool {
         let position = view.channels.find(RelayHeader.channel(datagram))
-        guard position >= 0, !view.channels.entries[position].isCarried,
+        guard position >= 0, !view.channels.entries[position].isRelayed,
             sameAddress(view.channels.entries[position].first, message.pointee.from)
         else { return false }
         let inner = datagram + RelayHeader.count

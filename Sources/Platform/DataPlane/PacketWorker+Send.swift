@@ -11,13 +11,13 @@ extension PacketWorker {
             // Send everything up to the next message that cannot use GSO in one call.
             var end = position
             while end < outgoing.messageCount,
-                !leavesSingly(outgoing.messages + end, to: outgoing.slots[end])
+                !mustSendWithoutGSO(outgoing.messages + end, to: outgoing.slots[end])
             {
                 end &+= 1
             }
             sendMessages(outgoing.messages + position, count: end &- position)
             if end < outgoing.messageCount {
-                sendSingly(outgoing.messages + end)
+                sendWithoutGSO(outgoing.messages + end)
                 end &+= 1
             }
             position = end
@@ -30,7 +30,7 @@ extension PacketWorker {
     ///
     /// - Parameter slot: The destination peer, or ``RouteTable/none``.
     @inline(__always)
-    mutating func leavesSingly(
+    mutating func mustSendWithoutGSO(
         _ message: UnsafePointer<clinux_outgoing>, to slot: Int32
     ) -> Bool {
         let segment = message.pointee.segment
@@ -78,7 +78,7 @@ extension PacketWorker {
                 EMSGSIZE where message.pointee.segment != 0:
                 // The route does not support GSO, or a datagram exceeds its MTU. The kernel can
                 // fragment datagrams that are sent separately.
-                sendSingly(message, waits: waits)
+                sendWithoutGSO(message, waits: waits)
                 position &+= 1
             default:
                 drop(.sendFailed)
@@ -89,7 +89,7 @@ extension PacketWorker {
 
     /// Sends each datagram as a separate message, still batching the system calls.
     @inline(never)
-    func sendSingly(_ message: UnsafePointer<clinux_outgoing>, waits: Int = 3) {
+    func sendWithoutGSO(_ message: UnsafePointer<clinux_outgoing>, waits: Int = 3) {
         let total = message.pointee.count
         let segment = max(message.pointee.segment, 1)
         var offset: UInt32 = 0

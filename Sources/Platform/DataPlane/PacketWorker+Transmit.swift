@@ -58,9 +58,9 @@ extension PacketWorker {
     ) {
         let limit = view.peers[Int(slot)].innerLimit
         if limit < mtu {
-            clampSegmentSize(
+            clampMSS(
                 packet, count: count, to: limit,
-                isSummed: readBuffer[0] & VirtioHeader.needsChecksum == 0)
+                hasFullChecksum: readBuffer[0] & VirtioHeader.needsChecksum == 0)
         }
         if readBuffer[0] & VirtioHeader.needsChecksum != 0 {
             guard completeChecksum(packet, count: count) else {
@@ -158,10 +158,10 @@ extension PacketWorker {
     @inline(__always)
     func mark(of packet: UnsafePointer<UInt8>, to slot: Int32) -> UInt8 {
         let index = Int(slot)
-        guard view.peers[index].propagatesMarks || peers[index].sendsMarks,
+        guard view.peers[index].propagatesECN || peers[index].peerSendsECN,
             peers[index].channel == 0
-        else { return CongestionMark.notCapable }
-        return CongestionMark.of(packet)
+        else { return ECNField.notCapable }
+        return ECNField.of(packet)
     }
 
     /// Encrypts a packet into the batch and returns the datagram's size. Borrows the 15 bytes after
@@ -210,12 +210,14 @@ extension PacketWorker {
         if queue.pointee.count > 0, now &- queue.pointee.since > PacketWorker.queueTimeout {
             waiting.removeAll(of: queue, slot: slot)
         }
-        if waiting.isFull { evictStalest() }
+        if waiting.isFull { evictOldestQueue() }
         if !waiting.append(packet, count: count, to: queue, of: slot, at: now) {
             drop(.waitingQueueFull)
         }
         let state = peers + index
-        if state.pointee.wantedAt != 0, now &- state.pointee.wantedAt < PacketWorker.reminder {
+        if state.pointee.wantedAt != 0,
+            now &- state.pointee.wantedAt < PacketWorker.sessionRequestInterval
+        {
             return
         }
         let peer = PeerSlot(index: slot, generation: state.pointee.generation)
@@ -224,7 +226,7 @@ extension PacketWorker {
 
     /// Drops the queue of the peer that has waited longest, so that unreachable peers cannot fill
     /// the pool.
-    private mutating func evictStalest() {
+    private mutating func evictOldestQueue() {
         var stalest: Int32 = -1
         var since = UInt64.max
         for position in 0..<waiting.waitingCount {
@@ -242,7 +244,7 @@ extension PacketWorker {
     }
 
     /// Sends the queued packets of peers that now have a session.
-    mutating func sendWaiting() {
+    mutating func sendStagedPackets() {
         var position = 0
         while position < waiting.waitingCount {
             let slot = waiting.waiting[position]
@@ -273,5 +275,5 @@ extension PacketWorker {
     /// REKEY_ATTEMPT_TIME: queued packets are dropped after 90 s without a session.
     private static var queueTimeout: UInt64 { 90_000_000_000 }
     /// In case the event is lost, the first packet after one second repeats it.
-    private static var reminder: UInt64 { 1_000_000_000 }
+    private static var sessionRequestInterval: UInt64 { 1_000_000_000 }
 }

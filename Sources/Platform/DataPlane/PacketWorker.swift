@@ -22,7 +22,7 @@ package struct PacketWorker: ~Copyable {
     let offloadsUDP: Bool
     let socket: UDPEndpoint
     let mtu: Int
-    let followsSources: Bool
+    let roamsEndpoints: Bool
     let drops: UnsafeMutablePointer<Counter>
     let counters: UnsafeMutablePointer<PeerCounters>
 
@@ -32,7 +32,7 @@ package struct PacketWorker: ~Copyable {
     let peers: UnsafeMutablePointer<PeerState>
     /// Each peer's endpoint. Valid only if its state has `hasEndpoint` set.
     let endpoints: UnsafeMutablePointer<clinux_address>
-    let queues: UnsafeMutablePointer<WaitingPool.Queue>
+    let queues: UnsafeMutablePointer<StagedPacketPool.Queue>
     let peerCapacity: Int
     /// The number of initialized slots in the three arrays above. The rest is not prefaulted: most
     /// nodes have few peers, and slots are initialized when a table is adopted, off the fast path.
@@ -40,33 +40,33 @@ package struct PacketWorker: ~Copyable {
 
     /// Boot clock, read once per round.
     var now: UInt64 = 0
-    var allowance = RelayAllowance()
+    var allowance = RelayTokenBucket()
     var hasEvents = false
 
     let readBuffer: UnsafeMutablePointer<UInt8>
     let template: UnsafeMutablePointer<UInt8>
     var outgoing = TransmitBatch()
-    var waiting: WaitingPool
+    var waiting: StagedPacketPool
 
     let incoming: UnsafeMutablePointer<clinux_incoming>
     /// The receive buffer. Packets are decrypted in place.
     let received: UnsafeMutablePointer<UInt8>
     var current = ReceiveRun()
     var flows = FlowTable()
-    /// This TUN queue rejects coalesced packets. See ``writeRefused(_:)``.
-    var refusesJoined: Bool
-    var pieces: PieceTable
+    /// This TUN queue rejects coalesced packets. See ``writeSegmentsAfterRejection(_:)``.
+    var rejectsCoalesced: Bool
+    var pieces: ReassemblyTable
     let handshakes = HandshakeLimiter(.handshakes, seed: .random(in: 0...UInt64.max))
     let envelopes = HandshakeLimiter(.envelopes, seed: .random(in: 0...UInt64.max))
     let strangers = HandshakeLimiter(.strangers, seed: .random(in: 0...UInt64.max))
     let fromPeers = HandshakeLimiter(.peers, seed: .random(in: 0...UInt64.max))
-    package internal(set) var gate = FloodGate()
+    package internal(set) var gate = FloodDetector()
     var sources = KnownSources(seed: .random(in: 0...UInt64.max))
-    var sampling = DatagramSampling()
+    var sampling = DatagramSamplingFilter()
     /// The buffer for a locally generated packet: a fragment or an ICMP error.
     let scratch: UnsafeMutablePointer<UInt8>
     /// When the last ICMP "packet too big" error was sent.
-    var toldTooLargeAt: UInt64 = 0
+    var lastTooBigErrorAt: UInt64 = 0
 
     /// Interface reads per round. Bounds the delay of inbound packets.
     static let readsPerRound = 16
@@ -87,10 +87,10 @@ package struct PacketWorker: ~Copyable {
         queue = shared.device?.queue ?? .absent
         hasDevice = shared.device != nil
         offloadsUDP = shared.device?.offloadsUDP ?? false
-        refusesJoined = shared.device?.takesJoinedPackets == false
+        rejectsCoalesced = shared.device?.acceptsCoalescedPackets == false
         socket = shared.socket.endpoint
         mtu = shared.mtu
-        followsSources = shared.followsSources
+        roamsEndpoints = shared.roamsEndpoints
         drops = shared.drops
         counters = shared.counters
         peerCapacity = shared.peerCapacity
@@ -101,12 +101,12 @@ package struct PacketWorker: ~Copyable {
         view = PacketWorker.view(at: tableAddress)
         readBuffer = PacketWorker.bytes(PacketWorker.readCapacity + 64)
         template = PacketWorker.bytes(Segmentation.templateCapacity)
-        waiting = WaitingPool(mtu: shared.mtu)
-        pieces = PieceTable(mtu: shared.mtu)
-        scratch = PacketWorker.bytes(max(shared.mtu, TooLargeAnswer.capacity) + 64)
+        waiting = StagedPacketPool(mtu: shared.mtu)
+        pieces = ReassemblyTable(mtu: shared.mtu)
+        scratch = PacketWorker.bytes(max(shared.mtu, ICMPTooBig.capacity) + 64)
         let messages = PacketWorker.receivedPerRound
         received = PacketWorker.bytes(messages * PacketWorker.messageCapacity)
-        incoming = PacketMemory.touched(messages, of: clinux_incoming())
+        incoming = PacketMemory.prefaulted(messages, of: clinux_incoming())
         for index in 0..<messages {
             incoming[index].bytes = received + index * PacketWorker.messageCapacity
             incoming[index].capacity = UInt32(PacketWorker.messageCapacity)
@@ -167,7 +167,7 @@ package struct PacketWorker: ~Copyable {
     }
 
     private static func bytes(_ count: Int) -> UnsafeMutablePointer<UInt8> {
-        PacketMemory.touched(count).bindMemory(to: UInt8.self, capacity: count)
+        PacketMemory.prefaulted(count).bindMemory(to: UInt8.self, capacity: count)
     }
 
     private static func table(at address: UInt) -> Unmanaged<ForwardingTable>? {
@@ -188,7 +188,7 @@ package struct PacketWorker: ~Copyable {
         while knownSlots < slots {
             (peers + knownSlots).initialize(to: PeerState())
             (endpoints + knownSlots).initialize(to: clinux_address())
-            (queues + knownSlots).initialize(to: WaitingPool.Queue())
+            (queues + knownSlots).initialize(to: StagedPacketPool.Queue())
             knownSlots += 1
         }
         for index in 0..<slots {
@@ -200,13 +200,13 @@ package struct PacketWorker: ~Copyable {
                 state.pointee = PeerState()
                 state.pointee.generation = entry.pointee.generation
             }
-            if state.pointee.takesEndpoint(of: entry.pointee) {
+            if state.pointee.adoptEndpoint(of: entry.pointee) {
                 endpoints[index] = entry.pointee.endpoint
             }
         }
         // After this line, the previous table may be freed.
         shared.acknowledge(table._withUnsafeGuaranteedRef { $0.epoch })
-        sendWaiting()
+        sendStagedPackets()
     }
 
     @inline(__always)
@@ -242,14 +242,14 @@ struct PeerState: BitwiseCopyable {
     /// When `bulkSent` was last reported, or 0 for never.
     var bulkAt: UInt64 = 0
     /// The peer's datagrams have carried ECN bits, so it also decapsulates ours.
-    var sendsMarks = false
+    var peerSendsECN = false
     var confirmedIndex: UInt32 = 0
     var confirmedAt: UInt64 = 0
 
     init() {}
 
     /// Adopts the entry's endpoint if it changed since the previous table. Returns whether it did.
-    mutating func takesEndpoint(of entry: PeerEntry) -> Bool {
+    mutating func adoptEndpoint(of entry: PeerEntry) -> Bool {
         guard entry.hasEndpoint else { return false }
         let isSame =
             hasPublished && entry.endpointSerial == publishedSerial

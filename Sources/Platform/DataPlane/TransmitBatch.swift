@@ -27,11 +27,11 @@ struct TransmitBatch: ~Copyable {
     static let maximumMessage = 65_400
 
     init() {
-        let bytes = PacketMemory.touched(TransmitBatch.capacity)
+        let bytes = PacketMemory.prefaulted(TransmitBatch.capacity)
         arena = bytes.bindMemory(to: UInt8.self, capacity: TransmitBatch.capacity)
-        messages = PacketMemory.touched(TransmitBatch.maximumMessages, of: clinux_outgoing())
-        slots = PacketMemory.touched(TransmitBatch.maximumMessages, of: RouteTable.none)
-        singles = PacketMemory.touched(TransmitBatch.maximumMessages, of: clinux_outgoing())
+        messages = PacketMemory.prefaulted(TransmitBatch.maximumMessages, of: clinux_outgoing())
+        slots = PacketMemory.prefaulted(TransmitBatch.maximumMessages, of: RouteTable.none)
+        singles = PacketMemory.prefaulted(TransmitBatch.maximumMessages, of: clinux_outgoing())
     }
 
     deinit {

@@ -7,7 +7,7 @@ final class WorkerShared: @unchecked Sendable {
     let socket: UDPSocket
     /// The largest inner packet, in bytes.
     let mtu: Int
-    let followsSources: Bool
+    let roamsEndpoints: Bool
     let peerCapacity: Int
     /// Signaled by the control thread when it publishes a table or stops the worker.
     let bell: Doorbell
@@ -33,7 +33,7 @@ final class WorkerShared: @unchecked Sendable {
         self.socket = socket
         self.eventBell = eventBell
         mtu = configuration.mtu
-        followsSources = configuration.followsSources
+        roamsEndpoints = configuration.roamsEndpoints
         peerCapacity = configuration.peerCapacity
         inside = EventRing(capacity: configuration.ringCapacity)
         outside = EventRing(capacity: configuration.ringCapacity)

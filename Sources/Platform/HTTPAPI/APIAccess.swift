@@ -41,17 +41,17 @@ final class APIAccess: Sendable {
     }
 
     /// Returns the error for a request that `level` does not allow, or `nil`.
-    static func problem(_ level: Level, method: String) -> ControlFailure? {
+    static func problem(_ level: Level, method: String) -> APIError? {
         switch level {
         case .everything: nil
         case .reading:
             method == "GET"
                 ? nil
-                : ControlFailure(
+                : APIError(
                     .refused, "permission denied: this user has read-only access to the API",
                     fix: "retry as root, or as the user that runs the node")
         case .nothing:
-            ControlFailure(
+            APIError(
                 .invalid, "the API bearer token is missing or wrong",
                 fix: "send the contents of api-token in the node's state directory; for "
                     + "commands, run as root or set EDGEVPN_API_TOKEN_FILE")

@@ -6,7 +6,7 @@ import NIOPosix
 import NetAddress
 
 /// Why an API request failed.
-package enum APIClientFailure: Error, Hashable, Sendable {
+package enum APIClientError: Error, Hashable, Sendable {
     /// No server is listening at the address.
     case unreachable(APIAddress)
     /// The socket belongs to another user.
@@ -14,9 +14,9 @@ package enum APIClientFailure: Error, Hashable, Sendable {
     /// The node accepted the request but did not respond in time.
     case timedOut(APIAddress)
     /// The response cannot be decoded.
-    case unintelligible(String)
+    case invalidResponse(String)
     /// The node responded with an error.
-    case answered(ControlFailure)
+    case answered(APIError)
 }
 
 /// A client for a node's API. Each call opens a new connection.
@@ -28,7 +28,7 @@ package struct APIClient: Sendable {
     private let bearer: String?
 
     /// The largest response is the full ledger: at most 20,000 entries of 4 KiB each.
-    private static let answerLimit = 128 << 20
+    private static let responseLimit = 128 << 20
 
     package init(
         _ address: APIAddress, timeout: Duration = .seconds(10), bearer: String? = nil
@@ -39,14 +39,14 @@ package struct APIClient: Sendable {
     }
 
     /// Runs an operation on the node and returns its response.
-    package func ask<Action: Operation>(_ operation: Action) async throws(APIClientFailure)
+    package func ask<Action: Operation>(_ operation: Action) async throws(APIClientError)
         -> Action.Answer
     {
         let request: APIRequest
         do {
             request = try APIRequest(operation)
         } catch {
-            throw .unintelligible("cannot encode the request as JSON")
+            throw .invalidResponse("cannot encode the request as JSON")
         }
         let response = try await send(request)
         do {
@@ -54,21 +54,21 @@ package struct APIClient: Sendable {
                 return try decodeJSON(Action.Answer.self, from: response.body)
             }
             let problem = try decodeJSON(ErrorModel.self, from: response.body)
-            throw APIClientFailure.answered(
-                ControlFailure(problem.kind, problem.error, fix: problem.fix))
-        } catch let failure as APIClientFailure {
+            throw APIClientError.answered(
+                APIError(problem.kind, problem.error, fix: problem.fix))
+        } catch let failure as APIClientError {
             throw failure
         } catch {
-            throw .unintelligible(
+            throw .invalidResponse(
                 "\(request.target) returned status \(response.status) with an unexpected body")
         }
     }
 
     /// Sends one request over a new connection.
-    package func send(_ request: APIRequest) async throws(APIClientFailure) -> APIResponse {
+    package func send(_ request: APIRequest) async throws(APIClientError) -> APIResponse {
         do {
             return try await exchange(request)
-        } catch let failure as APIClientFailure {
+        } catch let failure as APIClientError {
             throw failure
         } catch let error as IOError where [EACCES, EPERM].contains(error.errnoCode) {
             throw .forbidden(address)
@@ -81,7 +81,7 @@ package struct APIClient: Sendable {
 
     /// Retries while the listen backlog is full, because a unix socket offers no other way to wait
     /// (EAGAIN in connect(2)).
-    private func waitingForRoom(
+    private func retryingWhileBacklogFull(
         _ connect: () async throws -> Connection
     ) async throws -> Connection {
         let end = ContinuousClock.now + timeout
@@ -107,7 +107,7 @@ package struct APIClient: Sendable {
         let connection =
             switch address {
             case .unix(let path):
-                try await waitingForRoom {
+                try await retryingWhileBacklogFull {
                     try await bootstrap.connect(
                         unixDomainSocketPath: path, channelInitializer: configure)
                 }
@@ -128,14 +128,14 @@ package struct APIClient: Sendable {
                 switch part {
                 case .head(let head): status = Int(head.status.code)
                 case .body(let buffer):
-                    guard body.count + buffer.readableBytes <= APIClient.answerLimit else {
-                        throw APIClientFailure.unintelligible("the response is too large")
+                    guard body.count + buffer.readableBytes <= APIClient.responseLimit else {
+                        throw APIClientError.invalidResponse("the response is too large")
                     }
                     body.append(contentsOf: buffer.readableBytesView)
                 case .end: return APIResponse(status: status, body: body)
                 }
             }
-            throw APIClientFailure.timedOut(address)
+            throw APIClientError.timedOut(address)
         }
     }
 

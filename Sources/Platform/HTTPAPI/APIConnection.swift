@@ -20,7 +20,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
     private var body: [UInt8] = []
     private var isClosing = false
     /// Whether a request is waiting for its response.
-    private(set) var isAnswering = false
+    private(set) var hasPendingRequest = false
     /// When data was last sent or received.
     private(set) var lastUse = NIODeadline.now()
 
@@ -38,7 +38,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
             body = []
         case .body(let buffer):
             guard body.count + buffer.readableBytes <= Routes.bodyLimit else {
-                let failure = ControlFailure(
+                let failure = APIError(
                     .invalid, "the request body is larger than \(Routes.bodyLimit) bytes",
                     fix: "send a smaller body")
                 return write(APIResponse(failure), keepAlive: false)
@@ -47,7 +47,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
         case .end:
             guard let complete = head else { return }
             head = nil
-            isAnswering = true
+            hasPendingRequest = true
             connections.received(APIExchange(connection: self, head: complete, body: body))
             body = []
         }
@@ -79,7 +79,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
         guard channel.isActive else { return }
         // Otherwise, responses would pile up for a client that sends requests but never reads.
         guard channel.isWritable else { return channel.close(promise: nil) }
-        isAnswering = false
+        hasPendingRequest = false
         isClosing = !keepAlive
         lastUse = .now()
         let headers: HTTPHeaders = [

@@ -20,7 +20,9 @@ final class APIConnections: @unchecked Sendable {
     func add(_ connection: APIConnection) {
         if open.count >= APIConnections.limit,
             let victim = open.values.min(by: {
-                ($0.isAnswering ? 1 : 0, $0.lastUse) < ($1.isAnswering ? 1 : 0, $1.lastUse)
+                ($0.hasPendingRequest ? 1 : 0, $0.lastUse) < (
+                    $1.hasPendingRequest ? 1 : 0, $1.lastUse
+                )
             })
         {
             open[ObjectIdentifier(victim)] = nil

@@ -6,7 +6,7 @@ import NIOPosix
 import NetAddress
 
 /// Why the API could not start listening.
-package struct APIListenFailure: Error, Hashable, Sendable, CustomStringConvertible {
+package struct APIListenError: Error, Hashable, Sendable, CustomStringConvertible {
     /// What went wrong, in one sentence.
     package var message: String
     /// How to fix it, in one sentence.
@@ -48,18 +48,18 @@ package struct APIServer: Sendable {
         let connections = APIConnections()
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { $0.pipeline.addHandler(AcceptPause()) }
+            .serverChannelInitializer { $0.pipeline.addHandler(AcceptBackoff()) }
             .childChannelInitializer { APIServer.configure($0, in: connections) }
         switch address {
         case .unix(let path):
             try await prepareSocket(path, group)
-            listener = try await naming(address) {
+            listener = try await mappingBindError(address) {
                 try await bootstrap.bind(unixDomainSocketPath: path).get()
             }
             try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: path)
             self.address = address
         case .tcp(let socket):
-            listener = try await naming(address) {
+            listener = try await mappingBindError(address) {
                 try await bootstrap.bind(host: "\(socket.ip)", port: Int(socket.port)).get()
             }
             let port = listener.localAddress?.port.flatMap { UInt16(exactly: $0) }
@@ -156,14 +156,14 @@ private func prepareSocket(_ path: String, _ group: any EventLoopGroup) async th
                 atPath: "/\(directory)", withIntermediateDirectories: true,
                 attributes: [.posixPermissions: 0o700])
         } catch {
-            throw APIListenFailure(
+            throw APIListenError(
                 message: "cannot create the API socket directory /\(directory)",
                 fix: "choose another path with --api unix:PATH, or pass --api off")
         }
     }
     guard let attributes = try? files.attributesOfItem(atPath: path) else { return }
     guard attributes[.type] as? FileAttributeType == .typeSocket else {
-        throw APIListenFailure(
+        throw APIListenError(
             message: "\(path) exists and is not a socket",
             fix: "choose another path with --api unix:PATH, or pass --api off")
     }
@@ -171,7 +171,7 @@ private func prepareSocket(_ path: String, _ group: any EventLoopGroup) async th
         .connect(unixDomainSocketPath: path).get()
     if let probe {
         try? await probe.close()
-        throw APIListenFailure(
+        throw APIListenError(
             message: "another node is listening on \(path)",
             fix: "stop that node, choose another socket with --api unix:PATH, or pass "
                 + "--api off")
@@ -180,13 +180,13 @@ private func prepareSocket(_ path: String, _ group: any EventLoopGroup) async th
 }
 
 /// Converts a bind error to a message that mentions `--api`.
-private func naming<Result: Sendable>(
+private func mappingBindError<Result: Sendable>(
     _ address: APIAddress, _ body: () async throws -> Result
 ) async throws -> Result {
     do {
         return try await body()
     } catch let error as IOError {
-        throw APIListenFailure(
+        throw APIListenError(
             message: "the API cannot listen on \(address): \(describe(error))",
             fix: "choose another address with --api unix:PATH or --api ADDRESS:PORT, or "
                 + "pass --api off")

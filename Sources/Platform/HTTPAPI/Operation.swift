@@ -13,11 +13,11 @@ package protocol Operation: Sendable {
     static var route: Route { get }
 
     /// Decodes the operation from a request.
-    init(_ arguments: Arguments) throws(ControlFailure)
+    init(_ arguments: Arguments) throws(APIError)
     /// The operation, encoded for a request.
     var arguments: Arguments { get throws }
 
-    func perform(on node: Node) async throws(ControlFailure) -> Answer
+    func perform(on node: Node) async throws(APIError) -> Answer
 }
 
 extension Operation {
@@ -25,7 +25,7 @@ extension Operation {
 }
 
 extension Operation where Self: Codable {
-    package init(_ arguments: Arguments) throws(ControlFailure) {
+    package init(_ arguments: Arguments) throws(APIError) {
         self = try arguments.decodeBody(as: Self.self)
     }
 
@@ -56,23 +56,23 @@ package struct Arguments: Hashable, Sendable {
     }
 
     /// Decodes the body as JSON.
-    package func decodeBody<Value: Decodable>(as type: Value.Type) throws(ControlFailure) -> Value {
+    package func decodeBody<Value: Decodable>(as type: Value.Type) throws(APIError) -> Value {
         do {
             return try decodeJSON(type, from: body)
         } catch {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "invalid request body for \(target)",
                 fix: "send a JSON object that has all required fields, with the correct types")
         }
     }
 
     /// Returns the numeric query parameters. Throws for a parameter that is not in `known`.
-    package func numbers(_ known: [String]) throws(ControlFailure) -> [String: UInt64] {
+    package func numbers(_ known: [String]) throws(APIError) -> [String: UInt64] {
         var result: [String: UInt64] = [:]
         for pair in query.split(separator: "&") {
             let parts = pair.split(separator: "=", maxSplits: 1).map(String.init)
             guard parts.count == 2, known.contains(parts[0]), let number = UInt64(parts[1]) else {
-                throw ControlFailure(
+                throw APIError(
                     .invalid, "the query parameter \(pair.prefix(40)) is unknown or not a number",
                     fix: "valid parameters: \(known.sorted().joined(separator: ", "))")
             }

@@ -14,14 +14,14 @@ package enum OriginCheck {
     ///   it, so any `Host` is then accepted.
     package static func problem(
         host: [String], origin: [String], listening: SocketAddress, hasToken: Bool = false
-    ) -> ControlFailure? {
+    ) -> APIError? {
         guard host.count == 1, let host = host.first, hasToken || isOwn(host, listening) else {
-            return ControlFailure(
+            return APIError(
                 .invalid, "the Host header does not match the API's address",
                 fix: "connect to \(listening) instead of using a domain name")
         }
         if origin.isEmpty || origin == ["http://\(host)"] { return nil }
-        return ControlFailure(
+        return APIError(
             .invalid, "cross-origin requests are not allowed",
             fix: "call the API from a client that sends no Origin header, such as curl")
     }

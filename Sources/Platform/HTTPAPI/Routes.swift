@@ -39,7 +39,7 @@ package struct APIResponse: Hashable, Sendable {
         }
     }
 
-    init(_ failure: ControlFailure) {
+    init(_ failure: APIError) {
         let status =
             switch failure.kind {
             case .invalid: 400
@@ -53,7 +53,7 @@ package struct APIResponse: Hashable, Sendable {
 
 /// Handles the requests for one route.
 package struct Endpoint: Sendable {
-    package typealias Respond = @Sendable (Arguments) async throws(ControlFailure) -> APIResponse
+    package typealias Respond = @Sendable (Arguments) async throws(APIError) -> APIResponse
 
     let route: Route
     let respond: Respond
@@ -65,7 +65,7 @@ package struct Endpoint: Sendable {
 
     /// Performs an operation on `node`.
     package init<Action: Operation>(_ type: Action.Type, on node: Action.Node) {
-        self.init(Action.route) { arguments throws(ControlFailure) in
+        self.init(Action.route) { arguments throws(APIError) in
             APIResponse(try await Action(arguments).perform(on: node))
         }
     }
@@ -83,7 +83,7 @@ package struct Routes: Sendable {
     }
 
     package func respond(to request: APIRequest) async -> APIResponse {
-        do throws(ControlFailure) {
+        do throws(APIError) {
             let (endpoint, arguments) = try find(request)
             return try await endpoint.respond(arguments)
         } catch {
@@ -91,12 +91,12 @@ package struct Routes: Sendable {
         }
     }
 
-    private func find(_ request: APIRequest) throws(ControlFailure) -> (Endpoint, Arguments) {
+    private func find(_ request: APIRequest) throws(APIError) -> (Endpoint, Arguments) {
         let path = request.target.prefix { $0 != "?" }
         var parts: [String] = []
         for part in path.dropFirst().split(separator: "/", omittingEmptySubsequences: false) {
             guard let decoded = percentDecode(part) else {
-                throw ControlFailure(
+                throw APIError(
                     .invalid, "the path has invalid percent-encoding", fix: "encode % as %25")
             }
             parts.append(decoded)
@@ -105,12 +105,12 @@ package struct Routes: Sendable {
             endpoint.route.arguments(in: parts).map { (endpoint: endpoint, arguments: $0) }
         }
         guard path.hasPrefix("/"), !found.isEmpty else {
-            throw ControlFailure(
+            throw APIError(
                 .notFound, "unknown API path \(request.target.prefix(100))",
                 fix: "check the path; API paths start with /v1/, for example /v1/status")
         }
         guard let match = found.first(where: { $0.endpoint.route.method == request.method }) else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "the method \(request.method) is not allowed for this path",
                 fix: "use \(Routes.choice(of: found.map(\.endpoint.route.method)))")
         }

@@ -66,11 +66,11 @@ package final class DatagramSocket: Sendable {
     /// Receives one datagram without blocking, truncated to `limit` bytes.
     package func receive(limit: Int = 4096) -> Outcome {
         var source = KernelAddress()
-        var truth = PacketInfo()
+        var packetInfo = PacketInfo()
         var received = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: limit) { buffer, count in
             received = source.withPointer { name, nameLength in
-                truth.withControl { control, controlLength in
+                packetInfo.withControl { control, controlLength in
                     var vector = iovec(iov_base: buffer.baseAddress, iov_len: buffer.count)
                     return withUnsafeMutablePointer(to: &vector) { vector in
                         var header = msghdr()
@@ -95,8 +95,8 @@ package final class DatagramSocket: Sendable {
         guard let from = source.socketAddress else { return .nothing }
         return .datagram(
             ReceivedDatagram(
-                bytes: bytes, source: from, destination: truth.destination,
-                interface: truth.interface))
+                bytes: bytes, source: from, destination: packetInfo.destination,
+                interface: packetInfo.interface))
     }
 
     /// Sends one datagram. Returns whether the kernel accepted it.

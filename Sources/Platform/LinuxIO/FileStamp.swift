@@ -88,7 +88,7 @@ package enum SystemFile {
         }
     }
 
-    /// Bind-mounts `file` over `path` until ``uncover(_:)`` or a reboot. The original file is not
+    /// Bind-mounts `file` over `path` until ``unmountFile(_:)`` or a reboot. The original file is not
     /// modified (mount(2), MS_BIND).
     package static func cover(_ path: String, with file: String) throws(SystemCallError) {
         let result = clinux_bind_mount(file, path)
@@ -96,7 +96,7 @@ package enum SystemFile {
     }
 
     /// Removes the topmost mount from `path`.
-    package static func uncover(_ path: String) throws(SystemCallError) {
+    package static func unmountFile(_ path: String) throws(SystemCallError) {
         let result = clinux_unmount(path)
         guard result == 0 else { throw SystemCallError("unmount \(path)", code: result) }
     }

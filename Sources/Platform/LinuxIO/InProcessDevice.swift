@@ -12,7 +12,7 @@ package struct InProcessDevice: Sendable {
 
     /// The buffer size of each end, in bytes. For unprivileged users, net.core.wmem_max may lower
     /// it.
-    package static let waitingBytes = 1 << 20
+    package static let socketBufferBytes = 1 << 20
 
     package init(name: String) throws(SystemCallError) {
         var pair: [Int32] = [-1, -1]
@@ -23,11 +23,11 @@ package struct InProcessDevice: Sendable {
             throw SystemCallError("create an in-process interface")
         }
         for end in pair {
-            var size = Int32(InProcessDevice.waitingBytes)
+            var size = Int32(InProcessDevice.socketBufferBytes)
             setsockopt(end, SOL_SOCKET, SO_SNDBUF, &size, socklen_t(MemoryLayout<Int32>.size))
         }
         device = TunDevice(
-            adopting: pair[0], name: name, offloadsUDP: false, takesJoinedPackets: false)
+            adopting: pair[0], name: name, offloadsUDP: false, acceptsCoalescedPackets: false)
         otherEnd = OwnedDescriptor(pair[1])
     }
 }

@@ -86,7 +86,7 @@ extension KernelRoute {
         let header = message.withUnsafeBytes { $0.loadUnaligned(as: rtmsg.self) }
         let attributes = Self.attributes(message.dropFirst(MemoryLayout<rtmsg>.size))
         let family = Int32(header.rtm_family)
-        let table = attributes[RTA_TABLE.rawValue]?.hostNumber(at: 0, UInt32.self)
+        let table = attributes[RTA_TABLE.rawValue]?.hostOrderInteger(at: 0, UInt32.self)
         let address = attributes[RTA_DST.rawValue].flatMap { IPAddress(bytes: $0) }
         // A cloned route is an entry of the kernel's cache, for example for a path MTU.
         guard family == AF_INET || family == AF_INET6, header.rtm_flags & UInt32(RTM_F_CLONED) == 0,
@@ -98,7 +98,7 @@ extension KernelRoute {
         // IPv6 reports the loopback interface as the next hop of non-unicast routes.
         self.init(
             prefix, hops: kind == .unicast ? Self.hops(attributes) : [], kind: kind, table: table,
-            metric: attributes[RTA_PRIORITY.rawValue]?.hostNumber(at: 0, UInt32.self) ?? 0,
+            metric: attributes[RTA_PRIORITY.rawValue]?.hostOrderInteger(at: 0, UInt32.self) ?? 0,
             origin: Origin(number: header.rtm_protocol))
     }
 
@@ -109,7 +109,7 @@ extension KernelRoute {
     private static func hops(_ route: [UInt32: ArraySlice<UInt8>]) -> [Hop] {
         func hop(_ interface: ArraySlice<UInt8>?, _ attributes: [UInt32: ArraySlice<UInt8>]) -> Hop?
         {
-            interface?.hostNumber(at: 0, UInt32.self).map {
+            interface?.hostOrderInteger(at: 0, UInt32.self).map {
                 Hop(
                     interface: $0,
                     gateway: attributes[RTA_GATEWAY.rawValue].flatMap { IPAddress(bytes: $0) })

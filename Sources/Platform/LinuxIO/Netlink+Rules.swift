@@ -96,13 +96,13 @@ extension Netlink {
 
     private static func rule(in message: ArraySlice<UInt8>) -> KernelRule? {
         guard let family = message.first.map({ Int32($0) }), [AF_INET, AF_INET6].contains(family),
-            let flags = message.hostNumber(at: 8, UInt32.self)
+            let flags = message.hostOrderInteger(at: 8, UInt32.self)
         else { return nil }
         var rule = KernelRule(
             isIPv4: family == AF_INET, priority: 0, table: 0, isInverted: flags & invertFlag != 0,
             origin: KernelRoute.Origin(number: 0))
         for (type, value) in NetlinkAttributes(message.dropFirst(ruleHeaderSize)) {
-            let number = value.hostNumber(at: 0, UInt32.self) ?? 0
+            let number = value.hostOrderInteger(at: 0, UInt32.self) ?? 0
             switch RuleAttribute(rawValue: type) {
             case .priority: rule.priority = number
             case .mark: rule.mark = number

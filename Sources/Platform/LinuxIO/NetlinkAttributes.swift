@@ -8,8 +8,8 @@ package struct NetlinkAttributes: Sequence, IteratorProtocol {
     }
 
     package mutating func next() -> (type: UInt16, value: ArraySlice<UInt8>)? {
-        guard let length = rest.hostNumber(at: 0, UInt16.self).map({ Int($0) }),
-            let type = rest.hostNumber(at: 2, UInt16.self), length >= 4, length <= rest.count
+        guard let length = rest.hostOrderInteger(at: 0, UInt16.self).map({ Int($0) }),
+            let type = rest.hostOrderInteger(at: 2, UInt16.self), length >= 4, length <= rest.count
         else { return nil }
         let value = rest.dropFirst(4).prefix(length - 4)
         rest = rest.dropFirst((length + 3) / 4 * 4)
@@ -28,7 +28,7 @@ package struct NetlinkAttributes: Sequence, IteratorProtocol {
 
 extension ArraySlice<UInt8> {
     /// Reads a host-order integer at `offset`. Returns `nil` if it is out of bounds.
-    func hostNumber<Number: FixedWidthInteger>(at offset: Int, _: Number.Type) -> Number? {
+    func hostOrderInteger<Number: FixedWidthInteger>(at offset: Int, _: Number.Type) -> Number? {
         guard count >= offset + MemoryLayout<Number>.size else { return nil }
         return withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: Number.self) }
     }

@@ -11,8 +11,8 @@ struct NetlinkMessages: Sequence, IteratorProtocol {
     }
 
     mutating func next() -> (type: UInt16, payload: ArraySlice<UInt8>)? {
-        guard let length = rest.hostNumber(at: 0, UInt32.self).map({ Int($0) }),
-            let type = rest.hostNumber(at: 4, UInt16.self), length >= Self.headerSize,
+        guard let length = rest.hostOrderInteger(at: 0, UInt32.self).map({ Int($0) }),
+            let type = rest.hostOrderInteger(at: 4, UInt16.self), length >= Self.headerSize,
             length <= rest.count
         else { return nil }
         let payload = rest.prefix(length).dropFirst(Self.headerSize)
@@ -55,7 +55,7 @@ struct NetlinkRequest {
             guard count > 0 else { return errno }
             for (type, payload) in NetlinkMessages(buffer[..<count]) {
                 guard type != NLMSG_ERROR, type != NLMSG_DONE else {
-                    return 0 &- (payload.hostNumber(at: 0, Int32.self) ?? 0)
+                    return 0 &- (payload.hostOrderInteger(at: 0, Int32.self) ?? 0)
                 }
                 body(payload)
             }

@@ -21,7 +21,7 @@ package struct NetworkInterface: Hashable, Sendable {
     /// The bridge or bond that this interface is a port of.
     package var master: UInt32?
     /// The local and remote endpoints of a point-to-point tunnel.
-    package var tunnelEnds: [IPAddress] = []
+    package var tunnelEndpoints: [IPAddress] = []
     /// The interface alias (`IFLA_IFALIAS`).
     package var alias: String?
     /// For a TUN or TAP interface, whether a process has it open.
@@ -97,10 +97,10 @@ extension NetworkInterface {
         if isHere, below != 0, below != index { lower = below }
         let joined = UInt32(bitPattern: rtnl_link_get_master(link))
         if joined != 0 { master = joined }
-        tunnelEnds = NetworkInterface.tunnelEnds(of: link)
+        tunnelEndpoints = NetworkInterface.tunnelEndpoints(of: link)
     }
 
-    private static func tunnelEnds(of link: OpaquePointer) -> [IPAddress] {
+    private static func tunnelEndpoints(of link: OpaquePointer) -> [IPAddress] {
         var ends: [IPAddress?] = []
         switch rtnl_link_get_arptype(link) {
         // ARPHRD_TUNNEL, _TUNNEL6, _SIT, _IPGRE and _IP6GRE (<linux/if_arp.h>). The link-layer

@@ -15,12 +15,12 @@ package struct ServiceNotification: Sendable {
     /// Reports that startup is complete.
     package func ready() { send("READY=1") }
 
-    /// Sends a watchdog keepalive. Call it at the interval from ``watchdogPause(_:)``.
+    /// Sends a watchdog keepalive. Call it at the interval from ``watchdogInterval(_:)``.
     package func alive() { send("WATCHDOG=1") }
 
     /// Returns the keepalive interval, which is half the watchdog timeout (sd_watchdog_enabled(3)),
     /// or `nil` if the watchdog is not enabled for this process.
-    package static func watchdogPause(_ environment: [String: String]) -> Duration? {
+    package static func watchdogInterval(_ environment: [String: String]) -> Duration? {
         if let process = environment["WATCHDOG_PID"], process != "\(getpid())" { return nil }
         guard let limit = environment["WATCHDOG_USEC"].flatMap(Int64.init), limit > 0 else {
             return nil

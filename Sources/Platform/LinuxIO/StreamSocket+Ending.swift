@@ -3,19 +3,19 @@ import Glibc
 /// Shutdown, reset and keepalive.
 extension StreamSocket {
     /// Half-closes the connection with a FIN. The peer may keep sending.
-    package func endSending() {
+    package func shutdownWrite() {
         _ = shutdown(descriptor, Int32(SHUT_WR))
     }
 
     /// Makes closing the socket send an RST instead of a FIN.
-    package func breakWhenClosed() {
+    package func resetOnClose() {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(
             descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
 
-    /// Undoes ``breakWhenClosed()``: closing delivers the remaining bytes and a FIN.
-    package func finishWhenClosed() {
+    /// Undoes ``resetOnClose()``: closing delivers the remaining bytes and a FIN.
+    package func finishOnClose() {
         var option = linger(l_onoff: 0, l_linger: 0)
         setsockopt(
             descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))

@@ -16,7 +16,7 @@ package final class SystemBus {
         case refused(String, String)
     }
 
-    private static let answerTimeout = 2
+    private static let replyTimeout = 2
     /// All expected replies are far smaller.
     private static let maximumMessage = 1 << 20
 
@@ -25,7 +25,7 @@ package final class SystemBus {
         let opened = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard opened >= 0 else { throw .system(SystemCallError("open a socket")) }
         descriptor = opened
-        var limit = timeval(tv_sec: SystemBus.answerTimeout, tv_usec: 0)
+        var limit = timeval(tv_sec: SystemBus.replyTimeout, tv_usec: 0)
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
             setsockopt(
                 opened, SOL_SOCKET, option, &limit, socklen_t(MemoryLayout<timeval>.size))
@@ -89,10 +89,10 @@ package final class SystemBus {
         message.align(8)
         try send(message.bytes + body.bytes)
         while true {
-            let answer = try receive()
-            if answer.replySerial == serial, answer.type == 2 { return answer.body }
-            if answer.replySerial == serial, answer.type == 3 {
-                throw .refused(answer.errorName, answer.text)
+            let reply = try receive()
+            if reply.replySerial == serial, reply.type == 2 { return reply.body }
+            if reply.replySerial == serial, reply.type == 3 {
+                throw .refused(reply.errorName, reply.text)
             }
         }
     }
@@ -117,8 +117,8 @@ package final class SystemBus {
         let fieldSize = Int(head.littleEndian(at: 12))
         guard bodySize + fieldSize < SystemBus.maximumMessage else { throw .protocolViolation }
         let fields = try take((fieldSize + 7) / 8 * 8)
-        var answer = Answer(type: head[1])
-        answer.body = try take(bodySize)
+        var reply = Answer(type: head[1])
+        reply.body = try take(bodySize)
         // Each field is a code, the variant's signature, padding and the value. Parsing stops at
         // the first unknown type, because buses send the known fields first.
         var offset = 0
@@ -127,20 +127,20 @@ package final class SystemBus {
             offset += 4
             switch type {
             case UInt8(ascii: "u"):
-                if code == 5 { answer.replySerial = fields.littleEndian(at: offset) }
+                if code == 5 { reply.replySerial = fields.littleEndian(at: offset) }
                 offset += 4
             case UInt8(ascii: "s"), UInt8(ascii: "o"):
                 let count = Int(fields.littleEndian(at: offset))
                 guard offset + 4 + count < fields.count else { throw .protocolViolation }
                 let text = fields[(offset + 4)..<(offset + 4 + count)]
-                if code == 4 { answer.errorName = String(decoding: text, as: UTF8.self) }
+                if code == 4 { reply.errorName = String(decoding: text, as: UTF8.self) }
                 offset += 4 + count + 1
             case UInt8(ascii: "g"): offset += 1 + Int(fields[offset]) + 1
-            default: return answer
+            default: return reply
             }
             offset = (offset + 7) / 8 * 8
         }
-        return answer
+        return reply
     }
 
     private func send(_ bytes: [UInt8]) throws(Failure) {

@@ -10,7 +10,7 @@ package final class TunDevice: Sendable {
     /// Whether the kernel supports UDP segmentation offload on the interface (Linux 6.2).
     package let offloadsUDP: Bool
     /// Whether the interface accepts coalesced packets with an offloaded checksum.
-    package let takesJoinedPackets: Bool
+    package let acceptsCoalescedPackets: Bool
 
     /// The transmit queue length, in packets. With small packets, the kernel's default of 500
     /// overflows within a sender's time slice of a few milliseconds. With large packets, the
@@ -49,7 +49,7 @@ package final class TunDevice: Sendable {
         }
         descriptor = opened
         offloadsUDP = hasUDP
-        takesJoinedPackets = true
+        acceptsCoalescedPackets = true
         let spelled = field.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
         self.name = String(decoding: spelled, as: UTF8.self)
     }
@@ -79,9 +79,10 @@ package final class TunDevice: Sendable {
     /// Takes ownership of a descriptor that carries whole packets with virtio headers, like a TUN
     /// queue. Another process may have opened it.
     package init(
-        adopting descriptor: Int32, name: String, offloadsUDP: Bool, takesJoinedPackets: Bool = true
+        adopting descriptor: Int32, name: String, offloadsUDP: Bool,
+        acceptsCoalescedPackets: Bool = true
     ) {
-        self.takesJoinedPackets = takesJoinedPackets
+        self.acceptsCoalescedPackets = acceptsCoalescedPackets
         self.descriptor = descriptor
         self.name = name
         self.offloadsUDP = offloadsUDP

@@ -89,16 +89,18 @@ package final class UDPSocket: Sendable {
     /// Sends one datagram. Returns whether the kernel accepted it.
     @discardableResult
     package func send(_ datagram: [UInt8], to destination: SocketAddress) -> Bool {
-        send(datagram, cutInto: 0, to: destination)
+        send(datagram, segmentSize: 0, to: destination)
     }
 
     /// Sends equal-sized datagrams as one GSO message. Returns whether the kernel accepted it.
     package func send(joined datagrams: [[UInt8]], to destination: SocketAddress) -> Bool {
         send(
-            Array(datagrams.joined()), cutInto: datagrams.first?.count ?? 0, to: destination)
+            Array(datagrams.joined()), segmentSize: datagrams.first?.count ?? 0, to: destination)
     }
 
-    private func send(_ bytes: [UInt8], cutInto size: Int, to destination: SocketAddress) -> Bool {
+    private func send(_ bytes: [UInt8], segmentSize size: Int, to destination: SocketAddress)
+        -> Bool
+    {
         bytes.withUnsafeBufferPointer { bytes in
             var message = clinux_outgoing()
             message.bytes = bytes.baseAddress

@@ -20,7 +20,7 @@ package enum WireGuardPeers {
         let name = NetlinkAttributes.encode(familyName, Array("wireguard".utf8) + [0])
         ask(controlFamily, getFamily, name, flags: NLM_F_ACK) { attributes in
             for (type, value) in attributes where type == familyNumber {
-                family = value.hostNumber(at: 0, UInt16.self)
+                family = value.hostOrderInteger(at: 0, UInt16.self)
             }
         }
         guard let family else { return [] }
@@ -41,7 +41,7 @@ package enum WireGuardPeers {
 
     /// Parses a `sockaddr_in` or `sockaddr_in6`.
     private static func address(in socket: ArraySlice<UInt8>) -> IPAddress? {
-        switch socket.hostNumber(at: 0, UInt16.self).map({ Int32($0) }) {
+        switch socket.hostOrderInteger(at: 0, UInt16.self).map({ Int32($0) }) {
         case AF_INET: IPAddress(bytes: socket.dropFirst(4).prefix(4))
         case AF_INET6: IPAddress(bytes: socket.dropFirst(8).prefix(16))?.unmapped
         default: nil

@@ -5,7 +5,7 @@ import Glibc
 package enum CommandExit: Int32 {
     case done = 0
     case operatingFailure = 1
-    case userMistake = 2
+    case invalidUsage = 2
     case refusedForSafety = 3
 }
 
@@ -25,13 +25,14 @@ package struct CommandFailure: Error, CustomStringConvertible {
     }
 
     /// Invalid user input. All errors are reported together.
-    package static func mistakes(_ problems: [ConfigProblem]) -> CommandFailure {
+    package static func mistakes(_ problems: [ConfigError]) -> CommandFailure {
         let lines = problems.map { "error: \($0)" }
-        return CommandFailure(code: .userMistake, description: lines.joined(separator: "\n"))
+        return CommandFailure(code: .invalidUsage, description: lines.joined(separator: "\n"))
     }
 
-    package static func mistake(_ path: String, _ message: String, fix: String) -> CommandFailure {
-        mistakes([ConfigProblem(path: path, message: message, fix: fix)])
+    package static func usageError(_ path: String, _ message: String, fix: String) -> CommandFailure
+    {
+        mistakes([ConfigError(path: path, message: message, fix: fix)])
     }
 
     /// A rejected operation that is possible but unsafe.

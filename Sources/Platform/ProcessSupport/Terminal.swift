@@ -3,7 +3,8 @@ import Glibc
 
 /// Writes one message to standard error.
 package func printError(_ message: String) {
-    write(bytes: Array("\(forReader(message, on: STDERR_FILENO))\n".utf8), to: STDERR_FILENO)
+    write(
+        bytes: Array("\(wrappedForTerminal(message, on: STDERR_FILENO))\n".utf8), to: STDERR_FILENO)
 }
 
 /// Writes all bytes, even to a slow pipe. A closed pipe is not an error.
@@ -20,18 +21,18 @@ package func write(bytes: [UInt8], to descriptor: Int32) {
 }
 
 /// Wraps text to 80 columns on a terminal. Other output is unchanged, with one sentence per line.
-package func forReader(_ text: String, on descriptor: Int32) -> String {
+package func wrappedForTerminal(_ text: String, on descriptor: Int32) -> String {
     guard isatty(descriptor) == 1 else { return text }
     return text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
-        guard line.count > readerWidth else { return String(line) }
+        guard line.count > wrapWidth else { return String(line) }
         let column = secondColumn(of: line)
-        let rows = String(line.dropFirst(column)).folded(to: readerWidth - column, indent: 0)
+        let rows = String(line.dropFirst(column)).folded(to: wrapWidth - column, indent: 0)
         let indent = String(repeating: " ", count: column)
         return line.prefix(column) + rows.joined(separator: "\n\(indent)")
     }.joined(separator: "\n")
 }
 
-package let readerWidth = 80
+package let wrapWidth = 80
 
 /// Returns the column of the text after a label and at least two spaces.
 private func secondColumn(of line: Substring) -> Int {

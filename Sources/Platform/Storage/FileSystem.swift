@@ -101,5 +101,5 @@ package struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertib
     package var description: String { "cannot \(operation.rawValue) \(path): \(reason)" }
 
     /// Whether the disk is full or the user's quota is exceeded (ENOSPC, EDQUOT).
-    package var isLackOfRoom: Bool { code == 28 || code == 122 }
+    package var isOutOfSpace: Bool { code == 28 || code == 122 }
 }

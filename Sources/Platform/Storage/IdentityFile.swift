@@ -33,7 +33,7 @@ package enum IdentityFile {
         }
         guard let status else { return nil }
         guard status.mode & 0o077 == 0 else {
-            throw .tooOpen(path: path, mode: status.mode, wanted: 0o600)
+            throw .tooPermissive(path: path, mode: status.mode, wanted: 0o600)
         }
         guard var (payload, _) = try file(directory).load() else { return nil }
         defer { zeroize(&payload) }

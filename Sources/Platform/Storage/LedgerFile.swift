@@ -21,7 +21,7 @@ package final class LedgerFile {
     package private(set) var size: Int
     /// The size after the last compaction. A newly opened file counts as empty, because it is not
     /// known which of its records are live.
-    private var keptSize = headerSize
+    private var compactedSize = headerSize
     private let kind: FileKind
     private let directory: StateDirectory
     private var handle: FileHandle
@@ -36,7 +36,7 @@ package final class LedgerFile {
     private static let headerSize = 24
     private static let recordOverhead = 12
     /// The minimum growth that justifies a compaction.
-    private static let smallestAddition = 1 << 18
+    private static let minimumGrowth = 1 << 18
     /// Headroom for the records of one input, so that an append never fails before the next
     /// compaction. A full ledger is 3.3 MiB with record headers, which leaves about 500 KiB between
     /// compactions.
@@ -45,7 +45,7 @@ package final class LedgerFile {
     /// Whether the file should be compacted to its live records. Write amplification is at most two
     /// while the ledger leaves half of the file free.
     package var wantsCompaction: Bool {
-        size - keptSize > max(keptSize, LedgerFile.smallestAddition)
+        size - compactedSize > max(compactedSize, LedgerFile.minimumGrowth)
             || size > LedgerFile.sizeLimit - LedgerFile.reserve
     }
 
@@ -147,7 +147,7 @@ package final class LedgerFile {
         handle = opened
         generation = next
         size = bytes.count
-        keptSize = size
+        compactedSize = size
         hasFailed = false
     }
 }

@@ -176,12 +176,13 @@ package struct LinuxFileSystem: FileSystem {
     package func isDurable(at path: String) throws(FileSystemError) -> Bool {
         var raw = statfs()
         guard statfs(path, &raw) == 0 else { throw failure(.status, path, errno) }
-        return !LinuxFileSystem.fleetingTypes.contains(UInt32(truncatingIfNeeded: raw.f_type))
+        return !LinuxFileSystem.volatileFileSystemTypes.contains(
+            UInt32(truncatingIfNeeded: raw.f_type))
     }
 
     /// The statfs(2) magic numbers of tmpfs, ramfs and overlayfs, whose upper layer a live system
     /// discards.
-    private static let fleetingTypes: [UInt32] = [0x0102_1994, 0x8584_58F6, 0x794C_7630]
+    private static let volatileFileSystemTypes: [UInt32] = [0x0102_1994, 0x8584_58F6, 0x794C_7630]
 
     private func failure(
         _ operation: FileSystemError.Operation, _ handle: FileHandle, _ code: Int32

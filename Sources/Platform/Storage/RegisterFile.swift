@@ -22,7 +22,7 @@ package final class RegisterFile {
     package private(set) var value: [UInt8]?
 
     /// The default slot size in bytes, enough for the acceptor state of a few generations.
-    package static let usualSlotSize = 16_384
+    package static let defaultSlotSize = 16_384
     private static let blockSize = 4096
 
     /// Opens the register, or creates a fresh one if the file is missing.
@@ -37,7 +37,7 @@ package final class RegisterFile {
     /// tear durable data. If the disk is too full even for that, the value is readable but the
     /// register is not ``isWritable``.
     package init(
-        name: String, kind: FileKind, slotSize: Int = usualSlotSize, mayCreate: Bool = true,
+        name: String, kind: FileKind, slotSize: Int = defaultSlotSize, mayCreate: Bool = true,
         in directory: StateDirectory
     ) throws(StorageError) {
         precondition(slotSize >= RegisterFile.blockSize && slotSize % RegisterFile.blockSize == 0)
@@ -70,7 +70,7 @@ package final class RegisterFile {
             do throws(StorageError) {
                 try RegisterFile.write(
                     slot, at: [newest.offset, size - newest.offset], of: handle, fileSystem)
-            } catch .system(let problem) where problem.isLackOfRoom {
+            } catch .system(let problem) where problem.isOutOfSpace {
                 // The data that was read already has its disk space.
                 try wrapping { () throws(FileSystemError) in try fileSystem.synchronize(handle) }
                 hasFailed = true

@@ -88,7 +88,7 @@ package final class StateDirectory: Sendable {
         let names = try wrapping { () throws(FileSystemError) in try fileSystem.names(in: path) }
         let isOurs = names.contains("identity") || names.allSatisfy { $0 == "lost+found" }
         guard mode & 0o022 == 0, isOurs else {
-            throw .tooOpen(path: path, mode: mode, wanted: 0o700)
+            throw .tooPermissive(path: path, mode: mode, wanted: 0o700)
         }
         try wrapping { () throws(FileSystemError) in try fileSystem.restrict(path, to: 0o700) }
     }

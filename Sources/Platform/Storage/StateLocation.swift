@@ -23,12 +23,12 @@ package struct StateLocation: Hashable, Sendable {
     package static let markers = ["/oem/.edgevpn-enrolled", "/etc/edgevpn/enrolled"]
     /// The state directory on systems with a read-only root and a persistent /usr/local.
     package static let persistentPath = "/usr/local/.edgevpn"
-    package static let usualPath = "/var/lib/edgevpn"
+    package static let defaultStatePath = "/var/lib/edgevpn"
     /// The subdirectory of the user's state directory, for a node that does not run as root.
     static let userFolder = "edgevpn"
 
     /// Finds the state directory. In order of precedence, it is `chosen`, the path in a marker,
-    /// ``persistentPath`` if /usr/local is a mount point, or ``usualPath``. A non-root user gets a
+    /// ``persistentPath`` if /usr/local is a mount point, or ``defaultStatePath``. A non-root user gets a
     /// directory under `userState` instead, unless that user owns the default one.
     ///
     /// Creates nothing. A marker also protects `chosen` if it refers to the same directory.
@@ -36,20 +36,20 @@ package struct StateLocation: Hashable, Sendable {
         chosen: String?, userState: String? = LinuxFileSystem.userState,
         fileSystem: any FileSystem = LinuxFileSystem()
     ) throws(StorageError) -> StateLocation {
-        let promised = try promise(fileSystem)
+        let marked = try promise(fileSystem)
         if let chosen {
             let path = trimmed(chosen)
             return StateLocation(
-                path: path, marker: promised?.path == path ? promised?.marker : nil)
+                path: path, marker: marked?.path == path ? marked?.marker : nil)
         }
-        if let promised { return promised }
+        if let marked { return marked }
         let isMount = try wrapping { () throws(FileSystemError) in
             guard let local = try fileSystem.status(of: "/usr/local"), local.kind == .directory,
                 let above = try fileSystem.status(of: "/usr")
             else { return false }
             return local.device != above.device
         }
-        let usual = isMount ? persistentPath : usualPath
+        let usual = isMount ? persistentPath : defaultStatePath
         if fileSystem.effectiveUser != 0, let userState {
             let found = try wrapping { () throws(FileSystemError) in
                 try fileSystem.status(of: usual)

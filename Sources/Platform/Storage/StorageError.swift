@@ -6,7 +6,7 @@ package enum StorageError: Error, Hashable, Sendable {
     /// The file was written by a newer release.
     case newerVersion(path: String, found: UInt16, known: UInt16)
     /// The path is accessible to other users.
-    case tooOpen(path: String, mode: UInt32, wanted: UInt32)
+    case tooPermissive(path: String, mode: UInt32, wanted: UInt32)
     case foreignOwner(path: String, owner: UInt32, expected: UInt32)
     case notADirectory(path: String)
     /// Another process has locked the directory. `holder` is its PID, if known.
@@ -28,7 +28,7 @@ extension StorageError: CustomStringConvertible {
         case .corrupt(let path, let detail): "\(path) is damaged: \(detail)"
         case .newerVersion(let path, let found, let known):
             "\(path) has format version \(found); this release reads up to \(known)"
-        case .tooOpen(let path, let mode, let wanted):
+        case .tooPermissive(let path, let mode, let wanted):
             "\(path) has mode \(octal(mode)), which is too permissive; \(octal(wanted)) is required"
         case .foreignOwner(let path, let owner, let expected):
             "\(path) belongs to user \(owner), not to user \(expected)"
@@ -49,7 +49,7 @@ extension StorageError: CustomStringConvertible {
         switch self {
         case .system(let error) where error.code == 30:
             "choose a writable directory with --state-dir"
-        case .system(let error) where error.isLackOfRoom:
+        case .system(let error) where error.isOutOfSpace:
             "free up disk space: `du -xah \(diskRoot(of: error.path)) | sort -h | tail` lists the "
                 + "largest files"
         case .system: "check the disk and the permissions of that path"
@@ -57,7 +57,7 @@ extension StorageError: CustomStringConvertible {
             "restore the file from a backup, or start with a new identity after running "
                 + "`mv \(parent(of: path)) \(parent(of: path)).damaged`"
         case .newerVersion: "run the newer release that wrote it"
-        case .tooOpen(let path, _, let wanted): "run `chmod \(octal(wanted)) \(path)`"
+        case .tooPermissive(let path, _, let wanted): "run `chmod \(octal(wanted)) \(path)`"
         case .foreignOwner(let path, _, let expected): "run `chown \(expected) \(path)`"
         case .notADirectory: "set --state-dir to a directory"
         case .locked(_, let holder?):

@@ -11,7 +11,7 @@ package final class TLSSession {
     private let fromWire: OpaquePointer
     private let toWire: OpaquePointer
     /// Plaintext that is buffered until the handshake completes.
-    private var early: [UInt8] = []
+    private var pendingPlaintext: [UInt8] = []
     private var isOpen = false
     /// The reason for a fatal error.
     package private(set) var failure: String?
@@ -88,7 +88,7 @@ package final class TLSSession {
     /// Encrypts `bytes`, or buffers them until the handshake completes.
     package func send(_ bytes: [UInt8]) {
         guard isOpen else {
-            early += bytes
+            pendingPlaintext += bytes
             return
         }
         guard failure == nil, !bytes.isEmpty else { return }
@@ -113,9 +113,9 @@ package final class TLSSession {
         let result = SSL_do_handshake(session)
         guard result == 1 else { return judge(result) }
         isOpen = true
-        let said = early
-        early = []
-        send(said)
+        let buffered = pendingPlaintext
+        pendingPlaintext = []
+        send(buffered)
     }
 
     private func judge(_ result: Int32) {

@@ -8,11 +8,12 @@ extension Admission {
     /// if several members have the joiner's hostname or if ``isHostnameShared`` is set.
     package func predecessor(among names: [String]) -> String? {
         // A name is the hostname, a dash and six digits of the node ID.
-        let namesakes = names.filter {
+        let sameHostnameMachines = names.filter {
             $0 != joiner.name && $0.utf8.count > 7 && $0.dropLast(7) == joiner.name.dropLast(7)
                 && !renamedMachines.contains($0)
         }
-        return namesakes.count == 1 && !isHostnameShared ? namesakes.first : nil
+        return sameHostnameMachines.count == 1 && !isHostnameShared
+            ? sameHostnameMachines.first : nil
     }
 
     /// Explains, for the log, why admitting the joiner removes this member.

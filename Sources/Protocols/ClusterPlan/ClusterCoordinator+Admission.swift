@@ -9,18 +9,18 @@ extension ClusterCoordinator {
         /// Issued grants, cached so that a retransmitted request gets the same response.
         var grants: [IssuedGrant] = []
         /// Pending removals, with the same limit as `queue`. Dropped requests are retransmitted.
-        var leavers: [Leaver] = []
+        var pendingRemovals: [RemovalRequest] = []
         /// The latest finished removals. A late copy of such a request must not remove a machine
         /// that has rejoined since.
-        var departures: [Visit] = []
+        var completedRemovals: [RequestHistory] = []
         /// Rate-limits removals: each spawns processes and writes to the datastore, and any member
         /// can request one.
         var removals = RateLimit()
 
         /// The nonces of each joiner in the order of their first arrival, least recent joiner first.
-        var visits: [Visit] = []
+        var requestHistories: [RequestHistory] = []
 
-        struct Visit: Hashable, Sendable {
+        struct RequestHistory: Hashable, Sendable {
             var joiner: NodeID
             var nonces: [[UInt8]]
         }
@@ -33,7 +33,7 @@ extension ClusterCoordinator {
         /// 16 grants of at most 9 KB, for two minutes each.
         static let grantLimit = 16
         /// Up to 64 machines may join while a delayed frame is in flight, but not 1,000.
-        static let visitLimit = 64
+        static let requestHistoryLimit = 64
         /// A joiner generates a new nonce each time it returns to a server.
         static let nonceLimit = 8
 
@@ -41,28 +41,34 @@ extension ClusterCoordinator {
 
         /// Dequeues the next removal if the rate limit allows. Retransmissions trigger the next
         /// check.
-        mutating func takeLeaver(at now: BootInstant) -> Leaver? {
-            guard !leavers.isEmpty,
+        mutating func dequeueRemoval(at now: BootInstant) -> RemovalRequest? {
+            guard !pendingRemovals.isEmpty,
                 removals.allows(at: now, interval: Self.removalInterval, burst: Self.removalBurst)
             else { return nil }
             removals.charge(at: now, interval: Self.removalInterval)
-            return leavers.removeFirst()
+            return pendingRemovals.removeFirst()
         }
 
         /// Whether the joiner has since sent a newer nonce. A delayed request must not be served,
         /// because the joiner would reject the response.
         func isStale(_ nonce: [UInt8], of joiner: NodeID) -> Bool {
-            guard let visit = visits.first(where: { $0.joiner == joiner }) else { return false }
+            guard let visit = requestHistories.first(where: { $0.joiner == joiner }) else {
+                return false
+            }
             return visit.nonces.contains(nonce) && visit.nonces.last != nonce
         }
 
-        mutating func noteVisit(_ nonce: [UInt8], of joiner: NodeID) {
-            let known = visits.firstIndex { $0.joiner == joiner }
-            var visit = known.map { visits.remove(at: $0) } ?? Visit(joiner: joiner, nonces: [])
+        mutating func recordJoinRequest(_ nonce: [UInt8], of joiner: NodeID) {
+            let known = requestHistories.firstIndex { $0.joiner == joiner }
+            var visit =
+                known.map { requestHistories.remove(at: $0) }
+                ?? RequestHistory(joiner: joiner, nonces: [])
             if visit.nonces.last != nonce { visit.nonces.append(nonce) }
             if visit.nonces.count > AdmissionQueue.nonceLimit { visit.nonces.removeFirst() }
-            visits.append(visit)
-            if visits.count > AdmissionQueue.visitLimit { visits.removeFirst() }
+            requestHistories.append(visit)
+            if requestHistories.count > AdmissionQueue.requestHistoryLimit {
+                requestHistories.removeFirst()
+            }
         }
 
         mutating func expire(at instant: BootInstant) {
@@ -93,10 +99,10 @@ extension ClusterCoordinator {
         }
         guard !admissions.isStale(nonce, of: peer.id) else { return .unexpected }
         guard !isNameContested(of: peer) else { return .contestedName }
-        admissions.noteVisit(nonce, of: peer.id)
+        admissions.recordJoinRequest(nonce, of: peer.id)
         if let grant = admissions.grants.first(where: { $0.joiner == peer.id && $0.nonce == nonce })
         {
-            hand(grant, into: &actions)
+            sendGrant(grant, into: &actions)
             return nil
         }
         guard let joiner = identity(of: peer) else {
@@ -116,14 +122,16 @@ extension ClusterCoordinator {
             preference: peer.mayServe ? request.preference : .agent,
             serverLimit: wantedServers, replaces: request.replaces,
             cluster: cluster)
-        let namesakes = peers.values.filter { $0.id != peer.id && $0.hostname == peer.hostname }
-        admission.livingNamesakes = Set(
-            namesakes.filter {
+        let sameHostnameMachines = peers.values.filter {
+            $0.id != peer.id && $0.hostname == peer.hostname
+        }
+        admission.liveSameHostnameMembers = Set(
+            sameHostnameMachines.filter {
                 mayBeAlive($0, gracePeriod: ClusterTiming.detectionLimit, at: now.boot)
             }
             .map { datastoreName(of: $0) })
         admission.renamedMachines = Set(renamedMachines.keys)
-        admission.isHostnameShared = namesakes.contains {
+        admission.isHostnameShared = sameHostnameMachines.contains {
             ranTogether($0.id, peer.id, at: now.boot)
         }
         if let index = admissions.queue.firstIndex(where: { $0.joiner.node == peer.id }) {
@@ -154,7 +162,7 @@ extension ClusterCoordinator {
                 admissions.grants.removeFirst()
             }
             admissions.grants.append(grant)
-            hand(grant, into: &actions)
+            sendGrant(grant, into: &actions)
             observed.noteChange(at: now.boot)
         case .postponed(let joiner, let nonce, let reason):
             answer(joiner, .wait(nonce: nonce, reason), into: &actions)
@@ -165,15 +173,16 @@ extension ClusterCoordinator {
         case .mustConfirm(let joiner, let nonce, let memberID):
             answer(joiner, .confirm(nonce: nonce, memberID: memberID), into: &actions)
         case .expelled(let leaver, let nonce):
-            admissions.departures.append(.init(joiner: leaver, nonces: [nonce]))
-            admissions.departures = admissions.departures.suffix(AdmissionQueue.visitLimit)
+            admissions.completedRemovals.append(.init(joiner: leaver, nonces: [nonce]))
+            admissions.completedRemovals = admissions.completedRemovals.suffix(
+                AdmissionQueue.requestHistoryLimit)
             answer(leaver, .left(nonce: nonce), into: &actions)
             observed.noteChange(at: now.boot)
         default: break
         }
     }
 
-    private func hand(_ grant: IssuedGrant, into actions: inout [ClusterAction]) {
+    private func sendGrant(_ grant: IssuedGrant, into actions: inout [ClusterAction]) {
         for part in grant.parts { answer(grant.joiner, .part(part), into: &actions) }
     }
 

@@ -6,9 +6,9 @@ extension ClusterCoordinator {
     mutating func advance(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
-        guard takesPart else { return }
+        guard isParticipating else { return }
         if let pending, pending.expires <= now.boot {
-            trouble = "an operation on this machine timed out"
+            lastErrorMessage = "an operation on this machine timed out"
             self.pending = nil
             if case .starting = stage { stage = .inspecting }
         }
@@ -33,7 +33,7 @@ extension ClusterCoordinator {
         case .running(let cluster, let role):
             guard !supersede(cluster, at: now, into: &actions) else { return }
             advanceRunning(cluster, role, at: now, into: &actions)
-        case .settingAside(let generation, let reason):
+        case .archivingData(let generation, let reason):
             if pending == nil, notBefore == nil {
                 order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
             }
@@ -85,7 +85,8 @@ extension ClusterCoordinator {
         }
         // Consensus waits for an abandoned start's data to be archived, even if the start created
         // none.
-        if founding.phase == .fenced, !founding.isOwner, emptiedFor != founding.generation {
+        if founding.phase == .fenced, !founding.isOwner, archivedInGeneration != founding.generation
+        {
             let reason = "the bootstrap on this machine was abandoned"
             order(
                 .setAside(generation: founding.generation &- 1, reason: reason), at: now,
@@ -106,10 +107,10 @@ extension ClusterCoordinator {
         _ run: FoundingRun, at now: Now, into actions: inout [ClusterAction]
     ) {
         if let ready = founding.readyCluster {
-            if founding.isOwner, ready == run.cluster, !othersServe(ready) {
+            if founding.isOwner, ready == run.cluster, !hasOtherMembers(ready) {
                 actions.append(.host(.release(ready)))
                 enter(.running(ready, .server), at: now)
-                trouble = ""
+                lastErrorMessage = ""
                 advanceRunning(ready, .server, at: now, into: &actions)
             } else if !founding.isOwner || run.cluster != nil
                 || ready.generation != run.generation
@@ -154,7 +155,7 @@ extension ClusterCoordinator {
     /// Whether another machine has already joined the certified cluster. If so, the founder has
     /// released it, and uncertified local data means that the disk was rolled back. Starting that
     /// data would create a second, single-server cluster.
-    private func othersServe(_ cluster: ClusterIdentity) -> Bool {
+    private func hasOtherMembers(_ cluster: ClusterIdentity) -> Bool {
         roleFacts.contains { $0.key != configuration.node && $0.value.cluster == cluster }
     }
 
@@ -165,7 +166,7 @@ extension ClusterCoordinator {
     ) {
         actions.append(.host(.stop(reason: reason)))
         pending = nil
-        trouble = reason
+        lastErrorMessage = reason
         stage = run.cluster.map { .halted($0) } ?? .inspecting
     }
 
@@ -175,8 +176,8 @@ extension ClusterCoordinator {
         into actions: inout [ClusterAction]
     ) {
         actions.append(.host(.stop(reason: reason)))
-        trouble = reason
-        enter(.settingAside(generation: generation, reason: reason), at: now)
+        lastErrorMessage = reason
+        enter(.archivingData(generation: generation, reason: reason), at: now)
         order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
     }
 
@@ -185,9 +186,9 @@ extension ClusterCoordinator {
     ) {
         guard pending == nil, notBefore == nil else { return }
         if let ready = founding.readyCluster {
-            if founding.isOwner, ready == cluster, !othersServe(cluster) {
+            if founding.isOwner, ready == cluster, !hasOtherMembers(cluster) {
                 // Right after startup, the other servers may not have been discovered yet.
-                if let startedAt, now.boot < startedAt + ClusterTiming.hearing { return }
+                if let startedAt, now.boot < startedAt + ClusterTiming.discoveryPeriod { return }
                 actions.append(.host(.release(cluster)))
                 enter(.restarting(cluster, .server), at: now)
                 order(.restartExisting(servers: serverAddresses), at: now, into: &actions)
@@ -239,7 +240,7 @@ extension ClusterCoordinator {
         actions.append(.host(.stop(reason: reason)))
         actions.append(.alarm(reason))
         enter(.alarmed(reason), at: now)
-        withdrawFacts(into: &actions)
+        publishNotReady(into: &actions)
         return true
     }
 

@@ -3,18 +3,18 @@ import MeshBase
 /// Split-brain reporting: no node joins a second cluster in the mesh, and every node reports it.
 extension ClusterCoordinator {
     /// Publishes that this machine has a datastore that the mesh did not bootstrap.
-    mutating func tellConflict(_ caHash: Bytes32, into actions: inout [ClusterAction]) {
+    mutating func publishConflict(_ caHash: Bytes32, into actions: inout [ClusterAction]) {
         publish(ClusterFactKey.conflict, caHash.bytes, into: &actions)
     }
 
     /// Clears this machine's conflict entry.
-    mutating func withdrawConflict(into actions: inout [ClusterAction]) {
+    mutating func clearConflict(into actions: inout [ClusterAction]) {
         guard conflicts[configuration.node] != nil else { return }
         publish(ClusterFactKey.conflict, [], into: &actions)
     }
 
     /// - Parameter value: the 32-byte CA hash, or empty when the conflict is resolved.
-    mutating func takeConflict(
+    mutating func handleConflict(
         _ owner: NodeID, _ value: [UInt8]?, at now: BootInstant, into actions: inout [ClusterAction]
     ) throws(DecodingFailure) {
         guard let value, !value.isEmpty else {
@@ -33,7 +33,7 @@ extension ClusterCoordinator {
         } else if case .alarmed = stage {
             return
         } else if stage != .inspecting {
-            withdrawConflict(into: &actions)
+            clearConflict(into: &actions)
         }
     }
 

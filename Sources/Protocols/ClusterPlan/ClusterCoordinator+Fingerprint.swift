@@ -15,8 +15,8 @@ extension ClusterCoordinator {
             print.mix(peer.dnsLabel)
             print.mix(peer.isAlive)
             print.mix(peer.isObserved)
-            print.mix(sightings[id]?.since)
-            print.mix(sightings[id]?.until)
+            print.mix(livenessPeriods[id]?.since)
+            print.mix(livenessPeriods[id]?.until)
             print.mix(peer.mayServe)
         }
         for owner in roleFacts.keys.sorted() {
@@ -32,9 +32,9 @@ extension ClusterCoordinator {
             print.mix(conflicts[owner]?.bytes ?? [])
         }
         conflictAlarms.fingerprint(into: &print)
-        for owner in standings.keys.sorted() {
+        for owner in joinStatuses.keys.sorted() {
             print.mix(owner)
-            print.mix(standings[owner]?.encoded ?? [])
+            print.mix(joinStatuses[owner]?.encoded ?? [])
         }
         for key in published.keys.sorted() {
             print.mix(key)
@@ -49,12 +49,12 @@ extension ClusterCoordinator {
         print.mix(outage?.since)
         print.mix(outage?.failures ?? 0)
         print.mix(outage?.othersHaveQuorum ?? false)
-        print.mix(outsideSince)
-        print.mix(heirSince)
-        print.mix(isSucceeding)
-        print.mix(UInt64(emptiedFor))
-        print.mix(trouble)
-        mixDesk(into: &print)
+        print.mix(waitingToJoinSince)
+        print.mix(promotionCandidateSince)
+        print.mix(isBeingPromoted)
+        print.mix(UInt64(archivedInGeneration))
+        print.mix(lastErrorMessage)
+        mixAdmissions(into: &print)
         mixObserved(into: &print)
     }
 
@@ -97,7 +97,7 @@ extension ClusterCoordinator {
             print.mix(8)
             mix(cluster, into: &print)
             print.mix(UInt64(role.rawValue))
-        case .settingAside(let generation, let reason):
+        case .archivingData(let generation, let reason):
             print.mix(9)
             print.mix(UInt64(generation))
             print.mix(reason)
@@ -139,19 +139,19 @@ extension ClusterCoordinator {
         print.mix(attempt.answer.text)
     }
 
-    private func mixDesk(into print: inout Fingerprint) {
+    private func mixAdmissions(into print: inout Fingerprint) {
         for admission in admissions.queue {
             print.mix(admission.joiner.node)
             print.mix(admission.nonce)
             print.mix(admission.request)
             print.mix(admission.replaces)
         }
-        for leaver in admissions.leavers {
+        for leaver in admissions.pendingRemovals {
             print.mix(leaver.identity.node)
             print.mix(leaver.nonce)
         }
         admissions.removals.fingerprint(into: &print)
-        for visit in admissions.visits + admissions.departures {
+        for visit in admissions.requestHistories + admissions.completedRemovals {
             print.mix(visit.joiner)
             for nonce in visit.nonces { print.mix(nonce) }
         }
@@ -165,7 +165,7 @@ extension ClusterCoordinator {
     private func mixObserved(into print: inout Fingerprint) {
         print.mix(observed.probeAt)
         print.mix(observed.changedAt)
-        print.mix(observed.answeredAt)
+        print.mix(observed.lastResponseAt)
         print.mix(observed.failures)
         print.mix(observed.last?.isHealthy ?? false)
         for member in observed.last?.members ?? [] {

@@ -28,7 +28,7 @@ extension ClusterCoordinator {
             case none
             case noServer
             case wait(PostponeReason)
-            case refused(RefusalReason)
+            case refused(JoinRejectionReason)
             /// This machine's previous member is being removed first.
             case replaces
 
@@ -91,7 +91,7 @@ extension ClusterCoordinator {
         }
         if let target = attempt.target {
             let isSilent = attempt.giveUpAt.map { $0 <= now.boot } ?? true
-            if isSilent || !serversToAsk(in: attempt.cluster).contains(target) {
+            if isSilent || !contactableServers(in: attempt.cluster).contains(target) {
                 attempt.leaveTarget()
             }
         }
@@ -103,7 +103,7 @@ extension ClusterCoordinator {
             attempt.target = next
             attempt.nonce = random.bytes(JoinMessage.nonceCount)
             attempt.sendAt = now.boot
-            attempt.giveUpAt = now.boot + ClusterTiming.serverSilence
+            attempt.giveUpAt = now.boot + ClusterTiming.joinResponseTimeout
         }
         if let target = attempt.target, let sendAt = attempt.sendAt, sendAt <= now.boot {
             attempt.sendAt = now.boot + ClusterTiming.requestInterval
@@ -133,7 +133,7 @@ extension ClusterCoordinator {
             node != configuration.node && fact.cluster == cluster && fact.role == .server
                 && fact.isReady && peers[node]?.isAlive == true
         }
-        return credibleServers(among: others.keys + (isReadyServer ? [configuration.node] : []))
+        return trustedServers(among: others.keys + (isReadyServer ? [configuration.node] : []))
     }
 
     /// The ready servers of the certified cluster. A server not seen since startup has only a
@@ -145,7 +145,7 @@ extension ClusterCoordinator {
     }
 
     /// The other ready servers, plus the founder until it publishes a role, sorted by node ID.
-    func serversToAsk(in cluster: ClusterIdentity) -> [NodeID] {
+    func contactableServers(in cluster: ClusterIdentity) -> [NodeID] {
         var servers = readyServers(of: cluster)
         if let owner = founding.owner, peers[owner]?.isAlive == true,
             roleFacts[owner]?.cluster != cluster
@@ -157,12 +157,12 @@ extension ClusterCoordinator {
 
     /// The IPv4 addresses of the servers to contact.
     var serverAddresses: [IPAddress] {
-        (founding.readyCluster.map(serversToAsk) ?? []).compactMap { peers[$0]?.ipv4 }
+        (founding.readyCluster.map(contactableServers) ?? []).compactMap { peers[$0]?.ipv4 }
     }
 
     /// Prefers the founder, since admissions on different servers conflict, then goes by node ID.
     private func nextServer(for attempt: inout JoinAttempt) -> NodeID? {
-        var servers = serversToAsk(in: attempt.cluster)
+        var servers = contactableServers(in: attempt.cluster)
         if let owner = founding.owner, let index = servers.firstIndex(of: owner) {
             servers.remove(at: index)
             servers.insert(owner, at: 0)
@@ -184,14 +184,14 @@ extension ClusterCoordinator {
 
     mutating func take(_ part: GrantPart, from sender: NodeID) -> ClusterDropReason? {
         guard var attempt = attempt(part.nonce, sender) else { return .unexpected }
-        let isWished =
+        let matchesRolePreference =
             switch configuration.role {
             case .auto: true
             case .server: part.role == .server
             case .agent: part.role == .agent
             case .none: false
             }
-        guard isWished else { return .unexpected }
+        guard matchesRolePreference else { return .unexpected }
         if attempt.parts.isEmpty {
             attempt.parts = Array(repeating: nil, count: part.count)
             attempt.role = part.role
@@ -204,7 +204,7 @@ extension ClusterCoordinator {
         return nil
     }
 
-    mutating func takeWait(
+    mutating func handleWait(
         _ nonce: [UInt8], _ reason: PostponeReason, from sender: NodeID, at now: Now,
         random: inout SeededGenerator
     ) -> ClusterDropReason? {
@@ -219,13 +219,13 @@ extension ClusterCoordinator {
         let range = reason == .full ? ClusterTiming.fullRetryRange : ClusterTiming.retryRange
         let sendAt = now.boot + random.duration(in: range)
         attempt.sendAt = sendAt
-        attempt.giveUpAt = sendAt + ClusterTiming.serverSilence
+        attempt.giveUpAt = sendAt + ClusterTiming.joinResponseTimeout
         stage = .requesting(attempt)
         return nil
     }
 
-    mutating func takeRefusal(
-        _ nonce: [UInt8], _ reason: RefusalReason, from sender: NodeID, at now: Now,
+    mutating func handleRejection(
+        _ nonce: [UInt8], _ reason: JoinRejectionReason, from sender: NodeID, at now: Now,
         random: inout SeededGenerator
     ) -> ClusterDropReason? {
         guard var attempt = attempt(nonce, sender) else { return .unexpected }
@@ -237,7 +237,7 @@ extension ClusterCoordinator {
     }
 
     /// Only a node without local data gets here, so the member with its name is known to be lost.
-    mutating func takeConfirm(
+    mutating func handleConfirm(
         _ nonce: [UInt8], _ memberID: UInt64, from sender: NodeID, at now: Now,
         random: inout SeededGenerator
     ) -> ClusterDropReason? {
@@ -245,7 +245,7 @@ extension ClusterCoordinator {
         attempt.replaces = memberID
         attempt.answer = .replaces
         attempt.sendAt = now.boot
-        attempt.giveUpAt = now.boot + ClusterTiming.serverSilence
+        attempt.giveUpAt = now.boot + ClusterTiming.joinResponseTimeout
         stage = .requesting(attempt)
         return nil
     }

@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 /// Why `cluster leave` was rejected.
-package enum ClusterLeaveProblem: Error, Hashable, Sendable {
+package enum ClusterLeaveError: Error, Hashable, Sendable {
     /// This machine is not a running server or agent.
     case notInside
     /// Removing this server would destroy the datastore.
@@ -19,7 +19,7 @@ package enum ClusterLeaveProblem: Error, Hashable, Sendable {
 /// Leaving permanently: another server removes this machine from the datastore. The machine then
 /// stops its datastore, archives the data and records that it has left.
 extension ClusterCoordinator {
-    struct Departure: Hashable, Sendable {
+    struct LeaveAttempt: Hashable, Sendable {
         var cluster: ClusterIdentity
         var role: DatastoreRole
         var nonce: [UInt8]
@@ -34,7 +34,7 @@ extension ClusterCoordinator {
     }
 
     /// A pending request to remove a machine from the datastore.
-    struct Leaver: Hashable, Sendable {
+    struct RemovalRequest: Hashable, Sendable {
         var identity: HostIdentity
         var nonce: [UInt8]
         /// For the log.
@@ -44,7 +44,7 @@ extension ClusterCoordinator {
     /// Starts to leave. `cluster status` shows the progress.
     package mutating func leave(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
-    ) throws(ClusterLeaveProblem) {
+    ) throws(ClusterLeaveError) {
         guard case .running(let cluster, let role) = stage else { throw .notInside }
         if role == .server {
             let own = (name: ownName, address: peers[configuration.node]?.ipv4)
@@ -54,24 +54,24 @@ extension ClusterCoordinator {
                 } ?? []
             guard !others.isEmpty else { throw .lastServer }
         }
-        withdrawFacts(into: &actions)
+        publishNotReady(into: &actions)
         enter(
             .leaving(
-                Departure(
+                LeaveAttempt(
                     cluster: cluster, role: role, nonce: random.bytes(JoinMessage.nonceCount))),
             at: now)
         step(at: now, random: &random, into: &actions)
     }
 
     mutating func advanceLeaving(
-        _ current: Departure, at now: Now, into actions: inout [ClusterAction]
+        _ current: LeaveAttempt, at now: Now, into actions: inout [ClusterAction]
     ) {
         guard pending == nil, notBefore == nil else { return }
         // After a reset, the old cluster is gone and no removal is needed.
         if current.isRemoved || founding.generation > current.cluster.generation {
             let generation = current.cluster.generation
             if let reason = current.rejoinReason {
-                enter(.settingAside(generation: generation, reason: reason), at: now)
+                enter(.archivingData(generation: generation, reason: reason), at: now)
                 order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
             } else {
                 order(.retire(generation: generation), at: now, into: &actions)
@@ -92,11 +92,11 @@ extension ClusterCoordinator {
             departure.target = nil
         }
         if departure.target == nil {
-            let servers = serversToAsk(in: departure.cluster)
+            let servers = contactableServers(in: departure.cluster)
             if !servers.contains(where: { !departure.tried.contains($0) }) { departure.tried = [] }
             departure.target = servers.first { !departure.tried.contains($0) }
             departure.sendAt = now.boot
-            departure.giveUpAt = now.boot + ClusterTiming.departureSilence
+            departure.giveUpAt = now.boot + ClusterTiming.leaveResponseTimeout
         }
         guard let target = departure.target else {
             departure.giveUpAt = nil
@@ -111,25 +111,25 @@ extension ClusterCoordinator {
     }
 
     /// Handles a leave request. The tunnel has authenticated the sender.
-    mutating func takeLeave(
+    mutating func handleLeave(
         _ nonce: [UInt8], from peer: ClusterPeer, into actions: inout [ClusterAction]
     ) -> ClusterDropReason? {
-        if admissions.departures.contains(.init(joiner: peer.id, nonces: [nonce])) {
+        if admissions.completedRemovals.contains(.init(joiner: peer.id, nonces: [nonce])) {
             answer(peer.id, .left(nonce: nonce), into: &actions)
             return nil
         }
         guard isReadyServer, let identity = identity(of: peer) else { return .unexpected }
         guard !isNameContested(of: peer) else { return .contestedName }
         if case .expel(let current, _, _) = pending?.command, current.node == peer.id { return nil }
-        admissions.leavers.removeAll { $0.identity.node == peer.id }
-        guard admissions.leavers.count < AdmissionQueue.queueLimit else { return nil }
-        admissions.leavers.append(
-            Leaver(
+        admissions.pendingRemovals.removeAll { $0.identity.node == peer.id }
+        guard admissions.pendingRemovals.count < AdmissionQueue.queueLimit else { return nil }
+        admissions.pendingRemovals.append(
+            RemovalRequest(
                 identity: identity, nonce: nonce, reason: "that node requested to leave or rejoin"))
         return nil
     }
 
-    mutating func takeLeft(_ nonce: [UInt8], from sender: NodeID) -> ClusterDropReason? {
+    mutating func handleLeft(_ nonce: [UInt8], from sender: NodeID) -> ClusterDropReason? {
         guard case .leaving(var departure) = stage, departure.nonce == nonce,
             departure.target == sender
         else { return .unexpected }

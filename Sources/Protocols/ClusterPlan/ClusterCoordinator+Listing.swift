@@ -9,12 +9,14 @@ extension ClusterCoordinator {
     /// anything.
     package func lists(_ node: NodeID, at address: IPAddress) -> Bool {
         guard node != configuration.node else { return isServer }
-        return listedMembers.contains { $0.ipv4 == address && node.bears(memberName: $0.name) }
+        return listedMembers.contains {
+            $0.ipv4 == address && node.matchesDigits(memberName: $0.name)
+        }
     }
 
     /// Filters self-declared servers down to the founder and the listed members. If none remains,
     /// as after the founder is revoked, returns all that are allowed to be servers.
-    func credibleServers(among claimants: [NodeID]) -> [NodeID] {
+    func trustedServers(among claimants: [NodeID]) -> [NodeID] {
         let allowed = claimants.filter { peers[$0]?.mayServe ?? true }.sorted()
         guard allowed.count > 1 else { return allowed }
         let members = listedMembers
@@ -32,7 +34,7 @@ extension ClusterCoordinator {
         let listedAddress = observed.last?.members.first { $0.name == name }?.ipv4
         guard listedAddress == nil || listedAddress != peer.ipv4 else { return false }
         return peers.values.contains { other in
-            other.id != peer.id && other.id.bears(memberName: name)
+            other.id != peer.id && other.id.matchesDigits(memberName: name)
                 && (datastoreName(of: other) == name
                     || listedAddress != nil && listedAddress == other.ipv4)
         }
@@ -40,7 +42,7 @@ extension ClusterCoordinator {
 
     /// Also checks the address, because the digits alone can be brute-forced.
     private func isMachine(_ node: NodeID, listedAs member: DatastoreMember) -> Bool {
-        node.bears(memberName: member.name) && member.ipv4 == peers[node]?.ipv4
+        node.matchesDigits(memberName: member.name) && member.ipv4 == peers[node]?.ipv4
     }
 
     /// Whether this machine stores server data.
@@ -50,7 +52,7 @@ extension ClusterCoordinator {
         case .starting(_, let role), .restarting(_, let role), .running(_, let role):
             role == .server
         case .leaving(let departure): departure.role == .server
-        case .inspecting, .empty, .requesting, .settingAside, .retired, .alarmed: false
+        case .inspecting, .empty, .requesting, .archivingData, .retired, .alarmed: false
         }
     }
 
@@ -76,7 +78,7 @@ extension ClusterCoordinator {
 
 extension NodeID {
     /// Whether a datastore name ends in this node's ID digits. The hostname part may change.
-    func bears(memberName name: String) -> Bool {
+    func matchesDigits(memberName name: String) -> Bool {
         NodeID.digits(inMemberName: name) == bytes.prefix64 >> 40
     }
 
@@ -91,6 +93,6 @@ extension HostIdentity {
     /// Whether the named member is this machine. The address alone is not proof, because other
     /// nodes can claim it.
     package func isMember(named name: String, at address: IPAddress?) -> Bool {
-        name == self.name || node.bears(memberName: name) && address == ipv4
+        name == self.name || node.matchesDigits(memberName: name) && address == ipv4
     }
 }

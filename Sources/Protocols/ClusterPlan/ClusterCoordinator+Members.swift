@@ -17,7 +17,7 @@ extension ClusterCoordinator {
     var knownMembers: [DatastoreMember] { memberList.members }
 
     var memberList: (members: [DatastoreMember], source: MemberSource) {
-        let own = seesOthers ? observed.last : nil
+        let own = canListMembers ? observed.last : nil
         if let own, own.isHealthy { return (own.members, .current) }
         if let members = readyServersMembers { return (members, .current) }
         if let own { return (own.members, .thisRun) }
@@ -28,7 +28,7 @@ extension ClusterCoordinator {
             return (fact.members, published[ClusterFactKey.members] == nil ? .earlierRun : .thisRun)
         }
         // A replaced server's list stays in the ledger, but its successors outnumber it.
-        let credible = credibleServers(among: publishers)
+        let credible = trustedServers(among: publishers)
         let lists = credible.map { memberFacts[$0]?.members ?? [] }
         var votes: [[DatastoreMember]: Int] = [:]
         for list in lists { votes[list, default: 0] += 1 }
@@ -41,7 +41,7 @@ extension ClusterCoordinator {
 
     /// Since Kubernetes 1.32, an agent can list only its own Node, so it relies on the servers'
     /// facts.
-    var seesOthers: Bool {
+    var canListMembers: Bool {
         guard case .running(_, .agent) = stage, let last = observed.last else { return true }
         return !last.members.isEmpty
     }
@@ -64,7 +64,7 @@ extension ClusterCoordinator {
     }
 
     private var readyServersMembers: [DatastoreMember]? {
-        credibleServers(among: memberPublishers.filter(isOtherReadyServer)).first
+        trustedServers(among: memberPublishers.filter(isOtherReadyServer)).first
             .flatMap { memberFacts[$0]?.members }
     }
 
@@ -85,6 +85,7 @@ extension ClusterPeer {
     /// address does not count if the member's name ends in another node's digits.
     func isAtAddress(_ address: IPAddress?, of memberName: String) -> Bool {
         guard address != nil, address == ipv4 else { return false }
-        return NodeID.digits(inMemberName: memberName) == nil || id.bears(memberName: memberName)
+        return NodeID.digits(inMemberName: memberName) == nil
+            || id.matchesDigits(memberName: memberName)
     }
 }

@@ -9,14 +9,14 @@ extension ClusterCoordinator {
         var changedAt: BootInstant?
         var failures = 0
         /// When the datastore last responded or started successfully.
-        var answeredAt: BootInstant?
+        var lastResponseAt: BootInstant?
         /// Members that have not become voters, with the time when that was first seen.
         var incomplete: [Incomplete] = []
 
         init(probeAt: BootInstant? = nil) {
             self.probeAt = probeAt
             changedAt = probeAt
-            answeredAt = probeAt
+            lastResponseAt = probeAt
         }
 
         struct Incomplete: Hashable, Sendable {
@@ -36,11 +36,12 @@ extension ClusterCoordinator {
         }
 
         mutating func scheduleProbe(at instant: BootInstant) {
-            let isCalm =
+            let isMembershipStable =
                 failures == 0
-                && changedAt.map { instant - $0 > ClusterTiming.calmAfter } ?? true
+                && changedAt.map { instant - $0 > ClusterTiming.idleProbeDelay } ?? true
             let interval =
-                isCalm ? ClusterTiming.calmProbeInterval : ClusterTiming.busyProbeInterval
+                isMembershipStable
+                ? ClusterTiming.idleProbeInterval : ClusterTiming.busyProbeInterval
             probeAt = instant + interval
         }
     }
@@ -70,12 +71,13 @@ extension ClusterCoordinator {
         guard pending == nil else { return }
         let isProbeDue = observed.probeAt.map { $0 <= now.boot } ?? false
         // A steady stream of requests must not starve the health probe.
-        if isProbeDue, let last = observed.answeredAt, now.boot - last > ClusterTiming.silenceLimit
+        if isProbeDue, let last = observed.lastResponseAt,
+            now.boot - last > ClusterTiming.silenceLimit
         {
             order(.probe, at: now, into: &actions)
             return
         }
-        if role == .server, let leaver = admissions.takeLeaver(at: now.boot) {
+        if role == .server, let leaver = admissions.dequeueRemoval(at: now.boot) {
             order(
                 .expel(leaver.identity, nonce: leaver.nonce, reason: leaver.reason), at: now,
                 into: &actions)
@@ -95,7 +97,7 @@ extension ClusterCoordinator {
         if isProbeDue { order(.probe, at: now, into: &actions) }
     }
 
-    mutating func takeObservation(
+    mutating func handleObservation(
         _ observation: Observation, at now: Now, into actions: inout [ClusterAction]
     ) {
         guard case .running(let cluster, let role) = stage else { return }
@@ -112,7 +114,7 @@ extension ClusterCoordinator {
         if bounded != observed.last { observed.changedAt = now.boot }
         observed.last = bounded
         observed.failures = 0
-        observed.answeredAt = now.boot
+        observed.lastResponseAt = now.boot
         let known = observed.incomplete
         observed.incomplete = bounded.members.filter { $0.isLearner || !$0.isStarted }
             .map { member in
@@ -140,16 +142,16 @@ extension ClusterCoordinator {
         guard observed.last?.isHealthy ?? true else { return false }
         // An admission delays the probe, which is not a sign of failure.
         guard observed.failures > 0 || pending?.command == .probe else { return true }
-        return observed.answeredAt.map { now - $0 <= ClusterTiming.silenceLimit } ?? false
+        return observed.lastResponseAt.map { now - $0 <= ClusterTiming.silenceLimit } ?? false
     }
 
-    mutating func takeProbeFailure(
+    mutating func handleProbeFailure(
         _ reason: String, at now: Now, into actions: inout [ClusterAction]
     ) {
         guard case .running(let cluster, let role) = stage else { return }
         observed.failures = min(observed.failures + 1, ClusterTiming.probeFailureLimit)
         observed.scheduleProbe(at: now.boot)
-        trouble = reason
+        lastErrorMessage = reason
         guard observed.failures == ClusterTiming.probeFailureLimit || !answers(at: now.boot)
         else { return }
         observed.last?.isHealthy = false
@@ -160,7 +162,7 @@ extension ClusterCoordinator {
         _ cluster: ClusterIdentity, _ role: DatastoreRole, into actions: inout [ClusterAction]
     ) {
         let isHealthy = observed.last?.isHealthy ?? false
-        if isHealthy { trouble = "" }
+        if isHealthy { lastErrorMessage = "" }
         let fact = RoleFact(cluster: cluster, role: role, isReady: isServing, name: ownName)
         // The ledger can return an entry that another run of this identity wrote.
         if let stored = roleFacts[configuration.node], stored != fact {
@@ -174,7 +176,7 @@ extension ClusterCoordinator {
     }
 
     /// Publishes that this node is no longer ready.
-    mutating func withdrawFacts(into actions: inout [ClusterAction]) {
+    mutating func publishNotReady(into actions: inout [ClusterAction]) {
         // A fact from a previous run stays in effect until it is overwritten.
         let known =
             published[ClusterFactKey.role].flatMap { try? RoleFact(decoding: $0) }

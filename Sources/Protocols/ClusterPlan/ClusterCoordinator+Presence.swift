@@ -4,18 +4,18 @@ import MeshBase
 /// describe an earlier time, so they never justify a removal.
 extension ClusterCoordinator {
     /// The latest period during which a machine was alive in the mesh.
-    struct Sighting: Hashable, Sendable {
+    struct LivenessPeriod: Hashable, Sendable {
         var since: BootInstant
         /// `nil` while the machine is alive.
         var until: BootInstant?
     }
 
-    mutating func updateSightings(at now: BootInstant) {
-        sightings = sightings.filter { peers[$0.key] != nil }
+    mutating func updateLivenessPeriods(at now: BootInstant) {
+        livenessPeriods = livenessPeriods.filter { peers[$0.key] != nil }
         for (id, peer) in peers {
-            let isOpen = sightings[id].map { $0.until == nil } ?? false
-            if peer.isPresent, !isOpen { sightings[id] = Sighting(since: now) }
-            if !peer.isPresent, isOpen { sightings[id]?.until = now }
+            let isOpen = livenessPeriods[id].map { $0.until == nil } ?? false
+            if peer.isPresent, !isOpen { livenessPeriods[id] = LivenessPeriod(since: now) }
+            if !peer.isPresent, isOpen { livenessPeriods[id]?.until = now }
         }
     }
 
@@ -31,7 +31,7 @@ extension ClusterCoordinator {
 
     /// Whether a machine's absence may be no more than a boot or an orderly reboot.
     func mayBeBooting(_ id: NodeID, _ presence: MachinePresence, at now: BootInstant) -> Bool {
-        guard let sighting = sightings[id] else {
+        guard let sighting = livenessPeriods[id] else {
             return !hasRun(for: ClusterTiming.bootLimit, at: now)
         }
         return presence == .stopped && now - (sighting.until ?? now) < ClusterTiming.bootLimit
@@ -39,7 +39,9 @@ extension ClusterCoordinator {
 
     /// Whether two nodes were alive together for so long that they must be on different machines.
     func ranTogether(_ first: NodeID, _ second: NodeID, at now: BootInstant) -> Bool {
-        guard let one = sightings[first], let other = sightings[second] else { return false }
+        guard let one = livenessPeriods[first], let other = livenessPeriods[second] else {
+            return false
+        }
         let end = min(one.until ?? now, other.until ?? now)
         return end >= max(one.since, other.since) + ClusterTiming.detectionLimit
     }

@@ -44,7 +44,7 @@ extension ClusterCoordinator {
             guard last.isHealthy, answers(at: now) else { return .failing }
             return isServing ? .working : .unlisted
         case .leaving: return .leaving
-        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .settingAside,
+        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
             .retired, .alarmed:
             return .working
         }
@@ -56,7 +56,7 @@ extension ClusterCoordinator {
             outage = nil
             return
         }
-        if roleFacts[configuration.node]?.isReady == true { withdrawFacts(into: &actions) }
+        if roleFacts[configuration.node]?.isReady == true { publishNotReady(into: &actions) }
         guard ownRole != nil else {
             outage = nil
             return

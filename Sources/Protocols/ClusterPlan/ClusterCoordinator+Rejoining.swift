@@ -1,7 +1,7 @@
 import MeshBase
 
 /// Why `cluster rejoin` was rejected.
-package enum ClusterRejoinProblem: Error, Hashable, Sendable {
+package enum ClusterRejoinError: Error, Hashable, Sendable {
     case notInside
     /// The data on this machine may be the only usable copy.
     case noQuorum
@@ -25,14 +25,14 @@ extension ClusterCoordinator {
     /// Starts to rejoin at an operator's request.
     package mutating func rejoin(
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
-    ) throws(ClusterRejoinProblem) {
+    ) throws(ClusterRejoinError) {
         switch stage {
         case .running(let cluster, let role), .restarting(let cluster, let role):
             guard othersHaveQuorum else { throw .noQuorum }
             let reason = "an operator ran `cluster rejoin`"
             beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
             step(at: now, random: &random, into: &actions)
-        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .settingAside,
+        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
             .leaving, .retired, .alarmed:
             throw .notInside
         }
@@ -51,7 +51,7 @@ extension ClusterCoordinator {
         random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
         actions.append(.host(.stop(reason: reason)))
-        let departure = Departure(
+        let departure = LeaveAttempt(
             cluster: cluster, role: role, nonce: random.bytes(JoinMessage.nonceCount),
             rejoinReason: reason)
         enter(.leaving(departure), at: now)

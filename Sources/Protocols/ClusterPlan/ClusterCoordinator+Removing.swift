@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 /// Why `cluster remove` was rejected.
-package enum ClusterRemoveProblem: Error, Hashable, Sendable {
+package enum ClusterRemoveError: Error, Hashable, Sendable {
     /// Only a healthy voting member can change the membership.
     case notServing
     /// No member or agent has that name.
@@ -35,51 +35,52 @@ extension ClusterCoordinator {
     package mutating func remove(
         machine text: String, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
-    ) throws(ClusterRemoveProblem) -> String {
+    ) throws(ClusterRemoveError) -> String {
         guard isReadyServer, let last = observed.last else { throw .notServing }
         let names = Set(last.members.map(\.name) + last.agents.map(\.name))
         let name = try resolve(text, among: names)
         let member = last.members.first { $0.name == name }
         let currentName = renamedMachines[name] ?? name
-        let bearers = peers.values.filter { peer in
+        let matchingMachines = peers.values.filter { peer in
             datastoreName(of: peer) == currentName || peer.isAtAddress(member?.ipv4, of: name)
         }
-        guard name != ownName, !bearers.contains(where: { $0.id == configuration.node }) else {
+        guard name != ownName, !matchingMachines.contains(where: { $0.id == configuration.node })
+        else {
             throw .itself
         }
-        let isAlive = bearers.contains {
-            mayBeAlive($0, gracePeriod: ClusterTiming.hearing, at: now.boot)
+        let isAlive = matchingMachines.contains {
+            mayBeAlive($0, gracePeriod: ClusterTiming.discoveryPeriod, at: now.boot)
         }
         guard !isAlive else { throw .alive(name) }
-        let peer = bearers.min { $0.id < $1.id }
+        let peer = matchingMachines.min { $0.id < $1.id }
         let node = peer?.id ?? last.agents.first { $0.name == name }?.node ?? NodeID(.zero)
         // Unknown fields get placeholders that match no other machine.
         let identity = HostIdentity(
             name: name, node: node, ipv4: member?.ipv4 ?? peer?.ipv4 ?? .v4(0),
             ipv6: peer?.ipv6 ?? .v6(0, 0), dnsName: "")
         if case .expel(let current, _, _) = pending?.command, current.name == name { return name }
-        admissions.leavers.removeAll { $0.identity.name == name }
-        let leaver = Leaver(
+        admissions.pendingRemovals.removeAll { $0.identity.name == name }
+        let leaver = RemovalRequest(
             identity: identity, nonce: random.bytes(JoinMessage.nonceCount),
             reason: "an operator ran `cluster remove`")
-        admissions.leavers.insert(leaver, at: 0)
+        admissions.pendingRemovals.insert(leaver, at: 0)
         step(at: now, random: &random, into: &actions)
         return name
     }
 
     private func resolve(
         _ text: String, among names: Set<String>
-    ) throws(ClusterRemoveProblem) -> String {
+    ) throws(ClusterRemoveError) -> String {
         // A member that never started has no name.
         guard !text.isEmpty else { throw .unknown }
         if names.contains(text) { return text }
         let renamed = renamedMachines
-        let bearers = names.filter { listed in
+        let matchingMachines = names.filter { listed in
             let name = renamed[listed] ?? listed
             return name.lastIndex(of: "-").map { name[..<$0] == text } ?? false
         }.sorted()
-        guard let first = bearers.first else { throw .unknown }
-        guard bearers.count == 1 else { throw .ambiguous(bearers) }
+        guard let first = matchingMachines.first else { throw .unknown }
+        guard matchingMachines.count == 1 else { throw .ambiguous(matchingMachines) }
         return first
     }
 }

@@ -15,7 +15,9 @@ extension ClusterCoordinator {
         let agents = last.agents.map { (name: $0.name, node: Optional($0.node)) }
         var renamed: [String: String] = [:]
         for (name, node) in members + agents {
-            guard let node, node.bears(memberName: name), let peer = peers[node] else { continue }
+            guard let node, node.matchesDigits(memberName: name), let peer = peers[node] else {
+                continue
+            }
             let current = datastoreName(of: peer)
             if current != name { renamed[name] = current }
         }

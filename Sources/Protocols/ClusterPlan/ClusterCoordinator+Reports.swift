@@ -11,7 +11,7 @@ extension ClusterCoordinator {
         into actions: inout [ClusterAction]
     ) {
         if case .exited(let reason) = report {
-            takeExit(reason, at: now, random: &random, into: &actions)
+            handleExit(reason, at: now, random: &random, into: &actions)
         } else if let command = pending?.command, report.answers(command) {
             pending = nil
             take(report, for: command, at: now, random: &random, into: &actions)
@@ -30,7 +30,7 @@ extension ClusterCoordinator {
         case .inspected(let local):
             if case .leaving = stage { return }
             if startedAt == nil { startedAt = now.boot }
-            takeInspection(local, into: &actions)
+            handleInspection(local, into: &actions)
         case .founded(let cluster, let facts):
             guard case .founding(var run) = stage else { return }
             run.cluster = cluster
@@ -39,17 +39,17 @@ extension ClusterCoordinator {
             actions.append(.foundingReady(caHash: cluster.caHash, facts: facts))
         case .foundingFailed(_, let reason):
             guard case .founding = stage else { return }
-            trouble = reason
+            lastErrorMessage = reason
             stage = .inspecting
             notBefore = now.boot + ClusterTiming.foundingRetry
             actions.append(.foundingFailed(reason: reason))
         case .asideSet:
-            emptiedFor = founding.generation
+            archivedInGeneration = founding.generation
             enter(.empty, at: now)
         case .requestMade(let bytes):
             guard case .requesting(var attempt) = stage else { return }
             guard !bytes.isEmpty, bytes.count <= JoinMessage.requestLimit else {
-                trouble = "the certificate request is too large for a message"
+                lastErrorMessage = "the certificate request is too large for a message"
                 notBefore = now.boot + random.duration(in: ClusterTiming.fullRetryRange)
                 return
             }
@@ -58,22 +58,22 @@ extension ClusterCoordinator {
         case .admitted, .postponed, .refused, .mustConfirm, .expelled:
             finishAdmission(report, at: now, into: &actions)
         case .running(let cluster, let role):
-            trouble = ""
+            lastErrorMessage = ""
             startFailures = 0
             enter(.running(cluster, role), at: now)
         case .startFailed(let failure, let reason):
-            takeStartFailure(failure, reason, at: now, random: &random, into: &actions)
-        case .observed(let observation): takeObservation(observation, at: now, into: &actions)
-        case .unobservable(let reason): takeProbeFailure(reason, at: now, into: &actions)
+            handleStartFailure(failure, reason, at: now, random: &random, into: &actions)
+        case .observed(let observation): handleObservation(observation, at: now, into: &actions)
+        case .unobservable(let reason): handleProbeFailure(reason, at: now, into: &actions)
         case .evicted: observed.noteChange(at: now.boot)
         case .retired: enter(.retired, at: now)
         case .failed(let reason):
-            takeFailure(reason, at: now, random: &random)
+            handleFailure(reason, at: now, random: &random)
         case .exited: break
         }
     }
 
-    private mutating func takeInspection(
+    private mutating func handleInspection(
         _ local: LocalDatastore, into actions: inout [ClusterAction]
     ) {
         switch local {
@@ -83,7 +83,7 @@ extension ClusterCoordinator {
                 + "stop it, move its data elsewhere, and restart the node"
             actions.append(.alarm(reason))
             stage = .alarmed(reason)
-            tellConflict(caHash, into: &actions)
+            publishConflict(caHash, into: &actions)
             return
         case .none: stage = .empty
         case .retired: stage = .retired
@@ -91,14 +91,14 @@ extension ClusterCoordinator {
         case .server(let cluster): stage = .restarting(cluster, .server)
         case .agent(let cluster): stage = .restarting(cluster, .agent)
         }
-        withdrawConflict(into: &actions)
+        clearConflict(into: &actions)
     }
 
-    private mutating func takeStartFailure(
+    private mutating func handleStartFailure(
         _ failure: StartFailure, _ reason: String, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
-        trouble = reason
+        lastErrorMessage = reason
         if failure == .inProgress { outage = nil } else { outage?.noteFailure() }
         if failure == .dataLost, case .restarting(let cluster, let role) = stage,
             mayReplaceLostData(at: now.boot)
@@ -110,10 +110,10 @@ extension ClusterCoordinator {
         case .removed:
             guard case .starting(let cluster, _) = stage else {
                 guard case .restarting(let cluster, _) = stage else { return }
-                enter(.settingAside(generation: cluster.generation, reason: reason), at: now)
+                enter(.archivingData(generation: cluster.generation, reason: reason), at: now)
                 return
             }
-            enter(.settingAside(generation: cluster.generation, reason: reason), at: now)
+            enter(.archivingData(generation: cluster.generation, reason: reason), at: now)
         case .transient, .badGrant, .dataLost, .inProgress:
             var pause = random.duration(in: ClusterTiming.restartRange)
             var limit = ClusterTiming.agentBackoffLimit
@@ -130,25 +130,25 @@ extension ClusterCoordinator {
     }
 
     /// Handles a command that failed at an unknown point, inspecting the disk again where needed.
-    private mutating func takeFailure(
+    private mutating func handleFailure(
         _ reason: String, at now: Now, random: inout SeededGenerator
     ) {
-        trouble = reason
+        lastErrorMessage = reason
         switch stage {
         case .running: return
         case .founding, .starting: stage = .inspecting
-        case .inspecting, .empty, .halted, .requesting, .restarting, .settingAside, .leaving,
+        case .inspecting, .empty, .halted, .requesting, .restarting, .archivingData, .leaving,
             .retired, .alarmed:
             break
         }
         notBefore = now.boot + random.duration(in: ClusterTiming.retryRange)
     }
 
-    private mutating func takeExit(
+    private mutating func handleExit(
         _ reason: String, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
-        trouble = reason
+        lastErrorMessage = reason
         switch stage {
         case .founding(let run):
             actions.append(.foundingFailed(reason: reason))
@@ -158,10 +158,10 @@ extension ClusterCoordinator {
         case .running(let cluster, let role):
             enter(.restarting(cluster, role), at: now)
             notBefore = now.boot + random.duration(in: ClusterTiming.restartRange)
-            withdrawFacts(into: &actions)
+            publishNotReady(into: &actions)
             updateReadiness(at: now.boot, into: &actions)
             outage?.noteFailure()
-        case .inspecting, .empty, .halted, .requesting, .starting, .restarting, .settingAside,
+        case .inspecting, .empty, .halted, .requesting, .starting, .restarting, .archivingData,
             .leaving, .retired, .alarmed:
             break
         }

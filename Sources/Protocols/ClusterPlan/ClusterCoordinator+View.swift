@@ -17,20 +17,20 @@ extension ClusterCoordinator {
         case .waiting: .waiting
         case .claiming: .claiming
         case .starting: .starting
-        case .ready: takesPart ? .joining : .ready
+        case .ready: isParticipating ? .joining : .ready
         case .fenced: .fenced
         case .alarm: .alarm
         }
     }
 
     private var viewPhase: ClusterView.Phase {
-        guard takesPart else { return .none }
+        guard isParticipating else { return .none }
         switch stage {
         case .inspecting, .empty, .halted: return foundingPhase
         case .founding: return .starting
         case .requesting, .starting: return .joining
         case .restarting, .running: return founding.isOwner ? .ready : .joined
-        case .settingAside: return .fenced
+        case .archivingData: return .fenced
         case .leaving(let departure): return departure.rejoinReason == nil ? .joined : .joining
         case .retired: return .none
         case .alarmed: return .alarm
@@ -42,12 +42,12 @@ extension ClusterCoordinator {
         case .founding, .halted: .server
         case .starting(_, let role), .restarting(_, let role), .running(_, let role): role
         case .leaving(let departure): departure.role
-        case .inspecting, .empty, .requesting, .settingAside, .retired, .alarmed: nil
+        case .inspecting, .empty, .requesting, .archivingData, .retired, .alarmed: nil
         }
     }
 
     private var viewReason: String {
-        guard takesPart else { return "this machine does not participate in a cluster" }
+        guard isParticipating else { return "this machine does not participate in a cluster" }
         let words =
             switch stage {
             case .inspecting: "checking for an existing datastore on this machine"
@@ -59,7 +59,7 @@ extension ClusterCoordinator {
             case .starting: "starting as a member of the datastore"
             case .restarting: "starting the datastore with its existing data"
             case .running: runningReason
-            case .settingAside(_, let reason): reason
+            case .archivingData(_, let reason): reason
             case .leaving(let departure) where departure.rejoinReason != nil:
                 "rejoining: waiting for a server to remove the previous member"
             case .leaving(let departure):
@@ -69,7 +69,9 @@ extension ClusterCoordinator {
             case .retired: "this machine has left the cluster"
             case .alarmed(let reason): reason
             }
-        let told = [words, trouble == words ? "" : trouble, conflictText].filter { !$0.isEmpty }
+        let told = [words, lastErrorMessage == words ? "" : lastErrorMessage, conflictText].filter {
+            !$0.isEmpty
+        }
         guard let first = told.first, told.count > 1 else { return told.first ?? "" }
         return first + " (" + told.dropFirst().joined(separator: "; ") + ")"
     }
@@ -84,7 +86,7 @@ extension ClusterCoordinator {
         switch stage {
         case .inspecting, .empty, .retired, .alarmed: false
         case .requesting(let attempt): attempt.target != nil
-        case .founding, .halted, .starting, .restarting, .running, .settingAside, .leaving: true
+        case .founding, .halted, .starting, .restarting, .running, .archivingData, .leaving: true
         }
     }
 
@@ -109,7 +111,7 @@ extension ClusterCoordinator {
         switch stage {
         case .running(let cluster, _), .restarting(let cluster, _), .starting(let cluster, _):
             cluster
-        case .inspecting, .empty, .founding, .halted, .requesting, .settingAside, .leaving,
+        case .inspecting, .empty, .founding, .halted, .requesting, .archivingData, .leaving,
             .retired,
             .alarmed:
             founding.readyCluster
@@ -118,7 +120,7 @@ extension ClusterCoordinator {
 
     /// The agents as this machine saw them last, or as they report themselves.
     var knownAgents: [ClusterAgent] {
-        if seesOthers, let observation = observed.last { return observation.agents }
+        if canListMembers, let observation = observed.last { return observation.agents }
         guard let cluster = shownCluster else { return [] }
         return roleFacts.filter { $0.value.cluster == cluster && $0.value.role == .agent }
             .map { ClusterAgent(name: $0.value.name, node: $0.key) }

@@ -11,9 +11,9 @@ import NetAddress
 ///
 ///     inspecting -> empty -> founding -> running (founder)
 ///                        \-> requesting -> starting -> running (joined) <-> restarting
-///     any -> settingAside -> empty
+///     any -> archivingData -> empty
 ///     running -> leaving -> retired
-///     running, restarting -> leaving -> settingAside (to rejoin)
+///     running, restarting -> leaving -> archivingData (to rejoin)
 ///
 /// The founder discloses nothing that lets another machine join (CA, address, grant) before `ready`
 /// is certified: only `running` servers of the certified cluster serve requests and publish facts.
@@ -24,12 +24,12 @@ package struct ClusterCoordinator: Sendable {
     /// All nodes of the mesh. The caller bounds the count.
     var peers: [NodeID: ClusterPeer] = [:]
     /// At most one per peer.
-    var sightings: [NodeID: Sighting] = [:]
+    var livenessPeriods: [NodeID: LivenessPeriod] = [:]
     /// One small fact per owner; the ledger bounds the owners.
     var roleFacts: [NodeID: RoleFact] = [:]
     var memberFacts: [NodeID: MemberListFact] = [:]
     /// The role preference and join obstacle that each node published.
-    var standings: [NodeID: ClusterStanding] = [:]
+    var joinStatuses: [NodeID: ClusterJoinStatus] = [:]
     var conflictAlarms = RateLimit()
     /// The CA hash of each node's datastore that this mesh did not bootstrap.
     var conflicts: [NodeID: Bytes32] = [:]
@@ -46,24 +46,24 @@ package struct ClusterCoordinator: Sendable {
     /// Consecutive failures to start as a new member.
     var startFailures = 0
     /// The generation in which older data was last archived.
-    var emptiedFor: UInt32 = 0
+    var archivedInGeneration: UInt32 = 0
     /// When this machine began waiting to join the certified cluster.
-    var outsideSince: BootInstant?
+    var waitingToJoinSince: BootInstant?
     /// When the published join status next changes without any input.
-    var standingDue: BootInstant?
+    var joinStatusDue: BootInstant?
     /// When this agent became the candidate to replace a missing server.
-    var heirSince: BootInstant?
+    var promotionCandidateSince: BootInstant?
     /// Whether this former agent is rejoining as a server.
-    var isSucceeding = false
+    var isBeingPromoted = false
     /// The most recent error message.
-    var trouble = ""
+    var lastErrorMessage = ""
 
     package init(configuration: ClusterConfiguration) {
         self.configuration = configuration
     }
 
     /// Whether this node participates in the cluster.
-    package var takesPart: Bool {
+    package var isParticipating: Bool {
         configuration.kind != .none && configuration.role != .none
     }
 
@@ -89,7 +89,7 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) {
         peers = Dictionary(list.map { ($0.id, $0) }, uniquingKeysWith: { _, last in last })
-        updateSightings(at: now.boot)
+        updateLivenessPeriods(at: now.boot)
         step(at: now, random: &random, into: &actions)
     }
 
@@ -109,11 +109,11 @@ package struct ClusterCoordinator: Sendable {
                     try MemberListFact(decoding: bytes)
                 }
             case ClusterFactKey.standing:
-                standings[owner] = try value.map { bytes throws(DecodingFailure) in
-                    try ClusterStanding(decoding: bytes)
+                joinStatuses[owner] = try value.map { bytes throws(DecodingFailure) in
+                    try ClusterJoinStatus(decoding: bytes)
                 }
             case ClusterFactKey.conflict:
-                try takeConflict(owner, value, at: now.boot, into: &actions)
+                try handleConflict(owner, value, at: now.boot, into: &actions)
             default:
                 return
             }
@@ -133,7 +133,7 @@ package struct ClusterCoordinator: Sendable {
             actions.append(.dropped(.malformed))
             return
         }
-        guard takesPart else {
+        guard isParticipating else {
             actions.append(.dropped(.notTakingPart))
             return
         }
@@ -146,13 +146,13 @@ package struct ClusterCoordinator: Sendable {
             case .request(let request): take(request, from: peer, at: now, into: &actions)
             case .part(let part): take(part, from: sender)
             case .wait(let nonce, let reason):
-                takeWait(nonce, reason, from: sender, at: now, random: &random)
+                handleWait(nonce, reason, from: sender, at: now, random: &random)
             case .refusal(let nonce, let reason):
-                takeRefusal(nonce, reason, from: sender, at: now, random: &random)
+                handleRejection(nonce, reason, from: sender, at: now, random: &random)
             case .confirm(let nonce, let memberID):
-                takeConfirm(nonce, memberID, from: sender, at: now, random: &random)
-            case .leave(let nonce): takeLeave(nonce, from: peer, into: &actions)
-            case .left(let nonce): takeLeft(nonce, from: sender)
+                handleConfirm(nonce, memberID, from: sender, at: now, random: &random)
+            case .leave(let nonce): handleLeave(nonce, from: peer, into: &actions)
+            case .left(let nonce): handleLeft(nonce, from: sender)
             }
         if let refusal {
             actions.append(.dropped(refusal))
@@ -173,14 +173,14 @@ package struct ClusterCoordinator: Sendable {
         at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
     ) {
         advance(at: now, random: &random, into: &actions)
-        succeedIfDue(at: now, random: &random, into: &actions)
+        promoteIfDue(at: now, random: &random, into: &actions)
         updateReadiness(at: now.boot, into: &actions)
-        publishStanding(at: now, into: &actions)
+        publishJoinStatus(at: now, into: &actions)
     }
 
     /// When to call `timeout` next; `nil` if no timer is pending. Read it once after `init`.
     package var deadline: BootInstant? {
-        guard takesPart else { return nil }
+        guard isParticipating else { return nil }
         if case .inspecting = stage, pending == nil { return notBefore ?? .zero }
         var next = earlier(notBefore, pending?.expires)
         if case .founding(let run) = stage, founding.readyCluster == nil {
@@ -198,9 +198,9 @@ package struct ClusterCoordinator: Sendable {
         if case .halted(let cluster) = stage, pending == nil, notBefore == nil,
             founding.readyCluster == cluster
         {
-            next = earlier(next, startedAt.map { $0 + ClusterTiming.hearing })
+            next = earlier(next, startedAt.map { $0 + ClusterTiming.discoveryPeriod })
         }
-        return earlier(earlier(next, standingDue), admissions.expiry)
+        return earlier(earlier(next, joinStatusDue), admissions.expiry)
     }
 }
 
@@ -221,8 +221,8 @@ extension ClusterCoordinator {
         case starting(ClusterIdentity, DatastoreRole)
         case restarting(ClusterIdentity, DatastoreRole)
         case running(ClusterIdentity, DatastoreRole)
-        case settingAside(generation: UInt32, reason: String)
-        case leaving(Departure)
+        case archivingData(generation: UInt32, reason: String)
+        case leaving(LeaveAttempt)
         case retired
         case alarmed(String)
     }
@@ -250,7 +250,7 @@ enum ClusterTiming {
     /// The retransmission interval: a few round trips on a slow path.
     static let requestInterval = Duration.seconds(2)
     /// How long to wait for a server's response before trying the next server.
-    static let serverSilence = Duration.seconds(10)
+    static let joinResponseTimeout = Duration.seconds(10)
     /// The datastore rejects a second membership change for about five seconds after the first.
     static let retryRange = Duration.seconds(1)...Duration.seconds(5)
     /// Waiting for a server slot is not urgent.
@@ -258,9 +258,9 @@ enum ClusterTiming {
     /// Applies while the membership is changing.
     static let busyProbeInterval = Duration.seconds(2)
     /// A probe spawns two short processes, which is negligible at this rate.
-    static let calmProbeInterval = Duration.seconds(10)
+    static let idleProbeInterval = Duration.seconds(10)
     /// How long after the last change the short interval applies.
-    static let calmAfter = Duration.seconds(60)
+    static let idleProbeDelay = Duration.seconds(60)
     /// Tolerates an occasional lost probe.
     static let probeFailureLimit = 3
     /// One idle probe interval plus a healthy datastore's response time. Peers learn of a failure
@@ -271,7 +271,7 @@ enum ClusterTiming {
     /// Matches the joiner's own timeout, after which the member is abandoned.
     static let unstartedMemberLimit = Duration.seconds(120)
     /// A removal may have to wait for a leader election.
-    static let departureSilence = Duration.seconds(40)
+    static let leaveResponseTimeout = Duration.seconds(40)
     /// Enough time to discover a ready server, if one exists.
     static let serverSearchLimit = Duration.seconds(15)
     /// Servers are admitted one at a time, and each takes about a minute.
@@ -279,7 +279,7 @@ enum ClusterTiming {
     /// Enough time for a joiner to start and catch up, even on a slow disk.
     static let slowMemberLimit = Duration.seconds(60)
     /// Lets a reinstalled or replaced server reclaim its slot before an agent is promoted.
-    static let successionDelay = Duration.seconds(120)
+    static let promotionDelay = Duration.seconds(120)
     static let restartRange = Duration.seconds(1)...Duration.seconds(5)
     /// The fourth consecutive failure backs off for longer than an unstarted member may hold the
     /// join slot, so other joiners get a turn.
@@ -291,7 +291,7 @@ enum ClusterTiming {
     static let startFailureLimit = 5
     static let foundingRetry = Duration.seconds(5)
     /// Enough time for reachable peers to discover each other and sync their ledgers.
-    static let hearing = Duration.seconds(10)
+    static let discoveryPeriod = Duration.seconds(10)
     /// Enough time for machines powered on together to boot and start their datastores.
     static let bootLimit = Duration.seconds(180)
     /// Enough time for the mesh to detect a dead node, even on a busy machine.

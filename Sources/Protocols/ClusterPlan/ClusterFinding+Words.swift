@@ -68,9 +68,9 @@ extension ClusterFinding {
     private var firstStep: String {
         switch issue {
         case .quorumLost:
-            absentees.isEmpty
+            unreachableServers.isEmpty
                 ? "run `edgevpn-swift doctor` on each server to see why its datastore is down"
-                : "start \(absentees.joined(separator: " and "))"
+                : "start \(unreachableServers.joined(separator: " and "))"
         case .serverAbsent: "start \(name), or restore its network connection"
         case .serverFails:
             isOwn
@@ -92,8 +92,8 @@ extension ClusterFinding {
         case .foundingFails: "fix that error on \(place); the node retries automatically"
         case .revoked:
             "stop this node; to rejoin, it needs an empty state directory and a valid token"
-        case .serversMissing(_, _, let succession):
-            switch succession {
+        case .serversMissing(_, _, let agentPromotion):
+            switch agentPromotion {
             case .complete: ""
             case .postponed:
                 "an agent will be promoted once all servers are responding and no other node is "
@@ -101,7 +101,7 @@ extension ClusterFinding {
             case .nobody:
                 "no agent is eligible for promotion; add a machine, or restart an agent without "
                     + "--role agent"
-            case .heir:
+            case .promotionCandidate:
                 isOwn
                     ? "no action is needed: this agent will be promoted in a few minutes"
                     : "no action is needed: agent \(name) will be promoted in a few minutes"
@@ -116,9 +116,9 @@ extension ClusterFinding {
         case .rejoin:
             "if the problem persists, run `edgevpn-swift cluster rejoin` on \(place) to replace its "
                 + "data with a copy from the other servers"
-        case .restoreWithoutAbsentees:
+        case .restoreWithoutUnreachable:
             "if that is impossible, run this on a remaining server: `edgevpn-swift cluster restore"
-                + absentees.map { " --without \($0)" }.joined() + "`"
+                + unreachableServers.map { " --without \($0)" }.joined() + "`"
         case .restoreElsewhere:
             "if the data is damaged, run `edgevpn-swift cluster restore` on a server whose data is "
                 + "intact"
@@ -147,7 +147,7 @@ extension MachinePresence {
     }
 }
 
-extension ClusterObstacle {
+extension JoinObstacle {
     /// The text that follows a machine's name.
     fileprivate var words: String {
         switch self {

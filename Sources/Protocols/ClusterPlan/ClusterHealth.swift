@@ -38,13 +38,13 @@ package struct ClusterFinding: Hashable, Sendable {
         case agentAbsent(MachinePresence)
         case agentFails
         /// The node is unable to join the datastore.
-        case joinFails(ClusterObstacle)
+        case joinFails(JoinObstacle)
         /// This machine is the founder, and its datastore fails to start.
         case foundingFails
         /// This machine was revoked.
         case revoked
         /// The cluster has fewer servers than its target.
-        case serversMissing(present: Int, wanted: Int, ServerSuccession)
+        case serversMissing(present: Int, wanted: Int, AgentPromotion)
     }
 
     package var issue: Issue
@@ -59,7 +59,7 @@ package struct ClusterFinding: Hashable, Sendable {
     /// The local datastore's last error; empty for other machines.
     package var detail: String = ""
     /// The hostnames of the unreachable servers when the quorum is lost.
-    package var absentees: [String] = []
+    package var unreachableServers: [String] = []
     /// The destructive step that the remedy may suggest, if the evidence justifies one.
     package var lastResort: DestructiveStep?
 }
@@ -78,27 +78,28 @@ extension ClusterFinding {
 
 // MARK: - Evaluation
 
-extension ClusterEvidence {
+extension ClusterHealthState {
     /// The findings, most severe first. The result and its order are deterministic.
     package var findings: [ClusterFinding] {
         var result: [ClusterFinding] = []
-        if revoked.contains(node) { result.append(about(node, .revoked)) }
-        if isFoundingInVain { result.append(about(node, .foundingFails)) }
+        if revoked.contains(node) { result.append(makeFinding(node, .revoked)) }
+        if isFounderStartFailing { result.append(makeFinding(node, .foundingFails)) }
         if founding == .ready {
             result += quorumFindings + members.flatMap(memberFindings) + agentFindings
-            if case .complete = succession {
+            if case .complete = agentPromotion {
             } else {
                 result.append(
                     ClusterFinding(
                         issue: .serversMissing(
-                            present: members.count, wanted: serverLimit, succession),
-                        machine: heir, name: heir.map(name) ?? "", isOwn: heir == node))
+                            present: members.count, wanted: serverLimit, agentPromotion),
+                        machine: promotionCandidate, name: promotionCandidate.map(name) ?? "",
+                        isOwn: promotionCandidate == node))
             }
         }
         result += joinFindings
         // This machine is not ready even if no member list mentions it.
         if condition != .working, !result.contains(where: { $0.level == .outage }) {
-            result.append(about(node, failure(of: node, as: machines[node]?.role)))
+            result.append(makeFinding(node, failure(of: node, as: machines[node]?.role)))
         }
         for index in result.indices { result[index].lastResort = lastResort(for: result[index]) }
         return result.enumerated().sorted { left, right in
@@ -108,13 +109,13 @@ extension ClusterEvidence {
     }
 
     private var quorumFindings: [ClusterFinding] {
-        guard !hasQuorum, isLostByAbsence || condition != .starting else { return [] }
+        guard !hasQuorum, isMajorityUnreachable || condition != .starting else { return [] }
         // Reachable servers cannot work without a quorum, so do not count them as failed.
-        let answering = isLostByAbsence ? present : answering
+        let answering = isMajorityUnreachable ? present : answering
         var finding = ClusterFinding(
             issue: .quorumLost(answering: answering, voters: voters.count), machine: nil, name: "",
             isOwn: false)
-        finding.absentees = absentees.map(name)
+        finding.unreachableServers = unreachableServers.map(name)
         return [finding]
     }
 
@@ -122,7 +123,7 @@ extension ClusterEvidence {
         guard let id = member.node, let machine = machines[id] else {
             return [stranger(member.name, node: member.node)]
         }
-        var finding = about(id, .serverAbsent(machine.presence))
+        var finding = makeFinding(id, .serverAbsent(machine.presence))
         finding.memberName = member.name.isEmpty ? nil : member.name
         if machine.presence != .here { return [finding] }
         if member.isStalled {
@@ -130,7 +131,7 @@ extension ClusterEvidence {
             return [finding]
         }
         // No datastore works without a quorum, so do not report the reachable servers.
-        guard machine.role == .server, !machine.isReady, hasQuorum || !isLostByAbsence else {
+        guard machine.role == .server, !machine.isReady, hasQuorum || !isMajorityUnreachable else {
             return []
         }
         finding.issue = failure(of: id, as: .server)
@@ -154,7 +155,7 @@ extension ClusterEvidence {
                 return stranger(agent.name, node: agent.node)
             }
             guard !servers.contains(agent.node) else { return nil }
-            var finding = about(agent.node, .agentAbsent(machine.presence))
+            var finding = makeFinding(agent.node, .agentAbsent(machine.presence))
             finding.memberName = agent.name
             if machine.presence != .here { return finding }
             if machine.role == .server, machine.isReady {
@@ -177,7 +178,7 @@ extension ClusterEvidence {
             else { return nil }
             // Joined machines are evaluated from the member list and their role facts.
             let isAlarm = obstacle == .alarm || obstacle == .foreignDatastore
-            return inside.contains(id) && !isAlarm ? nil : about(id, .joinFails(obstacle))
+            return inside.contains(id) && !isAlarm ? nil : makeFinding(id, .joinFails(obstacle))
         }
     }
 
@@ -194,13 +195,19 @@ extension ClusterEvidence {
             memberName: memberName.isEmpty ? nil : memberName, isOwn: false)
     }
 
-    private func about(_ id: NodeID, _ issue: ClusterFinding.Issue) -> ClusterFinding {
+    private func makeFinding(_ id: NodeID, _ issue: ClusterFinding.Issue) -> ClusterFinding {
         ClusterFinding(
             issue: issue, machine: id, name: name(id), isOwn: id == node,
             detail: id == node ? detail : "")
     }
 
-    private var heir: NodeID? { if case .heir(let heir) = succession { heir } else { nil } }
+    private var promotionCandidate: NodeID? {
+        if case .promotionCandidate(let promotionCandidate) = agentPromotion {
+            promotionCandidate
+        } else {
+            nil
+        }
+    }
 
     private func name(_ id: NodeID) -> String { machines[id]?.name ?? id.short }
 }

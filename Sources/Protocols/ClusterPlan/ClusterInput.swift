@@ -14,10 +14,10 @@ package enum ClusterInput: Hashable, Sendable {
 }
 
 /// Why an operator's command was rejected.
-package enum ClusterRefusal: Error, Hashable, Sendable {
-    case leaving(ClusterLeaveProblem)
-    case rejoining(ClusterRejoinProblem)
-    case removing(ClusterRemoveProblem)
+package enum ClusterCommandError: Error, Hashable, Sendable {
+    case leaving(ClusterLeaveError)
+    case rejoining(ClusterRejoinError)
+    case removing(ClusterRemoveError)
 
     package var text: String {
         switch self {
@@ -34,7 +34,7 @@ extension ClusterCoordinator {
     @discardableResult package mutating func take(
         _ input: ClusterInput, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
-    ) throws(ClusterRefusal) -> String? {
+    ) throws(ClusterCommandError) -> String? {
         switch input {
         case .founding(let summary):
             foundingChanged(summary, at: now, random: &random, into: &actions)
@@ -48,19 +48,19 @@ extension ClusterCoordinator {
         case .report(let report):
             hostReported(report, at: now, random: &random, into: &actions)
         case .leave:
-            do throws(ClusterLeaveProblem) {
+            do throws(ClusterLeaveError) {
                 try leave(at: now, random: &random, into: &actions)
             } catch {
                 throw .leaving(error)
             }
         case .rejoin:
-            do throws(ClusterRejoinProblem) {
+            do throws(ClusterRejoinError) {
                 try rejoin(at: now, random: &random, into: &actions)
             } catch {
                 throw .rejoining(error)
             }
         case .remove(let machine):
-            do throws(ClusterRemoveProblem) {
+            do throws(ClusterRemoveError) {
                 return try remove(machine: machine, at: now, random: &random, into: &actions)
             } catch {
                 throw .removing(error)

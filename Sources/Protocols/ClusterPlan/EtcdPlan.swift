@@ -222,7 +222,7 @@ extension EtcdPlan {
         case addLearner
         case grantAgent
         case postpone(PostponeReason)
-        case refuse(RefusalReason)
+        case refuse(JoinRejectionReason)
         case confirm(UInt64)
     }
 
@@ -252,7 +252,7 @@ extension EtcdPlan {
             let duration = silence[former.id]
         {
             let isGone =
-                duration >= silenceLimit && !admission.livingNamesakes.contains(former.name)
+                duration >= silenceLimit && !admission.liveSameHostnameMembers.contains(former.name)
             return isGone ? .remove(former.id) : .postpone(.anotherJoining)
         }
         if let sameAddress = members.first(where: { $0.ipv4 == joiner.ipv4 }) {

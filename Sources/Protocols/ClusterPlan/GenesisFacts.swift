@@ -19,7 +19,7 @@ package struct GenesisFacts: Hashable, Sendable {
 
     private static let settingsTag: UInt8 = 1
     private static let serversTag: UInt8 = 2
-    private static let addressPlanTag: UInt8 = 3
+    private static let addressRangeTag: UInt8 = 3
 
     package init(settings: Bytes32? = nil, servers: Int? = nil) {
         self.settings = settings
@@ -38,7 +38,7 @@ package struct GenesisFacts: Hashable, Sendable {
             writer.write(short: [UInt8(clamping: servers)])
         }
         if let addressPlan {
-            writer.write(GenesisFacts.addressPlanTag)
+            writer.write(GenesisFacts.addressRangeTag)
             writer.write(short: [UInt8(clamping: addressPlan)])
         }
         return writer.bytes
@@ -52,7 +52,7 @@ package struct GenesisFacts: Hashable, Sendable {
             if tag == GenesisFacts.serversTag, value.count == 1, value[0] % 2 == 1 {
                 servers = Int(value[0])
             }
-            if tag == GenesisFacts.addressPlanTag, value.count == 1 { addressPlan = Int(value[0]) }
+            if tag == GenesisFacts.addressRangeTag, value.count == 1 { addressPlan = Int(value[0]) }
         }
     }
 }

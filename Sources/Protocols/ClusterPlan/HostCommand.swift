@@ -42,7 +42,7 @@ package struct Admission: Hashable, Sendable {
     package var replaces: UInt64
     package var cluster: ClusterIdentity
     /// The datastore names of live machines with the joiner's hostname.
-    package var livingNamesakes: Set<String> = []
+    package var liveSameHostnameMembers: Set<String> = []
     /// Names, in the datastore, of machines that have another hostname now.
     package var renamedMachines: Set<String> = []
     /// Whether another machine is known to use the joiner's hostname at the same time.
@@ -235,7 +235,7 @@ package enum PostponeReason: UInt8, Hashable, Sendable, CaseIterable {
     }
 }
 
-package enum RefusalReason: UInt8, Hashable, Sendable, CaseIterable {
+package enum JoinRejectionReason: UInt8, Hashable, Sendable, CaseIterable {
     case wrongCluster = 1
     /// Another live member has the joiner's address.
     case addressInUse = 2
@@ -273,7 +273,7 @@ package enum HostReport: Hashable, Sendable {
     case requestMade([UInt8])
     case admitted(joiner: NodeID, nonce: [UInt8], role: DatastoreRole, sealed: [UInt8])
     case postponed(joiner: NodeID, nonce: [UInt8], PostponeReason)
-    case refused(joiner: NodeID, nonce: [UInt8], RefusalReason)
+    case refused(joiner: NodeID, nonce: [UInt8], JoinRejectionReason)
     /// A started member has the joiner's name. Only the joiner can confirm that it is lost.
     case mustConfirm(joiner: NodeID, nonce: [UInt8], memberID: UInt64)
     case running(ClusterIdentity, DatastoreRole)

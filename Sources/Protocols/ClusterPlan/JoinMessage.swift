@@ -16,7 +16,7 @@ package enum JoinMessage: Hashable, Sendable {
     case request(JoinRequest)
     case part(GrantPart)
     case wait(nonce: [UInt8], PostponeReason)
-    case refusal(nonce: [UInt8], RefusalReason)
+    case refusal(nonce: [UInt8], JoinRejectionReason)
     case confirm(nonce: [UInt8], memberID: UInt64)
     case leave(nonce: [UInt8])
     case left(nonce: [UInt8])
@@ -125,7 +125,8 @@ extension JoinMessage {
         case 3:
             self = .wait(nonce: nonce, PostponeReason(rawValue: try reader.readByte()) ?? .other)
         case 4:
-            self = .refusal(nonce: nonce, RefusalReason(rawValue: try reader.readByte()) ?? .other)
+            self = .refusal(
+                nonce: nonce, JoinRejectionReason(rawValue: try reader.readByte()) ?? .other)
         case 5: self = .confirm(nonce: nonce, memberID: try reader.readUInt64())
         case 6: self = .leave(nonce: nonce)
         case 7: self = .left(nonce: nonce)

@@ -41,7 +41,7 @@ extension K3sPlan {
     /// switched the cluster between VXLAN and routes. Pod networks are the same with both.
     ///
     /// - Parameter later: the files loaded after the drop-in, whose overrides are deliberate.
-    package static func settingsInForce(certified: [String], later: [String]) -> [String] {
+    package static func activeSettings(certified: [String], later: [String]) -> [String] {
         let key = "flannel-backend"
         let founded = criticalValues(inFiles: certified)[key] ?? ["vxlan"]
         guard let wanted = criticalValues(inFiles: later)[key],
@@ -55,7 +55,9 @@ extension K3sPlan {
     /// servers.
     ///
     /// - Parameter texts: all files in K3s' load order, including the drop-in.
-    package static func strayKey(inFiles texts: [String], certified settings: [String]) -> String? {
+    package static func mismatchedKey(inFiles texts: [String], certified settings: [String])
+        -> String?
+    {
         let found = criticalValues(inFiles: texts)
         let wanted = criticalValues(inFiles: [settings.joined(separator: "\n")])
         return Set(found.keys).union(wanted.keys).sorted().first { key in

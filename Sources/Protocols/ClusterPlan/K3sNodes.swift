@@ -107,7 +107,7 @@ extension K3sPlan {
         case grantServer
         case grantAgent
         case postpone(PostponeReason)
-        case refuse(RefusalReason)
+        case refuse(JoinRejectionReason)
         case confirm(UInt64)
     }
 
@@ -131,7 +131,7 @@ extension K3sPlan {
         let nodes = listed.filter { !$0.isLeaving }
         let predecessor = admission.predecessor(among: nodes.map(\.name))
         if let former = nodes.first(where: { $0.name == predecessor }) {
-            let isAlive = admission.livingNamesakes.contains(former.name)
+            let isAlive = admission.liveSameHostnameMembers.contains(former.name)
             if !isAlive, !former.isReady { return .remove(former.name) }
             // The mesh and Kubernetes need a while to see that a machine is gone.
             let mayFreeSlot = admission.preference != .agent && (former.isServer || !isAlive)

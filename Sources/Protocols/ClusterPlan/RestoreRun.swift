@@ -18,7 +18,7 @@ package struct RestoreRun: Hashable, Sendable {
         package var isAlive: Bool
         /// Whether the operator declared it stopped or lost.
         package var isExcluded: Bool
-        package var answer: RestoreAnswer.State?
+        package var answer: ClusterRestoreResponse.State?
 
         package init(node: NodeID?, name: String, isAlive: Bool, isExcluded: Bool = false) {
             self.node = node
@@ -85,7 +85,7 @@ package struct RestoreRun: Hashable, Sendable {
     }
 
     /// Records a server's response.
-    package mutating func answered(_ answer: RestoreAnswer, by node: NodeID) {
+    package mutating func answered(_ answer: ClusterRestoreResponse, by node: NodeID) {
         guard stage == .stopping, answer.number == number,
             let index = machines.firstIndex(where: { $0.node == node }),
             machines[index].answer != .stopped, machines[index].answer != answer.state
@@ -152,7 +152,7 @@ package struct RestoreRun: Hashable, Sendable {
     }
 
     /// Aborts because another machine's restore is in progress or finished first.
-    package mutating func giveWay(to name: String) -> Action? {
+    package mutating func yieldToRestore(to name: String) -> Action? {
         guard !isOver else { return nil }
         return fail("\(name) is also restoring the cluster")
     }

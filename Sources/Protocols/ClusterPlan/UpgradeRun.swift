@@ -29,12 +29,14 @@ package struct UpgradeRun: Hashable, Sendable {
 
     /// A snapshot of the inputs.
     package struct View: Hashable, Sendable {
-        package var answers: [NodeID: UpgradeAnswer]
+        package var answers: [NodeID: ClusterUpgradeResponse]
         /// Machines whose datastore is ready.
         package var ready: Set<NodeID>
         package var holdsLease: Bool
 
-        package init(answers: [NodeID: UpgradeAnswer], ready: Set<NodeID>, holdsLease: Bool) {
+        package init(
+            answers: [NodeID: ClusterUpgradeResponse], ready: Set<NodeID>, holdsLease: Bool
+        ) {
             self.answers = answers
             self.ready = ready
             self.holdsLease = holdsLease
@@ -77,7 +79,7 @@ package struct UpgradeRun: Hashable, Sendable {
     /// - Returns: the request to publish now; `nil` if it is unchanged.
     package mutating func advance(
         _ view: View, at now: BootInstant
-    ) -> (phase: UpgradeOrder.Phase, target: NodeID?)? {
+    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
         guard !isOver else { return nil }
         guard view.holdsLease else { return fail("lost the lease for this upgrade") }
         switch stage {
@@ -89,8 +91,8 @@ package struct UpgradeRun: Hashable, Sendable {
     }
 
     private func answer(
-        _ machine: Machine, _ phase: UpgradeOrder.Phase, _ view: View
-    ) -> UpgradeAnswer? {
+        _ machine: Machine, _ phase: ClusterUpgradeRequest.Phase, _ view: View
+    ) -> ClusterUpgradeResponse? {
         view.answers[machine.node].flatMap {
             $0.number == number && $0.phase == phase ? $0 : nil
         }
@@ -98,7 +100,7 @@ package struct UpgradeRun: Hashable, Sendable {
 
     private mutating func check(
         _ view: View, _ now: BootInstant
-    ) -> (phase: UpgradeOrder.Phase, target: NodeID?)? {
+    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
         let answers = machines.map { ($0, answer($0, .check, view)) }
         let problems = answers.compactMap { machine, answer in
             answer?.state == .failed ? "\(machine.name): \(answer?.text ?? "")" : nil
@@ -117,7 +119,7 @@ package struct UpgradeRun: Hashable, Sendable {
 
     private mutating func wait(
         _ index: Int, _ view: View, _ now: BootInstant
-    ) -> (phase: UpgradeOrder.Phase, target: NodeID?)? {
+    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
         guard index < machines.count else {
             enter(.done, at: now)
             say("all \(counted(machines.count)) run the new K3s")
@@ -135,7 +137,7 @@ package struct UpgradeRun: Hashable, Sendable {
 
     private mutating func watch(
         _ index: Int, _ view: View, _ now: BootInstant
-    ) -> (phase: UpgradeOrder.Phase, target: NodeID?)? {
+    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
         let machine = machines[index]
         switch answer(machine, .replace, view)?.state {
         case .done:
@@ -161,7 +163,7 @@ package struct UpgradeRun: Hashable, Sendable {
 
     private mutating func fail(
         _ reason: String
-    ) -> (phase: UpgradeOrder.Phase, target: NodeID?)? {
+    ) -> (phase: ClusterUpgradeRequest.Phase, target: NodeID?)? {
         stage = .failed(reason)
         return (.over, nil)
     }

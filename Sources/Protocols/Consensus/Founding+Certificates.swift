@@ -52,13 +52,13 @@ extension Founding {
             actions.append(.voterUnknown(vote.voter))
         }
         guard !known.isEmpty else { return }
-        if let certificate = tally.add(known, for: statement, quorum: provingQuorum) {
+        if let certificate = tally.add(known, for: statement, quorum: certificateQuorum) {
             learn(certificate, at: now, into: &actions)
         }
     }
 
-    private func reasonToIgnore(_ statement: VoteStatement) -> FoundingDrop? {
-        if isGivenUp(statement) { return .stale }
+    private func reasonToIgnore(_ statement: VoteStatement) -> FoundingDropReason? {
+        if isFromDiscardedCluster(statement) { return .stale }
         switch statement.value {
         case .claim:
             if statement.generation > record.generation, rules.requiresAbandonment {
@@ -90,7 +90,7 @@ extension Founding {
                 enter(generation: statement.generation, proof: nil, at: now)
             }
             record.claim.certificate = certificate
-            ownerHeardAt = now
+            ownerLastSeenAt = now
             failures = 0
         case .outcome(.ready):
             guard !isReady else { return }
@@ -109,7 +109,7 @@ extension Founding {
         if proposal?.proposer.register == statement.register { proposal = nil }
         hold = nil
         proposalDue = nil
-        quietUntil = now
+        backoffUntil = now
         tally.removeAll(before: record.generation)
         save(into: &actions)
         actions.append(.decided(certificate))
@@ -130,12 +130,12 @@ extension Founding {
         hold = nil
         highestRound = 0
         failures = 0
-        heardAbandonment = false
+        sawAbandonment = false
         operatorWantsTakeover = false
         if rules.requiresAbandonment { operatorWantsInit = false }
-        electorate.forgetAll()
+        voterSelection.forgetAll()
         observingSince = now
-        hurryProbe(at: now)
+        scheduleEarlyProbe(at: now)
     }
 
     private func contradiction(of statement: VoteStatement) -> String? {

@@ -1,7 +1,7 @@
 import MeshBase
 
 /// Tracks the nodes that could become voters, and the capabilities of the existing voters.
-struct Electorate: Hashable, Sendable {
+struct VoterSelection: Hashable, Sendable {
     /// A node that has the bootstrap token and is not known to be a voter.
     struct Candidate: Hashable, Sendable {
         var heardAt: BootInstant
@@ -15,9 +15,9 @@ struct Electorate: Hashable, Sendable {
     /// When a new node was last discovered.
     private(set) var newestArrival: BootInstant
     /// When a peer last reported that the cluster exists.
-    var clusterHeardAt: BootInstant?
+    var clusterReportedAt: BootInstant?
     /// Voters whose promises include their list of known voters.
-    var namingVoters: Set<NodeID> = []
+    var votersWithVoterLists: Set<NodeID> = []
     /// Whether this node became a voter and still needs its voter certificate.
     var lacksCertificate = false
 
@@ -57,8 +57,8 @@ struct Electorate: Hashable, Sendable {
             fingerprint.mix(candidates[node]?.votes ?? false)
         }
         fingerprint.mix(newestArrival)
-        fingerprint.mix(clusterHeardAt)
-        for node in namingVoters.sorted() { fingerprint.mix(node) }
+        fingerprint.mix(clusterReportedAt)
+        for node in votersWithVoterLists.sorted() { fingerprint.mix(node) }
         fingerprint.mix(lacksCertificate)
     }
 }
@@ -74,7 +74,7 @@ extension Founding {
     /// Whether this node is eligible to vote but is not a voter yet.
     package var isCandidate: Bool {
         guard let policy, configuration.mayBecomeVoter, !configuration.isVoter,
-            configuration.isDurable, !record.isAmnesiac, !record.hasContradiction,
+            configuration.isDurable, !record.hasLostVotes, !record.hasContradiction,
             recordProblem == nil, !isReady
         else { return false }
         if policy.quorum > 1 { return true }
@@ -92,11 +92,13 @@ extension Founding {
     }
 
     /// The number of votes in a valid certificate. The proposer enforces any larger quorum.
-    var provingQuorum: Int { (policy?.quorum ?? .max) + (policy == nil ? 0 : rules.quorumOffset) }
+    var certificateQuorum: Int {
+        (policy?.quorum ?? .max) + (policy == nil ? 0 : rules.quorumOffset)
+    }
 
     /// The cutoff for counting a node as present: three probe intervals ago, to tolerate loss.
     private func presence(at now: BootInstant) -> BootInstant {
-        now - (settles(at: now) ? timing.slowProbeInterval : timing.probeInterval) * 3
+        now - (isPastDiscovery(at: now) ? timing.slowProbeInterval : timing.probeInterval) * 3
     }
 
     /// Counts the voters and candidates that were seen recently but are now unreachable.
@@ -105,7 +107,7 @@ extension Founding {
         func isAbsent(_ node: NodeID, _ heardAt: BootInstant) -> Bool {
             (heardAt < recent || !isReachable(node)) && now - heardAt < timing.absence
         }
-        return electorate.candidates.count {
+        return voterSelection.candidates.count {
             isAbsent($0.key, $0.value.heardAt) && !isVoter($0.key)
         }
             + reports.count { $0.value.status.votes && isAbsent($0.key, $0.value.at) }
@@ -114,17 +116,17 @@ extension Founding {
     /// Counts the voters and candidates that were seen recently, including this node.
     func presentMachines(at now: BootInstant) -> Int {
         let recent = presence(at: now)
-        let candidates = electorate.candidates.count {
+        let candidates = voterSelection.candidates.count {
             !isVoter($0.key) && $0.value.heardAt >= recent
         }
         return answering(at: now) + candidates + (isCandidate ? 1 : 0)
     }
 
     /// Why this node does not become a voter now; `nil` when it should.
-    func electorateObstacle(at now: BootInstant) -> ElectorateObstacle? {
+    func voterSelectionObstacle(at now: BootInstant) -> VoterSelectionObstacle? {
         guard let policy, isCandidate else { return .notAllowed }
         guard rules.choosesVoters, policy.quorum > 1 else { return nil }
-        if let heard = electorate.clusterHeardAt, now - heard < timing.absence {
+        if let heard = voterSelection.clusterReportedAt, now - heard < timing.absence {
             return .clusterExists
         }
         let recent = presence(at: now)
@@ -132,10 +134,10 @@ extension Founding {
         let silentVoters = record.voters.count {
             $0 != node && (!isReachable($0) || reports[$0].map { $0.at < recent } ?? true)
         }
-        func isPresent(_ peer: NodeID, _ candidate: Electorate.Candidate) -> Bool {
+        func isPresent(_ peer: NodeID, _ candidate: VoterSelection.Candidate) -> Bool {
             candidate.heardAt >= recent && !isVoter(peer) && isReachable(peer)
         }
-        let heard = 1 + others - silentVoters + electorate.candidates.count(where: isPresent)
+        let heard = 1 + others - silentVoters + voterSelection.candidates.count(where: isPresent)
         if heard < policy.quorum {
             return .tooFewMachines(heard, of: policy.voterLimit, needed: policy.quorum)
         }
@@ -143,59 +145,61 @@ extension Founding {
         let absent = absentMachines(at: now)
         if absent > policy.diskLosses { return .absentMachines(absent) }
         let own = rendezvousWeight(of: node)
-        let ahead = electorate.candidates.count {
+        let ahead = voterSelection.candidates.count {
             ($0.value.votes || $0.value.weight < own) && isPresent($0.key, $0.value)
         }
         if record.voters.count + ahead >= policy.identityLimit { return .enoughOthers }
         if heard < policy.voterLimit, now < observationEnd {
             return .observing(heard, of: policy.voterLimit)
         }
-        if now < electorate.newestArrival + timing.settling { return .arrivals }
+        if now < voterSelection.newestArrival + timing.settling { return .arrivals }
         return nil
     }
 
     /// When the obstacle may clear without any input.
-    var electorateDue: BootInstant? {
+    var voterSelectionDue: BootInstant? {
         guard isCandidate else { return nil }
-        return earlier(ahead(electorate.newestArrival + timing.settling), ahead(observationEnd))
+        return earlier(ahead(voterSelection.newestArrival + timing.settling), ahead(observationEnd))
     }
 
     mutating func becomeVoterIfDue(at now: BootInstant, into actions: inout [FoundingAction]) {
-        if isCandidate, electorateObstacle(at: now) == nil {
+        if isCandidate, voterSelectionObstacle(at: now) == nil {
             configuration.isVoter = true
-            electorate.lacksCertificate = true
+            voterSelection.lacksCertificate = true
             if !record.voters.contains(node) { record.voters.append(node) }
             save(into: &actions)
-            hurryProbe(at: now)
+            scheduleEarlyProbe(at: now)
         }
-        if electorate.lacksCertificate {
-            electorate.lacksCertificate = false
+        if voterSelection.lacksCertificate {
+            voterSelection.lacksCertificate = false
             actions.append(.becomeVoter)
         }
     }
 
     /// Records the status of a node that is not known to be a voter.
     mutating func noteCandidate(_ node: NodeID, _ status: PeerStatus, at now: BootInstant) {
-        guard status.votes || status.mayFound, !isReady else { return electorate.forget(node) }
+        guard status.votes || status.mayFound, !isReady else { return voterSelection.forget(node) }
         let (meshID, generation) = (configuration.meshID, record.generation)
-        electorate.hear(node, votes: status.votes, at: now) {
+        voterSelection.hear(node, votes: status.votes, at: now) {
             Self.rendezvousWeight(of: node, meshID: meshID, generation: generation)
         }
     }
 
     /// Records that a voter's promises list its known voters, a capability advertised at first
     /// contact.
-    package mutating func voterNamesVoters(_ node: NodeID) {
-        guard electorate.namingVoters.count < Self.furtherVoterLimit else { return }
-        electorate.namingVoters.insert(node)
+    package mutating func noteVoterListSupport(_ node: NodeID) {
+        guard voterSelection.votersWithVoterLists.count < Self.excessVoterLimit else { return }
+        voterSelection.votersWithVoterLists.insert(node)
     }
 
-    package func knowsNamingVoter(_ node: NodeID) -> Bool { electorate.namingVoters.contains(node) }
+    package func sendsVoterList(_ node: NodeID) -> Bool {
+        voterSelection.votersWithVoterLists.contains(node)
+    }
 
     /// Whether to count a promise from `peer` without a voter list: if `peer` lacks the capability,
     /// or after repeated failures.
-    func countsPlainPromise(of peer: NodeID) -> Bool {
-        !electorate.namingVoters.contains(peer) || failures > 1
+    func acceptsPromiseWithoutVoterList(of peer: NodeID) -> Bool {
+        !voterSelection.votersWithVoterLists.contains(peer) || failures > 1
     }
 }
 

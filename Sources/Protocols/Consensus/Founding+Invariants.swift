@@ -29,7 +29,7 @@ extension Founding {
     }
 
     /// I6: a vote must be persisted before it is sent.
-    func holdDurability(of body: FoundingMessage.Body) {
+    func assertDurability(of body: FoundingMessage.Body) {
         guard rules == FoundingRules() else { return }
         switch body {
         case .promise(let register, _, _, _), .accepted(let register, _, _, _):
@@ -43,7 +43,7 @@ extension Founding {
     }
 
     /// Skipped only when the simulator disables rules on purpose to observe the result.
-    func holdInvariants() {
+    func assertInvariants() {
         guard rules == FoundingRules() else { return }
         if let brokenInvariant { preconditionFailure(brokenInvariant) }
     }

@@ -15,22 +15,22 @@ extension Founding {
     ) {
         guard policy != nil, !isVoter(voter) else { return }
         if hasTooManyVoters {
-            if furtherVoters.count < Self.furtherVoterLimit { furtherVoters.insert(voter) }
+            if excessVoters.count < Self.excessVoterLimit { excessVoters.insert(voter) }
             return
         }
         record.voters.append(voter)
-        electorate.forget(voter)
+        voterSelection.forget(voter)
         save(into: &actions)
         if hasTooManyVoters, let problem = votingProblem {
             abortEverything(reason: problem, into: &actions)
             actions.append(.alarm(problem))
         }
-        hurryProbe(at: now)
+        scheduleEarlyProbe(at: now)
         advance(at: now, random: &random, into: &actions)
     }
 
     /// Four times the largest policy's voter count. The alarm is raised long before this.
-    static let furtherVoterLimit = 256
+    static let excessVoterLimit = 256
 
     /// Sets the reachable peers. Messages are sent only to them.
     package mutating func setReachable(_ nodes: [NodeID]) {
@@ -38,7 +38,7 @@ extension Founding {
         guard sorted != reachable else { return }
         let isNew = sorted.contains { !isReachable($0) }
         reachable = sorted
-        if isNew { hurryProbe(at: latest) }
+        if isNew { scheduleEarlyProbe(at: latest) }
     }
 
     /// Reachable voters, ascending.
@@ -54,7 +54,7 @@ extension Founding {
     /// Keeps reachability changes from causing a flood of probes.
     private static let probeSpacing = Duration.milliseconds(200)
 
-    mutating func hurryProbe(at now: BootInstant) {
+    mutating func scheduleEarlyProbe(at now: BootInstant) {
         let earliest = lastProbe.map { $0 + Self.probeSpacing } ?? now
         nextProbe = min(nextProbe, max(earliest, now))
     }
@@ -65,7 +65,7 @@ extension Founding {
         guard now >= nextProbe, !reachable.isEmpty else { return }
         let isBusy = record.claim.certificate == nil || isOwner
         let interval =
-            isBusy && !settles(at: now) ? timing.probeInterval : timing.slowProbeInterval
+            isBusy && !isPastDiscovery(at: now) ? timing.probeInterval : timing.slowProbeInterval
         nextProbe = now + interval * Double.random(in: 0.9...1.1, using: &random)
         lastProbe = now
         let status = ownStatus
@@ -73,7 +73,7 @@ extension Founding {
     }
 
     /// Whether the initial discovery period is over.
-    func settles(at now: BootInstant) -> Bool { now >= observationEnd + timing.observation }
+    func isPastDiscovery(at now: BootInstant) -> Bool { now >= observationEnd + timing.observation }
 
     /// Every voter, plus a few non-voters in rotation, because they also store certificates and may
     /// become voters.
@@ -100,7 +100,7 @@ extension Founding {
         } else {
             noteCandidate(peer, status, at: now)
         }
-        if status.knowsOutcome, !isReady { electorate.clusterHeardAt = now }
+        if status.knowsOutcome, !isReady { voterSelection.clusterReportedAt = now }
         if isProbe {
             send(.status(ownStatus), to: peer, into: &actions)
         }
@@ -111,7 +111,7 @@ extension Founding {
                 to: peer, generation: generation, knowsClaim: status.knowsClaim,
                 knowsOutcome: status.knowsOutcome, into: &actions)
         }
-        if isBehind(generation: generation, status: status) { hurryProbe(at: now) }
+        if isBehind(generation: generation, status: status) { scheduleEarlyProbe(at: now) }
     }
 
     private func isBehind(generation: UInt32, status: PeerStatus) -> Bool {

@@ -46,7 +46,7 @@ extension Founding {
         lastFailure = String(reason.prefix(200))
         if start != nil {
             stopDatastore(reason: "the datastore failed to start", into: &actions)
-            restUntil = now + timing.backoffLimit
+            retryStartAt = now + timing.backoffLimit
         }
         advance(at: now, random: &random, into: &actions)
     }
@@ -92,9 +92,9 @@ extension Founding {
     }
 
     private func shouldHold(at now: BootInstant) -> Bool {
-        isOwner && canVote && start == nil && now >= restUntil && !operatorWantsTakeover
+        isOwner && canVote && start == nil && now >= retryStartAt && !operatorWantsTakeover
             && !hasForeignData && !hasDataToFence && configuration.mayFound && !lacksAddress
-            && !heardAbandonment
+            && !sawAbandonment
     }
 
     mutating func stepHold(
@@ -105,21 +105,21 @@ extension Founding {
             return
         }
         if let hold, now < hold.endsAt {
-            if now >= hold.resendAt { askForHold(at: now, into: &actions) }
+            if now >= hold.resendAt { requestHold(at: now, into: &actions) }
             return
         }
         hold = HoldRequest(
             nonce: random.next(), askedAt: now, resendAt: now, endsAt: now + timing.attempt)
         guard grant(timing.hold, at: now) else {
-            heardAbandonment = true
+            sawAbandonment = true
             hold = nil
             return
         }
-        askForHold(at: now, into: &actions)
+        requestHold(at: now, into: &actions)
         receiveGrant(nonce: hold?.nonce ?? 0, from: node, at: now, into: &actions)
     }
 
-    private mutating func askForHold(at now: BootInstant, into actions: inout [FoundingAction]) {
+    private mutating func requestHold(at now: BootInstant, into actions: inout [FoundingAction]) {
         guard var hold else { return }
         hold.resendAt = now + timing.resendInterval
         self.hold = hold
@@ -160,7 +160,7 @@ extension Founding {
             actions.append(.dropped(.stale))
             return
         }
-        heardAbandonment = true
+        sawAbandonment = true
         hold = nil
     }
 }

@@ -78,13 +78,13 @@ extension Founding {
                 return .outcome(
                     .ready(owner: node, caHash: report.caHash, facts: report.facts))
             }
-            return start == nil && heardAbandonment ? .outcome(.abandoned(by: node)) : nil
+            return start == nil && sawAbandonment ? .outcome(.abandoned(by: node)) : nil
         }
         let isDue = takeoverDue.map { now >= $0 } ?? false
         guard operatorWantsTakeover || isDue else { return nil }
         let abandoned = RegisterValue.outcome(.abandoned(by: node))
         // Do not propose during a hold, because this node's own promise would block the owner.
-        return owner != node && keepsOut(abandoned, at: now) ? nil : abandoned
+        return owner != node && isBlockedByHold(abandoned, at: now) ? nil : abandoned
     }
 
     mutating func stepProposal(
@@ -110,8 +110,8 @@ extension Founding {
             return
         }
         let due = proposalDue ?? now + turnDelay(for: wanted, at: now, random: &random)
-        proposalDue = max(due, quietUntil)
-        if now >= max(due, quietUntil) {
+        proposalDue = max(due, backoffUntil)
+        if now >= max(due, backoffUntil) {
             propose(wanted, at: now, random: &random, into: &actions)
         }
     }
@@ -152,7 +152,7 @@ extension Founding {
         let promised = self[register].acceptor.promised?.round ?? 0
         let round = max(promised, highestRound)
         guard round < Ballot.roundLimit else {
-            quietUntil = .distantFuture
+            backoffUntil = .distantFuture
             actions.append(.alarm("the bootstrap ran out of ballot numbers"))
             return
         }
@@ -175,7 +175,7 @@ extension Founding {
     /// Sends the current phase's request to every voter that has not responded.
     private func ask(into actions: inout [FoundingAction]) {
         guard let proposer = proposal?.proposer else { return }
-        for voter in reachableVoters where !proposer.hasAnswer(of: voter) {
+        for voter in reachableVoters where !proposer.hasResponse(of: voter) {
             switch proposer.stage {
             case .preparing:
                 send(.prepare(proposer.register, proposer.ballot), to: voter, into: &actions)
@@ -200,13 +200,13 @@ extension Founding {
         }
         proposal = active
         if active.proposer.isContradicted {
-            giveUpOnRivals(active.proposer, at: now, into: &actions)
+            abortOnConflictingValues(active.proposer, at: now, into: &actions)
         }
         guard isComplete else { return }
         let proposer = active.proposer
         // A value adopted from an earlier ballot may abandon this node's own bootstrap.
         if proposer.value.isAbandoned, start != nil {
-            heardAbandonment = true
+            sawAbandonment = true
             stopDatastore(reason: "the bootstrap claim is being abandoned", into: &actions)
         }
         acceptOwn(proposer, at: now, into: &actions)
@@ -215,11 +215,11 @@ extension Founding {
 
     /// Backs off and raises an alarm. A later attempt may find a newer ballot that resolves the
     /// conflict.
-    private mutating func giveUpOnRivals(
+    private mutating func abortOnConflictingValues(
         _ proposer: Proposer, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
         proposal = nil
-        quietUntil = max(quietUntil, now + timing.backoffLimit)
+        backoffUntil = max(backoffUntil, now + timing.backoffLimit)
         actions.append(
             .alarm(
                 "two values were accepted under one ballot for \(proposer.register) of generation "
@@ -230,7 +230,7 @@ extension Founding {
     private mutating func acceptOwn(
         _ proposer: Proposer, at now: BootInstant, into actions: inout [FoundingAction]
     ) {
-        guard isAllowed(proposer.value), !keepsOut(proposer.value, at: now) else { return }
+        guard isAllowed(proposer.value), !isBlockedByHold(proposer.value, at: now) else { return }
         let answer = self[proposer.register].acceptor.accept(
             proposer.ballot, proposer.value, rules: rules)
         guard answer == .yes else { return }
@@ -242,7 +242,7 @@ extension Founding {
         }
     }
 
-    mutating func receiveAnswer(
+    mutating func receiveProposalResponse(
         _ message: FoundingMessage, from peer: NodeID, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [FoundingAction]
     ) {
@@ -259,7 +259,7 @@ extension Founding {
         }
         switch message.body {
         case .promise(_, _, let accepted, let known):
-            guard known != nil || countsPlainPromise(of: peer) else {
+            guard known != nil || acceptsPromiseWithoutVoterList(of: peer) else {
                 actions.append(.dropped(.stale))
                 return
             }
@@ -286,7 +286,7 @@ extension Founding {
         proposal = nil
         failures = min(failures + 1, 8)
         let pause = min(Duration.seconds(1 << failures) / 2, timing.backoffLimit)
-        quietUntil = max(quietUntil, now + pause * Double.random(in: 0.5...1, using: &random))
+        backoffUntil = max(backoffUntil, now + pause * Double.random(in: 0.5...1, using: &random))
     }
 }
 
@@ -301,14 +301,15 @@ extension FoundingMessage.Body {
             register == proposer.register && ballot == proposer.ballot
                 && proposer.stage == .accepting
         case .refusal(let register, let ballot, let refusal):
-            register == proposer.register && ballot == proposer.ballot && refusal.isSensible(ballot)
+            register == proposer.register && ballot == proposer.ballot
+                && refusal.isValidRejection(ballot)
         default: false
         }
     }
 }
 
 extension FoundingMessage.Refusal {
-    fileprivate func isSensible(_ ballot: Ballot) -> Bool {
+    fileprivate func isValidRejection(_ ballot: Ballot) -> Bool {
         switch self {
         case .promisedHigher(let higher): higher > ballot
         case .held: true

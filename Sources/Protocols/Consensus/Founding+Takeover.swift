@@ -7,18 +7,22 @@ extension Founding {
         guard case .minutes(let minutes) = policy?.takeover, takeoverProblem == nil,
             let owner = claimOwner, owner != node, !isReady
         else { return nil }
-        return ownerHeardAt + max(.seconds(60 * minutes), timing.hold * 2)
+        return ownerLastSeenAt + max(.seconds(60 * minutes), timing.hold * 2)
     }
 
     /// `cluster takeover`: abandons the current owner's claim. This needs a quorum of voters that
     /// have not granted the owner a hold within twice the hold duration.
     package mutating func operatorTakeover(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
-    ) throws(FoundingRefusal) {
-        if isReady { throw FoundingRefusal("the cluster is ready; there is nothing to take over") }
-        if let problem = votingProblem { throw FoundingRefusal(problem) }
-        guard claimOwner != nil else { throw FoundingRefusal("no node holds the bootstrap claim") }
-        if let problem = takeoverProblem { throw FoundingRefusal(problem) }
+    ) throws(FoundingCommandError) {
+        if isReady {
+            throw FoundingCommandError("the cluster is ready; there is nothing to take over")
+        }
+        if let problem = votingProblem { throw FoundingCommandError(problem) }
+        guard claimOwner != nil else {
+            throw FoundingCommandError("no node holds the bootstrap claim")
+        }
+        if let problem = takeoverProblem { throw FoundingCommandError(problem) }
         operatorWantsTakeover = true
         if start != nil {
             stopDatastore(reason: "an operator ran `cluster takeover`", into: &actions)

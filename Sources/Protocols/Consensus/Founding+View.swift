@@ -13,7 +13,7 @@ extension Founding {
             readyCertificate: isReady ? record.outcome.certificate : nil, reset: record.reset,
             alarm: alarm, takeoverDue: takeoverDue,
             takeoverProblem: policy == nil ? nil : takeoverProblem, votingProblem: votingProblem,
-            ownerSilence: claimOwner.flatMap { $0 == node ? nil : latest - ownerHeardAt })
+            timeSinceOwnerSeen: claimOwner.flatMap { $0 == node ? nil : latest - ownerLastSeenAt })
     }
 
     package var generation: UInt32 { record.generation }
@@ -28,7 +28,7 @@ extension Founding {
     package var startDeadline: BootInstant? { start?.deadline }
 
     /// The CA hash in the certified `ready` outcome.
-    package var readyAuthority: Bytes32? {
+    package var readyCAHash: Bytes32? {
         if case .outcome(.ready(_, let caHash, _)) = record.outcome.value { caHash } else { nil }
     }
 
@@ -55,11 +55,14 @@ extension Founding {
 
     /// Describes a violated safety assumption, while the violation lasts.
     var alarm: String? {
-        if record.isAmnesiac || record.hasContradiction || hasTooManyVoters || recordProblem != nil
+        if record.hasLostVotes || record.hasContradiction || hasTooManyVoters
+            || recordProblem != nil
         {
             return votingProblem
         }
-        return foreignVoters.first.map { "node \($0.short) uses a different bootstrap policy" }
+        return policyMismatchVoters.first.map {
+            "node \($0.short) uses a different bootstrap policy"
+        }
     }
 
     /// The phase and a human-readable reason.
@@ -73,7 +76,7 @@ extension Founding {
         if let alarm { return (.alarm, alarm) }
         if policy == nil { return (.refused, votingProblem ?? "") }
         if let owner = claimOwner {
-            return owner == node ? ownStanding : (.starting, othersStanding(owner))
+            return owner == node ? ownerPhaseAndReason : (.starting, followerReason(owner))
         }
         if wasFenced, hasDataToFence {
             return (
@@ -82,7 +85,7 @@ extension Founding {
             )
         }
         if isCandidate {
-            return (.waiting, electorateObstacle(at: latest)?.text ?? "about to vote")
+            return (.waiting, voterSelectionObstacle(at: latest)?.text ?? "about to vote")
         }
         if proposal != nil { return (.claiming, "requesting the bootstrap claim from the voters") }
         if let problem = foundingProblem ?? votingProblem {
@@ -99,7 +102,7 @@ extension Founding {
         if case .designated(let only) = policy?.mode { only != node } else { false }
     }
 
-    private var ownStanding: (FoundingView.Phase, String) {
+    private var ownerPhaseAndReason: (FoundingView.Phase, String) {
         let failure = lastFailure.map { "; the last start failed: \($0)" } ?? ""
         if start?.report != nil {
             return (.starting, "waiting for the voters to certify the bootstrap")
@@ -108,7 +111,7 @@ extension Founding {
             let text = lacksAddress ? foundingProblem : nil
             return (.starting, (text ?? "this node is starting the datastore") + failure)
         }
-        if heardAbandonment || operatorWantsTakeover {
+        if sawAbandonment || operatorWantsTakeover {
             return (.fenced, "this node's bootstrap claim is being abandoned")
         }
         if let problem = foundingProblem { return (.refused, problem) }
@@ -119,16 +122,16 @@ extension Founding {
             ? (.fenced, "the bootstrap was not certified in time; " + text) : (.claiming, text)
     }
 
-    private func othersStanding(_ owner: NodeID) -> String {
+    private func followerReason(_ owner: NodeID) -> String {
         if operatorWantsTakeover { return "taking over from node \(owner.short)" }
-        let silence = latest - ownerHeardAt
+        let silence = latest - ownerLastSeenAt
         if silence > timing.hold {
             let seconds = Int(silence.inSeconds)
             return "node \(owner.short) holds the bootstrap claim and has not responded for "
                 + "\(seconds) s; "
                 + (takeoverProblem ?? "if it is lost, run `edgevpn-swift cluster takeover`")
         }
-        if quorum > provingQuorum, isReachable(owner), !knowsNamingVoter(owner) {
+        if quorum > certificateQuorum, isReachable(owner), !sendsVoterList(owner) {
             return
                 "node \(owner.short) holds the bootstrap claim, but its release does not support "
                 + "\(record.voters.count) voters; update edgevpn-swift there"
@@ -151,9 +154,9 @@ extension Founding {
         fingerprint.mix(lastProbe)
         fingerprint.mix(nextProbe)
         fingerprint.mix(probeCursor)
-        for voter in furtherVoters.sorted() { fingerprint.mix(voter) }
-        for voter in foreignVoters { fingerprint.mix(voter) }
-        electorate.fingerprint(into: &fingerprint)
+        for voter in excessVoters.sorted() { fingerprint.mix(voter) }
+        for voter in policyMismatchVoters { fingerprint.mix(voter) }
+        voterSelection.fingerprint(into: &fingerprint)
         fingerprint.mix(choice?.encoded ?? [])
         tally.fingerprint(into: &fingerprint)
         fingerprint.mix(grantedUntil)
@@ -161,7 +164,7 @@ extension Founding {
         fingerprint.mix(proposal?.resendAt)
         fingerprint.mix(proposal?.endsAt)
         fingerprint.mix(proposalDue)
-        fingerprint.mix(quietUntil)
+        fingerprint.mix(backoffUntil)
         fingerprint.mix(failures)
         fingerprint.mix(Int(highestRound))
         fingerprint.mix(operatorWantsInit)
@@ -172,9 +175,9 @@ extension Founding {
         fingerprint.mix(start?.deadline)
         fingerprint.mix(start?.report?.caHash.bytes ?? [])
         fingerprint.mix(start?.report?.facts ?? [])
-        fingerprint.mix(restUntil)
-        fingerprint.mix(heardAbandonment)
-        fingerprint.mix(ownerHeardAt)
+        fingerprint.mix(retryStartAt)
+        fingerprint.mix(sawAbandonment)
+        fingerprint.mix(ownerLastSeenAt)
         fingerprint.mix(fenceRequested)
         fingerprint.mix(wasFenced)
         fingerprint.mix(lastFailure ?? "")

@@ -30,7 +30,7 @@ extension Founding {
             return
         }
         // The message is now authenticated.
-        if peer == claimOwner { ownerHeardAt = now }
+        if peer == claimOwner { ownerLastSeenAt = now }
         fenceIfDue(at: now, into: &actions)
         handle(message, from: peer, at: now, random: &random, into: &actions)
         advance(at: now, random: &random, into: &actions)
@@ -41,8 +41,8 @@ extension Founding {
     ) {
         actions.append(.dropped(.foreignPolicy))
         // Sixteen alarms are enough to alert an operator.
-        guard !foreignVoters.contains(peer), foreignVoters.count < 16 else { return }
-        foreignVoters.append(peer)
+        guard !policyMismatchVoters.contains(peer), policyMismatchVoters.count < 16 else { return }
+        policyMismatchVoters.append(peer)
         actions.append(
             .alarm("node \(peer.short) uses a different bootstrap policy; its votes are rejected"))
     }
@@ -64,17 +64,17 @@ extension Founding {
         case .prepare(let register, let ballot):
             guard isBallot(ballot, of: peer, in: generation, register, at: now, into: &actions)
             else { return }
-            answerPrepare(register, ballot, at: now, into: &actions)
+            handlePrepare(register, ballot, at: now, into: &actions)
         case .accept(let ballot, let value):
             guard
                 isBallot(
                     ballot, of: peer, in: generation, value.register, at: now, into: &actions)
             else { return }
-            answerAccept(ballot, value, at: now, into: &actions)
+            handleAccept(ballot, value, at: now, into: &actions)
         case .promise, .accepted, .refusal:
-            receiveAnswer(message, from: peer, at: now, random: &random, into: &actions)
+            receiveProposalResponse(message, from: peer, at: now, random: &random, into: &actions)
         case .hold(let nonce, let milliseconds):
-            answerHold(
+            handleHold(
                 nonce: nonce, length: .milliseconds(Int64(milliseconds)), generation: generation,
                 from: peer, at: now, into: &actions)
         case .holdGrant(let nonce):
@@ -120,7 +120,7 @@ extension Founding {
         let lacksClaim = register == .outcome && record.claim.certificate == nil
         if generation > record.generation || lacksClaim {
             actions.append(.dropped(.ahead))
-            hurryProbe(at: now)
+            scheduleEarlyProbe(at: now)
             return false
         }
         guard canVote else {
@@ -130,14 +130,14 @@ extension Founding {
         return true
     }
 
-    private mutating func answerPrepare(
+    private mutating func handlePrepare(
         _ register: RegisterKind, _ ballot: Ballot, at now: BootInstant,
         into actions: inout [FoundingAction]
     ) {
         // During a hold, only the owner can write the outcome. Promises to other proposers would
         // preempt its ballots.
         if register == .outcome, ballot.node != claimOwner,
-            keepsOut(.outcome(.abandoned(by: ballot.node)), at: now)
+            isBlockedByHold(.outcome(.abandoned(by: ballot.node)), at: now)
         {
             send(.refusal(register, ballot, .held), to: ballot.node, into: &actions)
             return
@@ -157,14 +157,15 @@ extension Founding {
         let accepted = self[register].acceptor.accepted
         // The previous release treats q promises as enough, and cannot parse a promise with a voter
         // list.
-        let namesVoters = electorate.namingVoters.contains(ballot.node) || quorum > provingQuorum
+        let namesVoters =
+            voterSelection.votersWithVoterLists.contains(ballot.node) || quorum > certificateQuorum
         let known = namesVoters ? record.voters.map(\.shortKey) : nil
         send(
             .promise(register, ballot, accepted: accepted, known: known), to: ballot.node,
             into: &actions)
     }
 
-    private mutating func answerAccept(
+    private mutating func handleAccept(
         _ ballot: Ballot, _ value: RegisterValue, at now: BootInstant,
         into actions: inout [FoundingAction]
     ) {
@@ -173,7 +174,7 @@ extension Founding {
             actions.append(.dropped(.forbidden))
             return
         }
-        if keepsOut(value, at: now) {
+        if isBlockedByHold(value, at: now) {
             send(.refusal(register, ballot, .held), to: ballot.node, into: &actions)
             return
         }
@@ -225,9 +226,9 @@ extension Founding {
     }
 
     /// Whether a hold blocks the value now, including one possibly granted before a restart.
-    func keepsOut(_ value: RegisterValue, at now: BootInstant) -> Bool {
+    func isBlockedByHold(_ value: RegisterValue, at now: BootInstant) -> Bool {
         if case .claim = value { return resetBarrier.map { now < $0 } ?? false }
-        return value.isAbandoned && rules.honoursHolds && now < max(grantedUntil, startBarrier)
+        return value.isAbandoned && rules.honorsHolds && now < max(grantedUntil, startBarrier)
     }
 
     func vote(for statement: VoteStatement) -> [UInt8] {
@@ -242,10 +243,10 @@ extension Founding {
     /// Backs off while another proposer is making progress.
     private mutating func yield(to ballot: Ballot, at now: BootInstant) {
         highestRound = max(highestRound, ballot.round)
-        if ballot.node != node { quietUntil = max(quietUntil, now + timing.attempt) }
+        if ballot.node != node { backoffUntil = max(backoffUntil, now + timing.attempt) }
     }
 
-    private mutating func answerHold(
+    private mutating func handleHold(
         nonce: UInt64, length: Duration, generation: UInt32, from peer: NodeID,
         at now: BootInstant, into actions: inout [FoundingAction]
     ) {

@@ -41,13 +41,13 @@ package struct Founding: Sendable {
     /// Where the next round of probes to non-voters begins.
     var probeCursor = 0
     /// Voters seen after the too-many-voters alarm. Used only to verify signatures.
-    var furtherVoters: Set<NodeID> = []
+    var excessVoters: Set<NodeID> = []
     /// Voters with a different policy. Each raises one alarm.
-    var foreignVoters: [NodeID] = []
+    var policyMismatchVoters: [NodeID] = []
     var tally = VoteTally()
-    var electorate: Electorate
+    var voterSelection: VoterSelection
     /// Not persisted here; reloaded from the ledger after each start.
-    var choice: FoundingChoice?
+    var choice: SplitBrainChoice?
 
     // Voting
     /// This voter rejects `abandoned` until then, because it granted a hold.
@@ -59,7 +59,7 @@ package struct Founding: Sendable {
     var proposal: ActiveProposal?
     var proposalDue: BootInstant?
     /// No proposals until then, because another node is proposing or an attempt failed.
-    var quietUntil: BootInstant = .zero
+    var backoffUntil: BootInstant = .zero
     var failures = 0
     var highestRound: UInt32 = 0
     var operatorWantsInit = false
@@ -68,10 +68,10 @@ package struct Founding: Sendable {
     // Ownership
     var hold: HoldRequest?
     var start: DatastoreStart?
-    var restUntil: BootInstant = .zero
+    var retryStartAt: BootInstant = .zero
     /// Whether a voter accepted `abandoned`. The owner then helps to complete the abandonment.
-    var heardAbandonment = false
-    var ownerHeardAt: BootInstant
+    var sawAbandonment = false
+    var ownerLastSeenAt: BootInstant
     var fenceRequested = false
     var wasFenced = false
     /// A datastore needs an IPv4 address of the mesh; see ``FoundingInput/addressable(_:)``.
@@ -94,24 +94,24 @@ package struct Founding: Sendable {
         self.recordProblem =
             recordProblem ?? restored.flatMap { Founding.problem(of: $0, expected: fresh) }
         record = self.recordProblem == nil ? restored ?? fresh : fresh
-        if configuration.isAmnesiac { record.isAmnesiac = true }
+        if configuration.hasLostVotes { record.hasLostVotes = true }
         if configuration.isVoter, !record.voters.contains(configuration.node) {
             record.voters.append(configuration.node)
         }
-        electorate = Electorate(at: now)
+        voterSelection = VoterSelection(at: now)
         if configuration.mayBecomeVoter, !configuration.isVoter,
             record.voters.contains(configuration.node)
         {
             // The node became a voter in a previous run, which ended before the certificate was
             // saved.
             self.configuration.isVoter = true
-            electorate.lacksCertificate = true
+            voterSelection.lacksCertificate = true
         }
         latest = now
         observingSince = now
         nextProbe = now
         grantedUntil = now
-        ownerHeardAt = now
+        ownerLastSeenAt = now
         startBarrier =
             configuration.rules.waitsAfterStart ? now + configuration.timing.hold * 2 : now
         if restored != nil, self.recordProblem == nil { noteSavedVotes() }
@@ -133,7 +133,7 @@ package struct Founding: Sendable {
         }
         var configuration = configuration
         let record = bytes.flatMap { try? FoundingRecord(decoding: $0) }
-        if bytes != nil, record == nil { configuration.isAmnesiac = true }
+        if bytes != nil, record == nil { configuration.hasLostVotes = true }
         self.init(configuration: configuration, restored: record, at: now, signer: signer)
     }
 
@@ -164,7 +164,7 @@ package struct Founding: Sendable {
 
     var hasTooManyVoters: Bool {
         guard let policy else { return false }
-        let limit = rules.refusesManyVoters ? policy.identityLimit : Self.knownVoterLimit
+        let limit = rules.rejectsExcessVoters ? policy.identityLimit : Self.knownVoterLimit
         return record.voters.count > limit
     }
 
@@ -178,7 +178,7 @@ package struct Founding: Sendable {
                 + "--nodes 3`"
         }
         if let recordProblem { return recordProblem }
-        if record.isAmnesiac {
+        if record.hasLostVotes {
             return "the bootstrap record is damaged: this node has lost its votes and cannot vote "
                 + "again with this identity"
         }
@@ -204,7 +204,7 @@ package struct Founding: Sendable {
                 + "the admin key, or with a new token"
         }
         if isCandidate {
-            return electorateObstacle(at: latest)?.text ?? "this machine is about to vote"
+            return voterSelectionObstacle(at: latest)?.text ?? "this machine is about to vote"
         }
         if !configuration.isDurable, configuration.isVoter || configuration.mayBecomeVoter {
             return
@@ -240,7 +240,7 @@ package struct Founding: Sendable {
     func isReachable(_ node: NodeID) -> Bool { reachableSet.contains(node) }
 
     func isVoter(_ node: NodeID) -> Bool {
-        record.voters.contains(node) || furtherVoters.contains(node)
+        record.voters.contains(node) || excessVoters.contains(node)
     }
 
     /// When to call ``timeout(at:random:into:)`` next; `nil` when only input can change anything.
@@ -253,9 +253,9 @@ package struct Founding: Sendable {
         next = earlier(next, hold.map { min($0.resendAt, $0.endsAt) })
         next = earlier(next, proposal.map { min($0.resendAt, $0.endsAt) })
         next = earlier(next, proposalDue)
-        next = earlier(next, electorateDue)
+        next = earlier(next, voterSelectionDue)
         next = earlier(next, ahead(observationEnd))
-        next = earlier(next, ahead(restUntil))
+        next = earlier(next, ahead(retryStartAt))
         next = earlier(next, ahead(resetBarrier))
         next = earlier(next, ahead(takeoverDue))
         if operatorWantsTakeover { next = earlier(next, ahead(max(grantedUntil, startBarrier))) }
@@ -297,7 +297,7 @@ package struct Founding: Sendable {
         stepHold(at: now, random: &random, into: &actions)
         // A refused hold makes the owner propose; a decided claim makes it ask for holds.
         if proposal == nil, !isReady { stepProposal(at: now, random: &random, into: &actions) }
-        holdInvariants()
+        assertInvariants()
     }
 
     mutating func save(into actions: inout [FoundingAction]) {
@@ -315,7 +315,7 @@ package struct Founding: Sendable {
     func send(
         _ body: FoundingMessage.Body, to peer: NodeID, into actions: inout [FoundingAction]
     ) {
-        holdDurability(of: body)
+        assertDurability(of: body)
         let message = FoundingMessage(
             policyHash: policyHash, generation: record.generation, body: body)
         actions.append(
@@ -330,18 +330,18 @@ extension Founding {
     /// still required.
     package mutating func operatorInit(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [FoundingAction]
-    ) throws(FoundingRefusal) {
-        if isReady { throw FoundingRefusal("the cluster already exists") }
+    ) throws(FoundingCommandError) {
+        if isReady { throw FoundingCommandError("the cluster already exists") }
         // With a quorum of one, this command makes the node the voter.
         if policy?.quorum == 1, configuration.mayBecomeVoter, !configuration.isVoter {
             operatorWantsInit = true
             becomeVoterIfDue(at: now, into: &actions)
         }
-        if !isCandidate, let problem = votingProblem { throw FoundingRefusal(problem) }
+        if !isCandidate, let problem = votingProblem { throw FoundingCommandError(problem) }
         if let owner = claimOwner, owner != node {
-            throw FoundingRefusal("node \(owner.short) holds the bootstrap claim")
+            throw FoundingCommandError("node \(owner.short) holds the bootstrap claim")
         }
-        if let problem = foundingProblem { throw FoundingRefusal(problem) }
+        if let problem = foundingProblem { throw FoundingCommandError(problem) }
         operatorWantsInit = true
         advance(at: now, random: &random, into: &actions)
     }

@@ -28,7 +28,7 @@ extension Founding {
     package mutating func take(
         _ input: FoundingInput, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
-    ) throws(FoundingRefusal) {
+    ) throws(FoundingCommandError) {
         switch input {
         case .message(let bytes, let peer):
             receive(bytes, from: peer, at: now, random: &random, into: &actions)
@@ -36,7 +36,7 @@ extension Founding {
             certificateFound(bytes, at: now, random: &random, into: &actions)
         case .reset(let bytes): resetFound(bytes, at: now, random: &random, into: &actions)
         case .voterSeen(let voter): voterSeen(voter, at: now, random: &random, into: &actions)
-        case .namesVoters(let voter): voterNamesVoters(voter)
+        case .namesVoters(let voter): noteVoterListSupport(voter)
         case .reachable(let nodes):
             setReachable(nodes)
             timeout(at: now, random: &random, into: &actions)

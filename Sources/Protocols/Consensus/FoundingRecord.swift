@@ -3,7 +3,7 @@ import MeshBase
 /// A node's persistent bootstrap state, kept for the lifetime of its identity.
 ///
 /// The store writes it atomically with a checksum, and must report corruption
-/// (``FoundingConfiguration/isAmnesiac``): a voter that lost its votes must not vote again.
+/// (``FoundingConfiguration/hasLostVotes``): a voter that lost its votes must not vote again.
 ///
 ///     size       field
 ///     1          layout version, 2; 1 had no reset
@@ -27,7 +27,7 @@ package struct FoundingRecord: Hashable, Sendable {
     var policyHash: Bytes32
     package internal(set) var generation: UInt32 = 1
     /// Set permanently once the store has lost or corrupted the record.
-    var isAmnesiac = false
+    var hasLostVotes = false
     /// Whether two certificates or votes conflicted, which means that a safety assumption is
     /// violated.
     var hasContradiction = false
@@ -66,7 +66,7 @@ package struct FoundingRecord: Hashable, Sendable {
         writer.write(node)
         writer.write(policyHash)
         writer.write(generation)
-        writer.write(unknownFlags | (isAmnesiac ? 1 : 0) | (hasContradiction ? 2 : 0))
+        writer.write(unknownFlags | (hasLostVotes ? 1 : 0) | (hasContradiction ? 2 : 0))
         writer.write(startedGeneration)
         claim.encode(into: &writer)
         outcome.encode(into: &writer)
@@ -91,7 +91,7 @@ package struct FoundingRecord: Hashable, Sendable {
         }
         let flags = try reader.readByte()
         unknownFlags = flags & ~3
-        isAmnesiac = flags & 1 != 0
+        hasLostVotes = flags & 1 != 0
         hasContradiction = flags & 2 != 0
         startedGeneration = try reader.readUInt32()
         claim = try WriteOnceRegister(from: &reader)

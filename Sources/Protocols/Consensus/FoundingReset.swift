@@ -88,8 +88,8 @@ extension Founding {
             return
         }
         do throws(DecodingFailure) {
-            if encoded.count == FoundingChoice.encodedCount {
-                receiveChoice(try FoundingChoice(decoding: encoded), at: now, into: &actions)
+            if encoded.count == SplitBrainChoice.encodedCount {
+                receiveChoice(try SplitBrainChoice(decoding: encoded), at: now, into: &actions)
             } else {
                 receiveReset(try FoundingReset(decoding: encoded), at: now, into: &actions)
             }
@@ -104,14 +104,14 @@ extension Founding {
     package mutating func operatorReset(
         _ encoded: [UInt8], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [FoundingAction]
-    ) throws(FoundingRefusal) {
+    ) throws(FoundingCommandError) {
         if policy == nil {
-            throw FoundingRefusal(votingProblem ?? "the token has no bootstrap policy")
+            throw FoundingCommandError(votingProblem ?? "the token has no bootstrap policy")
         }
-        if let recordProblem { throw FoundingRefusal(recordProblem) }
-        if let choice = try? FoundingChoice(decoding: encoded) {
-            guard isGenuine(choice) else {
-                throw FoundingRefusal(
+        if let recordProblem { throw FoundingCommandError(recordProblem) }
+        if let choice = try? SplitBrainChoice(decoding: encoded) {
+            guard isSignedByAdminKey(choice) else {
+                throw FoundingCommandError(
                     "the choice is not signed with this mesh's admin key, or is for another "
                         + "generation"
                 )
@@ -121,21 +121,21 @@ extension Founding {
             return
         }
         guard let reset = try? FoundingReset(decoding: encoded) else {
-            throw FoundingRefusal("the request is not a valid reset")
+            throw FoundingCommandError("the request is not a valid reset")
         }
         guard reset.generation > record.generation else {
-            throw FoundingRefusal(
+            throw FoundingCommandError(
                 "generation \(reset.generation) has already started; this node is in generation "
                     + "\(record.generation)")
         }
-        guard isGenuine(reset) else {
-            throw FoundingRefusal("the reset is not signed with this mesh's admin key")
+        guard isSignedByAdminKey(reset) else {
+            throw FoundingCommandError("the reset is not signed with this mesh's admin key")
         }
         receiveReset(reset, at: now, into: &actions)
         advance(at: now, random: &random, into: &actions)
     }
 
-    private func isGenuine(_ reset: FoundingReset) -> Bool {
+    private func isSignedByAdminKey(_ reset: FoundingReset) -> Bool {
         guard let root = configuration.root else { return false }
         return reset.isValid(
             meshID: configuration.meshID, policyHash: policyHash, root: root, signer: signer)
@@ -148,7 +148,7 @@ extension Founding {
             actions.append(.dropped(.stale))
             return
         }
-        guard isGenuine(reset) else {
+        guard isSignedByAdminKey(reset) else {
             actions.append(.dropped(.badVote))
             return
         }
@@ -166,7 +166,7 @@ extension Founding {
     /// After a reset, a voter rejects claims until this time. The previous founder may still be
     /// running under a hold that this voter granted, possibly before a restart.
     var resetBarrier: BootInstant? {
-        guard record.reset != nil, rules.honoursHolds else { return nil }
+        guard record.reset != nil, rules.honorsHolds else { return nil }
         return max(grantedUntil, startBarrier)
     }
 }

@@ -20,13 +20,13 @@ package struct FoundingConfiguration: Sendable {
     /// This machine already has datastore data.
     package var hasLocalData: Bool
     /// The store has a record but cannot read it.
-    package var isAmnesiac: Bool
+    package var hasLostVotes: Bool
     package var timing: FoundingTiming
     package var rules: FoundingRules
 
     package init(
         meshID: [UInt8], policy: GenesisPolicy?, node: NodeID, isVoter: Bool, isDurable: Bool,
-        mayFound: Bool, hasLocalData: Bool, isAmnesiac: Bool = false, root: NodeID? = nil,
+        mayFound: Bool, hasLocalData: Bool, hasLostVotes: Bool = false, root: NodeID? = nil,
         timing: FoundingTiming = FoundingTiming(), rules: FoundingRules = FoundingRules()
     ) {
         self.meshID = meshID
@@ -37,7 +37,7 @@ package struct FoundingConfiguration: Sendable {
         self.isDurable = isDurable
         self.mayFound = mayFound
         self.hasLocalData = hasLocalData
-        self.isAmnesiac = isAmnesiac
+        self.hasLostVotes = hasLostVotes
         self.timing = timing
         self.rules = rules
     }
@@ -85,11 +85,11 @@ package struct FoundingRules: Hashable, Sendable {
     /// A proposer adopts the accepted value with the highest ballot.
     package var adoptsAcceptedValues = true
     /// A proposer stops when two values were accepted under one ballot.
-    package var noticesRivals = true
+    package var detectsConflictingValues = true
     /// A new generation requires the previous one's abandonment certificate.
     package var requiresAbandonment = true
     /// A voter rejects `abandoned` while its hold lasts.
-    package var honoursHolds = true
+    package var honorsHolds = true
     /// A restarted voter assumes that it granted a hold just before the restart.
     package var waitsAfterStart = true
     /// An owner stops its datastore when its deadline passes.
@@ -99,9 +99,9 @@ package struct FoundingRules: Hashable, Sendable {
     /// A proposer computes its quorum from all voters listed in the promises.
     package var countsKnownVoters = true
     /// A node that has seen more than T + f voters stops voting, as in earlier releases.
-    package var refusesManyVoters = false
+    package var rejectsExcessVoters = false
     /// A node stops on a violated invariant. The simulator disables this to observe the result.
-    package var checksItself = true
+    package var checksInvariants = true
 
     package init() {}
 }
@@ -127,17 +127,17 @@ package enum FoundingAction: Hashable, Sendable {
     /// A reset voided every earlier generation; publish it.
     case reset(FoundingReset)
     /// An operator chose between two clusters; publish the choice and republish the certificates.
-    case choice(FoundingChoice)
+    case choice(SplitBrainChoice)
     /// A vote comes from a node whose membership certificate is unknown. Look it up and call
     /// ``Founding/voterSeen(_:at:random:into:)``.
     case voterUnknown(NodeID)
     /// A safety assumption is violated and needs an operator.
     case alarm(String)
-    case dropped(FoundingDrop)
+    case dropped(FoundingDropReason)
 }
 
 /// Why a message had no effect.
-package enum FoundingDrop: Hashable, Sendable {
+package enum FoundingDropReason: Hashable, Sendable {
     case malformed(DecodingFailure)
     case badSignature
     /// The sender uses a different policy.
@@ -159,7 +159,7 @@ package enum FoundingDrop: Hashable, Sendable {
 }
 
 /// Why an operator's command was rejected.
-package struct FoundingRefusal: Error, Hashable, Sendable, CustomStringConvertible {
+package struct FoundingCommandError: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 
     init(_ description: String) {
@@ -233,7 +233,7 @@ package struct FoundingView: Hashable, Sendable {
     /// Why this node cannot vote; `nil` if it can.
     package var votingProblem: String?
     /// The time since the owner's last message.
-    package var ownerSilence: Duration?
+    package var timeSinceOwnerSeen: Duration?
 
     /// The contents of the ready certificate.
     package var ready: (owner: NodeID, caHash: Bytes32, facts: [UInt8])? {

@@ -1,6 +1,6 @@
 import MeshBase
 
-/// The startup configuration of a ``LeaseBoard``.
+/// The startup configuration of a ``LeaseManager``.
 package struct LeaseConfiguration: Sendable {
     /// 16 bytes.
     package var meshID: [UInt8]
@@ -45,7 +45,7 @@ package struct LeaseTiming: Hashable, Sendable {
 /// omission. Production code uses the defaults.
 package struct LeaseRules: Hashable, Sendable {
     /// A voter rejects later holders while its hold lasts.
-    package var honoursHolds = true
+    package var honorsHolds = true
     /// A restarted voter assumes that it granted a hold just before the restart.
     package var waitsAfterStart = true
     /// A voter accepts a voter change only after all its leases are written under the current
@@ -55,7 +55,7 @@ package struct LeaseRules: Hashable, Sendable {
     package var adoptsNewest = true
     package var persistsVotes = true
     /// A node queries servers for voter changes that it may have missed.
-    package var asksForVoters = true
+    package var queriesVoterChanges = true
 
     package init() {}
 }
@@ -107,7 +107,7 @@ package struct LeaseState: Hashable, Sendable {
     }
 }
 
-/// A side effect that a ``LeaseBoard`` requests. The caller executes actions in order.
+/// A side effect that a ``LeaseManager`` requests. The caller executes actions in order.
 package enum LeaseAction: Hashable, Sendable {
     /// The whole ``LeaseRecord``; durable before any later action of the same list.
     case persist([UInt8])
@@ -116,11 +116,11 @@ package enum LeaseAction: Hashable, Sendable {
     /// At most 1,200 bytes. May be lost, duplicated or reordered.
     case send(to: NodeID, [UInt8])
     case votersChanged(epoch: UInt32, [NodeID])
-    case dropped(LeaseDrop)
+    case dropped(LeaseDropReason)
 }
 
 /// Why a message had no effect.
-package enum LeaseDrop: Hashable, Sendable {
+package enum LeaseDropReason: Hashable, Sendable {
     case malformed
     /// No cluster is ready, or the message is for another generation.
     case noCluster

@@ -41,7 +41,7 @@ package struct Proposer: Hashable, Sendable {
     package var register: RegisterKind { wanted.register }
 
     /// Whether `node` has responded in the current stage.
-    package func hasAnswer(of node: NodeID) -> Bool {
+    package func hasResponse(of node: NodeID) -> Bool {
         switch stage {
         case .preparing: promises.contains(node)
         case .accepting: votes[node] != nil
@@ -66,8 +66,9 @@ package struct Proposer: Hashable, Sendable {
         known.formUnion(voters)
         if let accepted {
             if let newest, newest.ballot >= accepted.ballot {
-                let isRival = newest.ballot == accepted.ballot && newest.value != accepted.value
-                if isRival, rules.noticesRivals { isContradicted = true }
+                let isConflictingValue =
+                    newest.ballot == accepted.ballot && newest.value != accepted.value
+                if isConflictingValue, rules.detectsConflictingValues { isContradicted = true }
             } else {
                 newest = accepted
                 isContradicted = false

@@ -2,7 +2,7 @@ import MeshBase
 
 /// The cache key of a query. It includes the DO and CD bits because they change the upstream's
 /// response (RFC 4035 section 4.7).
-struct QuestionKey: Hashable, Sendable {
+struct QueryKey: Hashable, Sendable {
     let question: DNSQuestion
     let dnssecOK: Bool
     let checkingDisabled: Bool
@@ -12,7 +12,7 @@ struct QuestionKey: Hashable, Sendable {
 /// upstream responds (RFC 8767).
 package struct AnswerCache {
     private var slots: [Slot] = []
-    private var index: [QuestionKey: Int] = [:]
+    private var index: [QueryKey: Int] = [:]
     /// The clock hand for second-chance eviction, which keeps a scan of one-off names from evicting
     /// popular ones.
     private var hand = 0
@@ -20,7 +20,7 @@ package struct AnswerCache {
     private let capacity: Int
 
     private struct Slot {
-        var key: QuestionKey
+        var key: QueryKey
         var reply: UpstreamReply
         var storedAt: BootInstant
         var wasUsed: Bool
@@ -34,9 +34,9 @@ package struct AnswerCache {
         let age: UInt32
         let isStale: Bool
         /// Less than a tenth of the TTL remains, and the answer qualifies for prefetching.
-        let endsSoon: Bool
+        let expiresSoon: Bool
         /// A refresh failed within the retry interval.
-        let failedLately: Bool
+        let failedRecently: Bool
     }
 
     /// Larger replies are rare and would let a few names fill the cache.
@@ -58,7 +58,7 @@ package struct AnswerCache {
 
     /// Returns the fresh or stale reply for `key`, or `nil` if there is none or it is too old to
     /// serve stale.
-    mutating func find(_ key: QuestionKey, at now: BootInstant) -> Hit? {
+    mutating func find(_ key: QueryKey, at now: BootInstant) -> Hit? {
         guard let position = index[key] else { return nil }
         let slot = slots[position]
         let expiry = slot.storedAt + .seconds(Int64(slot.reply.lifetime))
@@ -66,17 +66,17 @@ package struct AnswerCache {
         slots[position].wasUsed = true
         let age = UInt32(clamping: (now - slot.storedAt).components.seconds)
         let lifetime = slot.reply.lifetime
-        let endsSoon =
+        let expiresSoon =
             lifetime >= AnswerCache.minimumPrefetchLifetime && slot.reply.isPositive
             && age >= lifetime - lifetime / 10
-        let failedLately = slot.failedAt.map { now < $0 + AnswerCache.retryInterval } ?? false
+        let failedRecently = slot.failedAt.map { now < $0 + AnswerCache.retryInterval } ?? false
         return Hit(
-            reply: slot.reply, age: age, isStale: now >= expiry, endsSoon: endsSoon,
-            failedLately: failedLately)
+            reply: slot.reply, age: age, isStale: now >= expiry, expiresSoon: expiresSoon,
+            failedRecently: failedRecently)
     }
 
     /// Records that refreshing `key` failed.
-    mutating func noteFailure(_ key: QuestionKey, at now: BootInstant) {
+    mutating func noteFailure(_ key: QueryKey, at now: BootInstant) {
         guard let position = index[key] else { return }
         slots[position].failedAt = now
     }
@@ -84,7 +84,7 @@ package struct AnswerCache {
     /// Stores `reply` if it is cacheable.
     ///
     /// A failure never replaces an answer that can still be served stale.
-    mutating func store(_ reply: UpstreamReply, for key: QuestionKey, at now: BootInstant) {
+    mutating func store(_ reply: UpstreamReply, for key: QueryKey, at now: BootInstant) {
         guard reply.lifetime > 0, reply.size <= AnswerCache.maximumReplySize else { return }
         if let position = index[key] {
             let old = slots[position]

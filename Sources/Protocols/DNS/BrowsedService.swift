@@ -4,7 +4,7 @@ import NetAddress
 /// The browser's cached state for one service instance.
 struct BrowsedService {
     /// When the service was added to the table.
-    let heardAt: BootInstant
+    let firstSeenAt: BootInstant
     /// When the service expires.
     var expiry: BootInstant
     /// The PTR record's TTL in seconds, for known-answer suppression.
@@ -17,10 +17,10 @@ struct BrowsedService {
     var isRejected = false
     /// Queries sent since the service was last fully resolved.
     var attempts = 0
-    var nextQuestion: BootInstant?
+    var nextResolveAt: BootInstant?
 
     init(expiry: BootInstant, at now: BootInstant) {
-        heardAt = now
+        firstSeenAt = now
         self.expiry = expiry
     }
 
@@ -96,7 +96,7 @@ struct BrowsedService {
 
     func fingerprint(into fingerprint: inout Fingerprint) {
         fingerprint.mix(expiry)
-        fingerprint.mix(nextQuestion)
+        fingerprint.mix(nextResolveAt)
         fingerprint.mix(isRejected)
         fingerprint.mix(reported != nil)
         fingerprint.mix(location?.expiry)

@@ -19,7 +19,7 @@ struct ClientQuery {
     var payloadLimit: Int {
         guard let edns else { return EDNS.classicPayloadSize }
         let offered = max(Int(edns.payloadSize), EDNS.classicPayloadSize)
-        return min(offered, Int(EDNS.ownPayloadSize))
+        return min(offered, Int(EDNS.advertisedPayloadSize))
     }
 
     /// Flags of a response to this query.
@@ -37,7 +37,7 @@ struct ClientQuery {
 
     /// Returns a truncated (TC) response with as many of `answers` as fit, because some clients
     /// cannot retry over TCP (musl before 1.2.4).
-    func cutResponse(
+    func truncatedResponse(
         _ code: ResponseCode = .noError, flags: DNSFlags = [],
         answers: [ResourceRecord] = [], limit: Int = 0
     ) -> [UInt8] {
@@ -80,7 +80,7 @@ struct ClientQuery {
 }
 
 /// The result of parsing a query.
-enum QueryVerdict {
+enum QueryParseResult {
     case query(ClientQuery)
     /// Send this error response.
     case refuse([UInt8])
@@ -89,13 +89,13 @@ enum QueryVerdict {
 }
 
 /// Parses a query. Responses are dropped, which prevents a packet loop between two servers.
-func examineQuery(_ bytes: [UInt8]) -> QueryVerdict {
+func parseQuery(_ bytes: [UInt8]) -> QueryParseResult {
     guard bytes.count >= DNSReader.headerSize else { return .ignore(.tooShort) }
     let flags = DNSFlags(rawValue: loadUInt16(bytes, at: 2))
     guard !flags.contains(.response) else { return .ignore(.unexpectedResponse) }
-    guard flags.opcode == 0 else { return .refuse(bareResponse(to: bytes, .notImplemented)) }
+    guard flags.opcode == 0 else { return .refuse(headerOnlyResponse(to: bytes, .notImplemented)) }
     guard loadUInt16(bytes, at: 4) == 1, loadUInt16(bytes, at: 6) == 0 else {
-        return .refuse(bareResponse(to: bytes, .formatError))
+        return .refuse(headerOnlyResponse(to: bytes, .formatError))
     }
     do {
         let query = try decodeQuery(bytes, flags: flags)
@@ -104,7 +104,7 @@ func examineQuery(_ bytes: [UInt8]) -> QueryVerdict {
         }
         return .query(query)
     } catch {
-        return .refuse(bareResponse(to: bytes, .formatError))
+        return .refuse(headerOnlyResponse(to: bytes, .formatError))
     }
 }
 
@@ -115,11 +115,11 @@ private func decodeQuery(
     let question = try reader.readQuestion()
     let questionEnd = reader.offset
     for _ in 0..<loadUInt16(bytes, at: 8) {
-        reader.offset = try reader.readRecordHead().dataEnd
+        reader.offset = try reader.readRecordHeader().dataEnd
     }
     var edns: EDNS?
     for _ in 0..<loadUInt16(bytes, at: 10) {
-        let head = try reader.readRecordHead()
+        let head = try reader.readRecordHeader()
         if head.type == .opt {
             guard edns == nil, head.name.isRoot else { throw .field("OPT record") }
             var options = head.edns
@@ -135,7 +135,7 @@ private func decodeQuery(
 }
 
 /// Returns a header-only response, for messages whose question cannot be parsed.
-private func bareResponse(to bytes: [UInt8], _ code: ResponseCode) -> [UInt8] {
+private func headerOnlyResponse(to bytes: [UInt8], _ code: ResponseCode) -> [UInt8] {
     let opcode = DNSFlags(rawValue: loadUInt16(bytes, at: 2) & 0x7800)
     let copied = DNSFlags(rawValue: loadUInt16(bytes, at: 2)).intersection(.recursionDesired)
     let flags = opcode.union(copied).union(.response).with(code)

@@ -49,7 +49,7 @@ package struct DNSMessage: Hashable, Sendable {
     private mutating func readRecord(
         _ reader: inout DNSReader
     ) throws(DecodingFailure) -> ResourceRecord? {
-        let head = try reader.readRecordHead()
+        let head = try reader.readRecordHeader()
         guard head.type != .opt else {
             guard edns == nil, head.name.isRoot else { throw .field("OPT record") }
             var options = head.edns

@@ -90,7 +90,7 @@ struct DNSReader {
     }
 
     /// Reads a record's header and checks that its RDATA is complete.
-    mutating func readRecordHead() throws(DecodingFailure) -> RecordHead {
+    mutating func readRecordHeader() throws(DecodingFailure) -> RecordHeader {
         let name = try readName()
         let type = RecordType(rawValue: try readUInt16())
         let recordClass = RecordClass(rawValue: try readUInt16())
@@ -98,13 +98,13 @@ struct DNSReader {
         let ttl = try readUInt32()
         let count = Int(try readUInt16())
         guard offset + count <= bytes.count else { throw .truncated }
-        return RecordHead(
+        return RecordHeader(
             name: name, type: type, recordClass: recordClass, ttl: ttl, ttlOffset: ttlOffset,
             dataEnd: offset + count)
     }
 
     /// Reads the RDATA that follows `head`, which must be consumed exactly.
-    mutating func readData(_ head: RecordHead) throws(DecodingFailure) -> RecordData {
+    mutating func readData(_ head: RecordHeader) throws(DecodingFailure) -> RecordData {
         let count = head.dataEnd - offset
         let data: RecordData
         switch head.type {
@@ -154,7 +154,7 @@ struct DNSReader {
 }
 
 /// A record's header, without the RDATA.
-struct RecordHead {
+struct RecordHeader {
     let name: DNSName
     let type: RecordType
     let recordClass: RecordClass

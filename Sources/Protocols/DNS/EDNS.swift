@@ -17,7 +17,8 @@ package struct EDNS: Hashable, Sendable {
     package var padding: Int?
 
     package init(
-        payloadSize: UInt16 = EDNS.ownPayloadSize, extendedCode: UInt8 = 0, version: UInt8 = 0,
+        payloadSize: UInt16 = EDNS.advertisedPayloadSize, extendedCode: UInt8 = 0,
+        version: UInt8 = 0,
         dnssecOK: Bool = false
     ) {
         self.payloadSize = payloadSize
@@ -28,7 +29,7 @@ package struct EDNS: Hashable, Sendable {
 
     /// The UDP payload size that we advertise and never exceed. It fits the IPv6 minimum MTU
     /// without fragmentation.
-    package static let ownPayloadSize: UInt16 = 1232
+    package static let advertisedPayloadSize: UInt16 = 1232
     /// Without EDNS a UDP message has at most 512 bytes (RFC 1035 section 4.2.1).
     package static let classicPayloadSize = 512
     /// Stale Answer (RFC 8914 section 4.4).

@@ -37,14 +37,14 @@ package struct LocalDiscovery {
             usable.map { ($0.index, $0) }, uniquingKeysWith: { first, _ in first })
         guard news != interfaces else { return }
         // Removing a link, which is common with containers, does not restart probing or querying.
-        let hasNews = news.values.contains { interface in
+        let hasNewAddresses = news.values.contains { interface in
             let known = interfaces[interface.index]?.addresses ?? []
             return !Set(interface.addresses).isSubset(of: known)
         }
         interfaces = news
         let ordered = news.values.sorted { $0.index < $1.index }
-        responder.setInterfaces(ordered, hasNews: hasNews, at: now, random: &random)
-        browser.setInterfaces(ordered, hasNews: hasNews, at: now, into: &actions)
+        responder.setInterfaces(ordered, hasNewAddresses: hasNewAddresses, at: now, random: &random)
+        browser.setInterfaces(ordered, hasNewAddresses: hasNewAddresses, at: now, into: &actions)
         timeout(at: now, random: &random, into: &actions)
     }
 
@@ -91,8 +91,8 @@ package struct LocalDiscovery {
     }
 
     /// Sends one unscheduled query on all links (RFC 6762 section 5.1). Use sparingly.
-    package mutating func askAgain(at now: BootInstant) {
-        browser.askAgain(at: now)
+    package mutating func queryNow(at now: BootInstant) {
+        browser.queryNow(at: now)
     }
 
     /// Marks the service at `instance` as not belonging to a member of this mesh.

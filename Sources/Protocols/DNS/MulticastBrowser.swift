@@ -32,22 +32,22 @@ package struct MulticastBrowser {
 
     package var deadline: BootInstant? {
         services.values.reduce(nextQuery) { result, entry in
-            earlier(earlier(result, entry.nextExpiry), entry.nextQuestion)
+            earlier(earlier(result, entry.nextExpiry), entry.nextResolveAt)
         }
     }
 
     /// Makes the next query due immediately, to look for a missing peer.
-    mutating func askAgain(at now: BootInstant) {
+    mutating func queryNow(at now: BootInstant) {
         nextQuery = nextQuery.map { min($0, now) }
     }
 
     /// Updates the interfaces, and restarts querying if any has a new address.
     mutating func setInterfaces(
-        _ interfaces: [DiscoveryInterface], hasNews: Bool, at now: BootInstant,
+        _ interfaces: [DiscoveryInterface], hasNewAddresses: Bool, at now: BootInstant,
         into actions: inout [LocalDiscoveryAction]
     ) {
         self.interfaces = interfaces.sorted { $0.index < $1.index }
-        if hasNews {
+        if hasNewAddresses {
             queriesSent = 0
             nextQuery = now
         }
@@ -63,7 +63,7 @@ package struct MulticastBrowser {
     /// Marks `instance` as a non-member. It is no longer reported and is evicted first.
     package mutating func reject(_ instance: DNSName) {
         services[instance]?.isRejected = true
-        services[instance]?.nextQuestion = nil
+        services[instance]?.nextResolveAt = nil
     }
 
     // MARK: Receiving
@@ -86,7 +86,7 @@ package struct MulticastBrowser {
         }
         for instance in touched.sorted() {
             report(instance, into: &actions)
-            planQuestion(instance, at: now, random: &random)
+            scheduleResolve(instance, at: now, random: &random)
         }
     }
 
@@ -103,7 +103,7 @@ package struct MulticastBrowser {
             }
             if services[instance] == nil {
                 guard ttl > 0 else { return nil }
-                makeRoom(into: &actions)
+                evictIfFull(into: &actions)
             }
             services[instance, default: BrowsedService(expiry: expiry, at: now)].expiry = expiry
             services[instance]?.pointerTTL = ttl
@@ -115,7 +115,7 @@ package struct MulticastBrowser {
             guard !isProbe || !known.isAnnounced else { return nil }
         } else {
             guard isProbe, ttl > 0 else { return nil }
-            makeRoom(into: &actions)
+            evictIfFull(into: &actions)
             services[instance] = BrowsedService(expiry: expiry, at: now)
         }
         switch record.data {
@@ -149,13 +149,15 @@ package struct MulticastBrowser {
     /// Rejected services go first. Next is the one that has been unresolved the longest, because a
     /// bare name is cheap to send and a member sends all its records in one message. Otherwise the
     /// oldest goes, because any host on the link can replay a member's records.
-    private mutating func makeRoom(into actions: inout [LocalDiscoveryAction]) {
+    private mutating func evictIfFull(into actions: inout [LocalDiscoveryAction]) {
         guard services.count >= MulticastBrowser.maximumServices else { return }
         func rank(_ entry: BrowsedService) -> Int {
             entry.isRejected ? 0 : entry.reported == nil ? 1 : 2
         }
         let first = services.min {
-            (rank($0.value), $0.value.heardAt, $0.key) < (rank($1.value), $1.value.heardAt, $1.key)
+            (rank($0.value), $0.value.firstSeenAt, $0.key) < (
+                rank($1.value), $1.value.firstSeenAt, $1.key
+            )
         }
         guard let (instance, entry) = first else { return }
         services[instance] = nil
@@ -203,14 +205,14 @@ package struct MulticastBrowser {
             return
         }
         guard entry.reported != service else { return }
-        if entry.reported == nil { entry.nextQuestion = nil }
+        if entry.reported == nil { entry.nextResolveAt = nil }
         entry.reported = service
         services[instance] = entry
         actions.append(.found(service))
     }
 
     /// Schedules the next query for missing or expiring records.
-    private mutating func planQuestion(
+    private mutating func scheduleResolve(
         _ instance: DNSName, at now: BootInstant, random: inout SeededGenerator
     ) {
         guard var entry = services[instance], !entry.isRejected else { return }
@@ -221,10 +223,10 @@ package struct MulticastBrowser {
             let due = location.receivedAt + .milliseconds(lifetime * 80 + jitter)
             if due > now {
                 entry.attempts = 0
-                entry.nextQuestion = due
+                entry.nextResolveAt = due
             }
-        } else if entry.attempts < MulticastBrowser.resolveAttempts, entry.nextQuestion == nil {
-            entry.nextQuestion = now + random.duration(in: MulticastDNS.sharedDelay)
+        } else if entry.attempts < MulticastBrowser.resolveAttempts, entry.nextResolveAt == nil {
+            entry.nextResolveAt = now + random.duration(in: MulticastDNS.sharedDelay)
         }
         services[instance] = entry
     }
@@ -239,7 +241,7 @@ package struct MulticastBrowser {
             expire(instance, at: now, into: &actions)
         }
         for instance in services.keys.sorted() {
-            askAbout(instance, at: now, into: &actions)
+            sendResolveQuery(instance, at: now, into: &actions)
         }
         if let due = nextQuery, due <= now {
             send(browseQuery(at: now), into: &actions)
@@ -266,10 +268,10 @@ package struct MulticastBrowser {
         report(instance, into: &actions)
     }
 
-    private mutating func askAbout(
+    private mutating func sendResolveQuery(
         _ instance: DNSName, at now: BootInstant, into actions: inout [LocalDiscoveryAction]
     ) {
-        guard var entry = services[instance], let due = entry.nextQuestion, due <= now else {
+        guard var entry = services[instance], let due = entry.nextResolveAt, due <= now else {
             return
         }
         var message = DNSMessage()
@@ -280,7 +282,7 @@ package struct MulticastBrowser {
         send(message, into: &actions)
         entry.attempts += 1
         let pause: Duration = entry.reported == nil ? .seconds(1) : .seconds(10)
-        entry.nextQuestion =
+        entry.nextResolveAt =
             entry.attempts < MulticastBrowser.resolveAttempts ? now + pause * entry.attempts : nil
         services[instance] = entry
     }

@@ -58,7 +58,7 @@ package struct MulticastResponder {
     /// Updates the interfaces, and probes again if any has a new address (RFC 6762 section 8).
     /// Queries for names that it already owns are still answered meanwhile.
     mutating func setInterfaces(
-        _ interfaces: [DiscoveryInterface], hasNews: Bool, at now: BootInstant,
+        _ interfaces: [DiscoveryInterface], hasNewAddresses: Bool, at now: BootInstant,
         random: inout SeededGenerator
     ) {
         self.interfaces = interfaces.sorted { $0.index < $1.index }
@@ -70,7 +70,7 @@ package struct MulticastResponder {
         }
         if interfaces.isEmpty {
             phase = .silent
-        } else if hasNews {
+        } else if hasNewAddresses {
             let delay = random.duration(in: .zero...MulticastDNS.probeInterval)
             phase = .probing(sent: 0, next: now + delay)
         }

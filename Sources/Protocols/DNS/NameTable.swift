@@ -44,7 +44,7 @@ package struct NameTable: Sendable {
     ///   - patterns: Records for names that match no host, record or wildcard.
     package init(
         zone: DNSName, nameServer: String, serial: UInt32, prefixes: [IPPrefix],
-        hosts: [HostNames], records: [ResourceRecord] = [], patterns: [PatternRecords] = []
+        hosts: [HostEntry], records: [ResourceRecord] = [], patterns: [PatternRecords] = []
     ) {
         var builder = NameTableBuilder(zone: zone)
         for host in hosts { builder.add(host) }
@@ -132,7 +132,7 @@ package struct NameTable: Sendable {
             }
             answer.answers.append(alias)
             guard target.isWithin(zone) else {
-                if !owns(target) { answer.foreignTarget = target }
+                if !owns(target) { answer.externalTarget = target }
                 return
             }
             name = target
@@ -200,7 +200,7 @@ package struct NameTable: Sendable {
 }
 
 /// A machine's name and addresses.
-package struct HostNames: Hashable, Sendable {
+package struct HostEntry: Hashable, Sendable {
     /// Relative to the zone: `node-1`, or `web.rack2`.
     package var name: String
     package var addresses: [IPAddress]
@@ -224,7 +224,7 @@ package struct NameAnswer: Hashable, Sendable {
     /// (RFC 2308 section 2).
     var needsAuthority = false
     /// The target of the last CNAME, if it is outside the table's zones.
-    var foreignTarget: DNSName?
+    var externalTarget: DNSName?
     /// The name is outside our zones, so the response is not authoritative.
     var isForeign = false
 }
@@ -249,7 +249,7 @@ private struct NameTableBuilder {
         self.zone = zone
     }
 
-    mutating func add(_ host: HostNames) {
+    mutating func add(_ host: HostEntry) {
         guard let relative = DNSName(host.name), !relative.isRoot,
             let name = relative.appending(zone), reserve(name)
         else {

@@ -72,7 +72,7 @@ package struct PublishedZone: Hashable, Sendable {
             guard let all = claimed[name]?.records else { continue }
             let left = all.filter { hosts.isServed($0.data) }
             let places = { (records: [PublishedRecord]) in
-                records.contains { $0.data.isPlace }
+                records.contains { $0.data.isLocator }
             }
             if places(all), !places(left) {
                 gone.insert(name)
@@ -193,7 +193,7 @@ private struct MachineNames {
 
 extension RecordData {
     /// Whether the record locates a host or service (A, AAAA, SRV or MX).
-    fileprivate var isPlace: Bool {
+    fileprivate var isLocator: Bool {
         switch self {
         case .address, .srv, .mx: true
         case .ns, .cname, .ptr, .soa, .txt, .opaque: false

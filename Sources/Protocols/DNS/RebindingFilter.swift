@@ -2,7 +2,7 @@ import NetAddress
 
 /// Whether `address` is private, so that a public name must not resolve to it. Otherwise a web page
 /// could use DNS rebinding to make a browser reach hosts on the user's network.
-package func isLocalOnly(_ address: IPAddress) -> Bool {
+package func isPrivateAddress(_ address: IPAddress) -> Bool {
     let ip = address.unmapped
     if ip.isUnspecified || ip.isLoopback || ip.isLinkLocal { return true }
     switch ip {
@@ -12,7 +12,7 @@ package func isLocalOnly(_ address: IPAddress) -> Bool {
             || value >> 22 == 0x6440 >> 6 || value >> 24 == 0
     case .v6(0x0064_FF9B_0000_0000, let low) where low >> 32 == 0:
         // An IPv4 address behind NAT64 (RFC 6052 section 2.1).
-        return isLocalOnly(.v4(UInt32(truncatingIfNeeded: low)))
+        return isPrivateAddress(.v4(UInt32(truncatingIfNeeded: low)))
     case .v6(let high, _):
         // Unique local addresses (RFC 4193 section 3.1).
         return high >> 57 == 0xFC >> 1

@@ -111,7 +111,7 @@ private func composedText(
     case .naptr:
         let numbers = "\(try reader.readUInt16()) \(try reader.readUInt16())"
         let texts = [try characterString(), try characterString(), try characterString()]
-        let name = try reader.readName().absoluteText
+        let name = try reader.readName().fullyQualifiedText
         return "\(numbers) \(texts.joined(separator: " ")) \(name)"
     case .caa:
         let flags = try reader.readByte()
@@ -122,7 +122,7 @@ private func composedText(
         let hash = try reader.readBytes(raw.count - reader.offset).map { hexPair($0) }
         return "\(head) \(hash.joined())"
     case .svcb, .https:
-        var words = ["\(try reader.readUInt16())", try reader.readName().absoluteText]
+        var words = ["\(try reader.readUInt16())", try reader.readName().fullyQualifiedText]
         while reader.offset < raw.count {
             let key = try reader.readUInt16()
             let count = Int(try reader.readUInt16())

@@ -5,7 +5,7 @@ import NetAddress
 // format of RFC 3597 section 5 for all other types.
 
 /// An error in a record's presentation format.
-package enum RecordTextProblem: Error, Hashable, Sendable {
+package enum RecordSyntaxError: Error, Hashable, Sendable {
     /// The type is unknown or cannot be published.
     case type(String)
     /// The data does not match the given syntax.
@@ -71,13 +71,13 @@ extension RecordData {
     /// `zone`, unless they already end in it.
     package init(
         _ type: RecordType, text: String, zone: DNSName
-    ) throws(RecordTextProblem) {
+    ) throws(RecordSyntaxError) {
         guard type.isPublishable else { throw .type("\(type)") }
-        guard let words = RecordWord.split(text), !words.isEmpty else {
+        guard let words = RecordToken.split(text), !words.isEmpty else {
             throw .form("\(RecordData.form(of: type))")
         }
         var fields = RecordFields(words, zone: zone, form: RecordData.form(of: type))
-        if fields.takeMarker() {
+        if fields.consumeGenericMarker() {
             let raw = try fields.rest { $0.hexBytes() }
             self = try RecordData(type, generic: raw, form: RecordData.genericForm)
             return
@@ -114,7 +114,7 @@ extension RecordData {
     /// Validates raw RDATA by decoding it as part of a message.
     private init(
         _ type: RecordType, generic raw: [UInt8], form: String
-    ) throws(RecordTextProblem) {
+    ) throws(RecordSyntaxError) {
         var message = DNSMessage()
         message.answers = [ResourceRecord(.root, .opaque(type, raw), ttl: 0)]
         guard raw.count < 4096, let read = try? DNSMessage(decoding: message.encoded()),
@@ -125,7 +125,7 @@ extension RecordData {
 
     private static func composed(
         _ type: RecordType, _ fields: inout RecordFields
-    ) throws(RecordTextProblem) -> [UInt8] {
+    ) throws(RecordSyntaxError) -> [UInt8] {
         var writer = ByteWriter(capacity: 64)
         switch type {
         case .naptr:
@@ -171,14 +171,14 @@ extension RecordData {
     package var text: String {
         switch self {
         case .address(let ip): "\(ip)"
-        case .ns(let name), .cname(let name), .ptr(let name): name.absoluteText
+        case .ns(let name), .cname(let name), .ptr(let name): name.fullyQualifiedText
         case .soa(let soa):
-            "\(soa.primary.absoluteText) \(soa.mailbox.absoluteText) \(soa.serial) \(soa.refresh) "
+            "\(soa.primary.fullyQualifiedText) \(soa.mailbox.fullyQualifiedText) \(soa.serial) \(soa.refresh) "
                 + "\(soa.retry) \(soa.expire) \(soa.minimum)"
-        case .mx(let preference, let exchange): "\(preference) \(exchange.absoluteText)"
+        case .mx(let preference, let exchange): "\(preference) \(exchange.fullyQualifiedText)"
         case .txt(let texts): texts.map(quotedText).joined(separator: " ")
         case .srv(let service):
-            "\(service.priority) \(service.weight) \(service.port) \(service.target.absoluteText)"
+            "\(service.priority) \(service.weight) \(service.port) \(service.target.fullyQualifiedText)"
         case .opaque(let type, let raw): opaqueText(type, raw)
         }
     }
@@ -186,18 +186,18 @@ extension RecordData {
 
 extension DNSName {
     /// The name with a trailing dot.
-    package var absoluteText: String { isRoot ? "." : "\(self)." }
+    package var fullyQualifiedText: String { isRoot ? "." : "\(self)." }
 }
 
 /// One token of a record's text, with escapes resolved.
-struct RecordWord {
+struct RecordToken {
     let bytes: [UInt8]
     /// The original text, for names, which have their own escaping.
     let text: String
 
     /// Splits at unquoted whitespace. Returns `nil` for an unterminated quote or escape.
-    static func split(_ text: String) -> [RecordWord]? {
-        var words: [RecordWord] = []
+    static func split(_ text: String) -> [RecordToken]? {
+        var words: [RecordToken] = []
         let all = Array(text.utf8)
         var rest = all[...]
         while true {
@@ -220,7 +220,7 @@ struct RecordWord {
             }
             guard !isQuoted else { return nil }
             let written = all[start..<rest.startIndex]
-            words.append(RecordWord(bytes: bytes, text: String(decoding: written, as: UTF8.self)))
+            words.append(RecordToken(bytes: bytes, text: String(decoding: written, as: UTF8.self)))
         }
     }
 
@@ -247,41 +247,41 @@ struct RecordWord {
 
 /// A cursor over the tokens of one record.
 struct RecordFields {
-    private var words: ArraySlice<RecordWord>
+    private var words: ArraySlice<RecordToken>
     private let zone: DNSName
     private let form: String
 
-    init(_ words: [RecordWord], zone: DNSName, form: String) {
+    init(_ words: [RecordToken], zone: DNSName, form: String) {
         self.words = words[...]
         self.zone = zone
         self.form = form
     }
 
     var isAtEnd: Bool { words.isEmpty }
-    var problem: RecordTextProblem { .form(form) }
+    var problem: RecordSyntaxError { .form(form) }
 
-    mutating func next<Value>(_ read: (RecordWord) -> Value?) throws(RecordTextProblem) -> Value {
+    mutating func next<Value>(_ read: (RecordToken) -> Value?) throws(RecordSyntaxError) -> Value {
         guard let word = words.popFirst(), let value = read(word) else { throw problem }
         return value
     }
 
-    mutating func number<Number: FixedWidthInteger>() throws(RecordTextProblem) -> Number {
+    mutating func number<Number: FixedWidthInteger>() throws(RecordSyntaxError) -> Number {
         try next { $0.text.utf8.allSatisfy { (48...57).contains($0) } ? Number($0.text) : nil }
     }
 
-    mutating func characterString() throws(RecordTextProblem) -> [UInt8] {
+    mutating func characterString() throws(RecordSyntaxError) -> [UInt8] {
         try next { $0.bytes.count <= 255 ? [UInt8($0.bytes.count)] + $0.bytes : nil }
     }
 
     /// Parses all remaining tokens and concatenates the results.
-    mutating func rest(_ read: (RecordWord) -> [UInt8]?) throws(RecordTextProblem) -> [UInt8] {
+    mutating func rest(_ read: (RecordToken) -> [UInt8]?) throws(RecordSyntaxError) -> [UInt8] {
         var result: [UInt8] = []
         while !isAtEnd { result += try next(read) }
         return result
     }
 
     /// Consumes the `\# LENGTH` marker of RFC 3597, if present and if the length matches the data.
-    mutating func takeMarker() -> Bool {
+    mutating func consumeGenericMarker() -> Bool {
         guard words.first?.text == "\\#", words.count >= 2,
             let length = Int(words[words.startIndex + 1].text)
         else { return false }
@@ -292,13 +292,13 @@ struct RecordFields {
         return true
     }
 
-    mutating func name() throws(RecordTextProblem) -> DNSName {
+    mutating func name() throws(RecordSyntaxError) -> DNSName {
         let text = try next { $0.text }
         return try DNSName(dataText: text, zone: zone, problem: problem)
     }
 
     /// `key=value` pairs of a service binding (RFC 9460 section 2.1), in the order of their keys.
-    mutating func serviceParameters() throws(RecordTextProblem) -> [UInt8] {
+    mutating func serviceParameters() throws(RecordSyntaxError) -> [UInt8] {
         var parameters: [UInt16: [UInt8]] = [:]
         while !isAtEnd {
             let (key, value) = try next { ServiceParameter.read($0.bytes) }
@@ -318,8 +318,8 @@ struct RecordFields {
 extension DNSName {
     /// Parses a name in RDATA. Rejects a dotted name that is neither in the zone nor a service
     /// name: it is probably meant as fully qualified, but zone file rules would make it relative.
-    init(dataText text: String, zone: DNSName, problem: RecordTextProblem)
-        throws(RecordTextProblem)
+    init(dataText text: String, zone: DNSName, problem: RecordSyntaxError)
+        throws(RecordSyntaxError)
     {
         guard !text.isEmpty, let name = DNSName(text) else { throw problem }
         if text.hasSuffix(".") || name.isWithin(zone) {

@@ -6,7 +6,7 @@ import NetAddress
 extension Resolver {
     /// The number of mismatched replies after which an exchange switches to TCP, where blind
     /// spoofing is impossible.
-    private static let forgeryLimit = 10
+    private static let spoofedReplyLimit = 10
 
     /// Handles a message received on the socket of `exchange`.
     package mutating func receive(
@@ -24,27 +24,27 @@ extension Resolver {
         switch verdict {
         case .drop(let reason):
             drop(reason, into: &actions)
-            noteForgery(attempt, key, at: now, random: &random, into: &actions)
-        case .askOverTCP:
-            repeatOverTCP(attempt, key, at: now, random: &random, into: &actions)
-        case .askWithoutEDNS:
-            health[attempt.upstream]?.plainUntil = now + UpstreamHealth.plainPeriod
+            recordSpoofedReply(attempt, key, at: now, random: &random, into: &actions)
+        case .retryOverTCP:
+            resendOverTCP(attempt, key, at: now, random: &random, into: &actions)
+        case .retryWithoutEDNS:
+            health[attempt.upstream]?.ednsDisabledUntil = now + UpstreamHealth.ednsDisabledPeriod
             withdraw(attempt, of: key, into: &actions)
             send(
                 key, to: attempt.upstream, over: attempt.transport, at: now, random: &random,
                 into: &actions)
         case .broken:
             withdraw(attempt, of: key, into: &actions)
-            goOn(key, at: now, random: &random, into: &actions)
+            tryNextIfIdle(key, at: now, random: &random, into: &actions)
         case .reply(let reply):
             health[attempt.upstream]?.noteReply(after: now - attempt.sentAt)
             if reply.wasFiltered { counters.filteredReplies += 1 }
-            guard reply.isFailure, hasOtherHope(key) else {
+            guard reply.isFailure, hasOtherUpstream(key) else {
                 return finish(key, with: reply, winner: attempt, at: now, into: &actions)
             }
             pending[key]?.failure = reply
             withdraw(attempt, of: key, into: &actions)
-            goOn(key, at: now, random: &random, into: &actions)
+            tryNextIfIdle(key, at: now, random: &random, into: &actions)
         }
     }
 
@@ -59,9 +59,9 @@ extension Resolver {
         guard let key = exchanges[exchange],
             let attempt = pending[key]?.live.first(where: { $0.exchange == exchange })
         else { return }
-        health[attempt.upstream]?.noteSilence(at: now)
+        health[attempt.upstream]?.recordFailure(at: now)
         withdraw(attempt, of: key, into: &actions)
-        goOn(key, at: now, random: &random, into: &actions)
+        tryNextIfIdle(key, at: now, random: &random, into: &actions)
     }
 
     private mutating func receiveProbe(
@@ -89,7 +89,7 @@ extension Resolver {
     }
 
     /// Whether another attempt is in flight or an untried upstream remains.
-    private func hasOtherHope(_ key: QuestionKey) -> Bool {
+    private func hasOtherUpstream(_ key: QueryKey) -> Bool {
         guard let question = pending[key] else { return false }
         return question.live.count > 1
             || servers(for: key.question.name).contains { !question.asked.contains($0) }
@@ -101,35 +101,35 @@ extension Resolver {
             route(of: name) != nil || configuration.localSuffixes.contains { name.isWithin($0) }
         guard !isExempt else { return { _ in false } }
         let overlay = table.prefixes
-        return { ip in isLocalOnly(ip) || overlay.contains { $0.contains(ip.unmapped) } }
+        return { ip in isPrivateAddress(ip) || overlay.contains { $0.contains(ip.unmapped) } }
     }
 
-    private mutating func noteForgery(
-        _ attempt: Attempt, _ key: QuestionKey, at now: BootInstant,
+    private mutating func recordSpoofedReply(
+        _ attempt: Attempt, _ key: QueryKey, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
         guard let place = pending[key]?.live.firstIndex(where: { $0.exchange == attempt.exchange })
         else { return }
-        pending[key]?.live[place].forgeries += 1
-        guard attempt.forgeries + 1 == Resolver.forgeryLimit else { return }
-        repeatOverTCP(attempt, key, at: now, random: &random, into: &actions)
+        pending[key]?.live[place].spoofedReplies += 1
+        guard attempt.spoofedReplies + 1 == Resolver.spoofedReplyLimit else { return }
+        resendOverTCP(attempt, key, at: now, random: &random, into: &actions)
     }
 
     /// Retries the query over TCP with the same upstream.
-    private mutating func repeatOverTCP(
-        _ attempt: Attempt, _ key: QuestionKey, at now: BootInstant,
+    private mutating func resendOverTCP(
+        _ attempt: Attempt, _ key: QueryKey, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
         withdraw(attempt, of: key, into: &actions)
         guard attempt.transport == .udp else {
-            return goOn(key, at: now, random: &random, into: &actions)
+            return tryNextIfIdle(key, at: now, random: &random, into: &actions)
         }
         send(key, to: attempt.upstream, over: .tcp, at: now, random: &random, into: &actions)
     }
 
     /// Tries the next upstream if no attempt is in flight.
-    private mutating func goOn(
-        _ key: QuestionKey, at now: BootInstant, random: inout SeededGenerator,
+    private mutating func tryNextIfIdle(
+        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
     ) {
         guard pending[key]?.live.isEmpty ?? false else { return }
@@ -140,7 +140,7 @@ extension Resolver {
 
     /// Completes the query, falling back to a stale answer on failure (RFC 8767).
     mutating func finish(
-        _ key: QuestionKey, with reply: UpstreamReply?, winner: Attempt? = nil,
+        _ key: QueryKey, with reply: UpstreamReply?, winner: Attempt? = nil,
         at now: BootInstant, into actions: inout [ResolverAction]
     ) {
         guard let question = pending.removeValue(forKey: key) else { return }
@@ -148,7 +148,7 @@ extension Resolver {
             // An attempt that lost to a hedged request counts as a timeout.
             let wait = now - attempt.sentAt
             if attempt.exchange != winner?.exchange, wait >= UpstreamHealth.minimumHedgeDelay {
-                health[attempt.upstream]?.noteSilence(at: now)
+                health[attempt.upstream]?.recordFailure(at: now)
             }
             exchanges[attempt.exchange] = nil
             actions.append(.closeExchange(attempt.exchange))
@@ -171,7 +171,7 @@ extension Resolver {
 
     /// Serves the stale answer to the waiting clients. Resolution continues in the background.
     mutating func serveStale(
-        _ key: QuestionKey, at now: BootInstant, _ actions: inout [ResolverAction]
+        _ key: QueryKey, at now: BootInstant, _ actions: inout [ResolverAction]
     ) {
         pending[key]?.staleAt = nil
         guard let waiting = pending[key]?.waiting, let hit = cache.find(key, at: now),
@@ -183,7 +183,7 @@ extension Resolver {
     }
 
     private mutating func respond(
-        _ waiting: [PendingQuestion.Waiting], _ reply: UpstreamReply, age: UInt32, stale: Bool,
+        _ waiting: [PendingUpstreamQuery.Waiter], _ reply: UpstreamReply, age: UInt32, stale: Bool,
         into actions: inout [ResolverAction]
     ) {
         for waiting in waiting {
@@ -197,7 +197,7 @@ extension Resolver {
 
     /// Sends a response, and logs the query if logging is enabled.
     func reply(
-        _ response: [UInt8], to waiting: PendingQuestion.Waiting, _ origin: AnswerOrigin,
+        _ response: [UInt8], to waiting: PendingUpstreamQuery.Waiter, _ origin: AnswerOrigin,
         into actions: inout [ResolverAction]
     ) {
         actions.append(.reply(to: waiting.client, response))

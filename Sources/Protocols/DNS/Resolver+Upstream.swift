@@ -15,7 +15,7 @@ extension Resolver {
     private static let staleAnswerDelay: Duration = .milliseconds(1800)
     private static let maximumAttempts = 4
     /// The limit on concurrent attempts per query.
-    private static let maximumLive = 3
+    private static let maximumConcurrentAttempts = 3
     /// One in this many queries goes to the second-best upstream, to measure its latency.
     private static let explorationInterval: UInt64 = 64
 
@@ -23,7 +23,7 @@ extension Resolver {
     /// upstreams.
     func servers(for name: DNSName) -> [SocketAddress] {
         if let route = route(of: name) { return route.upstreams }
-        return SpecialName(name) == nil ? configuration.upstreams : []
+        return SpecialUseName(name) == nil ? configuration.upstreams : []
     }
 
     func route(of name: DNSName) -> ResolverRoute? {
@@ -39,7 +39,7 @@ extension Resolver {
         random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
         let key = query.key
-        let waiting = PendingQuestion.Waiting(client: client, query: query)
+        let waiting = PendingUpstreamQuery.Waiter(client: client, query: query)
         if let count = pending[key]?.waiting.count {
             // This also breaks a forwarding loop through another resolver: the looped query waits
             // for itself until both time out.
@@ -57,7 +57,7 @@ extension Resolver {
 
     /// Refreshes the answer for `key` before it expires, so that no client has to wait.
     mutating func prefetch(
-        _ key: QuestionKey, at now: BootInstant, random: inout SeededGenerator,
+        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
     ) {
         guard pending[key] == nil, exchanges.count < Resolver.maximumPending else { return }
@@ -66,12 +66,12 @@ extension Resolver {
     }
 
     private mutating func start(
-        _ key: QuestionKey, for waiting: [PendingQuestion.Waiting], at now: BootInstant,
+        _ key: QueryKey, for waiting: [PendingUpstreamQuery.Waiter], at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
-        var question = PendingQuestion(
+        var question = PendingUpstreamQuery(
             key: key, serial: nextExchange, waiting: waiting,
-            givenUpAt: now + Resolver.totalTimeout)
+            giveUpAt: now + Resolver.totalTimeout)
         if let hit = cache.find(key, at: now), hit.isStale, !hit.reply.isFailure {
             question.staleAt = now + Resolver.staleAnswerDelay
         }
@@ -82,12 +82,12 @@ extension Resolver {
 
     /// Queries another upstream, or fails the query if no attempts remain.
     mutating func tryNext(
-        _ key: QuestionKey, at now: BootInstant, random: inout SeededGenerator,
+        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
     ) {
         guard let question = pending[key] else { return }
         let servers = servers(for: key.question.name)
-        guard question.attempts < Resolver.maximumAttempts, now < question.givenUpAt,
+        guard question.attempts < Resolver.maximumAttempts, now < question.giveUpAt,
             !servers.isEmpty
         else {
             return finish(key, with: question.failure, at: now, into: &actions)
@@ -105,10 +105,10 @@ extension Resolver {
     /// Picks the first healthy, untried upstream, unless a later one is much faster. Uses round
     /// robin once all have been tried.
     private func choose(
-        from servers: [SocketAddress], for question: PendingQuestion, at now: BootInstant
+        from servers: [SocketAddress], for question: PendingUpstreamQuery, at now: BootInstant
     ) -> SocketAddress {
         let fresh = servers.filter { !question.asked.contains($0) }
-        let healthy = fresh.filter { !isAvoided($0, at: now) }
+        let healthy = fresh.filter { !isInBackoff($0, at: now) }
         guard var best = healthy.first else {
             return fresh.first ?? servers[question.attempts % servers.count]
         }
@@ -124,20 +124,20 @@ extension Resolver {
     }
 
     /// Whether the upstream is in backoff or has yet to pass a probe.
-    private func isAvoided(_ upstream: SocketAddress, at now: BootInstant) -> Bool {
-        health[upstream].map { $0.isUnderSuspicion || $0.isAvoided(at: now) } ?? false
+    private func isInBackoff(_ upstream: SocketAddress, at now: BootInstant) -> Bool {
+        health[upstream].map { $0.isUnhealthy || $0.isInBackoff(at: now) } ?? false
     }
 
     /// Starts an attempt with a new exchange and query ID.
     mutating func send(
-        _ key: QuestionKey, to upstream: SocketAddress, over transport: DNSTransport,
+        _ key: QueryKey, to upstream: SocketAddress, over transport: DNSTransport,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
         guard var question = pending[key] else { return }
         let timeouts = Resolver.attemptTimeouts
         let timeout = timeouts[min(question.attempts, timeouts.count - 1)]
         let attempt = makeAttempt(
-            key, to: upstream, over: transport, until: min(now + timeout, question.givenUpAt),
+            key, to: upstream, over: transport, until: min(now + timeout, question.giveUpAt),
             at: now, random: &random, into: &actions)
         question.live.append(attempt)
         question.asked.insert(upstream)
@@ -151,16 +151,16 @@ extension Resolver {
     }
 
     private mutating func makeAttempt(
-        _ key: QuestionKey, to upstream: SocketAddress, over transport: DNSTransport,
+        _ key: QueryKey, to upstream: SocketAddress, over transport: DNSTransport,
         until deadline: BootInstant, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
     ) -> Attempt {
-        let isPlain = health[upstream]?.plainUntil.map { now < $0 } ?? false
+        let isPlain = health[upstream]?.ednsDisabledUntil.map { now < $0 } ?? false
         let mappings = route(of: key.question.name)?.mappings ?? []
         let attempt = Attempt(
             exchange: nextExchange, upstream: upstream, transport: transport,
             queryID: UInt16(truncatingIfNeeded: random.next()),
-            spelledName: respelled(mappings.lanQuestion(key.question).name, random: &random),
+            randomizedName: randomizeCase(mappings.lanQuestion(key.question).name, random: &random),
             mappings: mappings, usesEDNS: !isPlain,
             sentAt: now, deadline: deadline)
         nextExchange += 1
@@ -174,7 +174,7 @@ extension Resolver {
     // MARK: Probes
 
     /// The probe query. Every resolver knows the root's NS records.
-    static let probeKey = QuestionKey(
+    static let probeKey = QueryKey(
         question: DNSQuestion(.root, .ns), dnssecOK: false, checkingDisabled: false)
 
     /// Probes upstreams whose backoff has expired, without delaying any client.
@@ -184,7 +184,7 @@ extension Resolver {
     ) {
         guard servers.count > 1 else { return }
         for upstream in servers {
-            guard let state = health[upstream], state.isUnderSuspicion, !state.isAvoided(at: now)
+            guard let state = health[upstream], state.isUnhealthy, !state.isInBackoff(at: now)
             else { continue }
             health[upstream]?.noteProbe(at: now)
             let deadline = now + Resolver.attemptTimeouts[0]
@@ -217,13 +217,13 @@ extension Resolver {
     }
 
     private mutating func advance(
-        _ key: QuestionKey, at now: BootInstant, random: inout SeededGenerator,
+        _ key: QueryKey, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [ResolverAction]
     ) {
         guard let question = pending[key] else { return }
         if let staleAt = question.staleAt, staleAt <= now { serveStale(key, at: now, &actions) }
         for attempt in question.live where attempt.deadline <= now {
-            health[attempt.upstream]?.noteSilence(at: now)
+            health[attempt.upstream]?.recordFailure(at: now)
             withdraw(attempt, of: key, into: &actions)
         }
         guard let rest = pending[key] else { return }
@@ -232,7 +232,8 @@ extension Resolver {
         }
         guard let hedgeAt = rest.hedgeAt, hedgeAt <= now else { return }
         pending[key]?.hedgeAt = nil
-        guard rest.live.count < Resolver.maximumLive, rest.attempts < Resolver.maximumAttempts,
+        guard rest.live.count < Resolver.maximumConcurrentAttempts,
+            rest.attempts < Resolver.maximumAttempts,
             exchanges.count < Resolver.maximumPending
         else { return }
         counters.hedges += 1
@@ -241,7 +242,7 @@ extension Resolver {
 
     /// Cancels one attempt. The query stays pending.
     mutating func withdraw(
-        _ attempt: Attempt, of key: QuestionKey, into actions: inout [ResolverAction]
+        _ attempt: Attempt, of key: QueryKey, into actions: inout [ResolverAction]
     ) {
         pending[key]?.live.removeAll { $0.exchange == attempt.exchange }
         exchanges[attempt.exchange] = nil

@@ -13,15 +13,15 @@ package struct Resolver {
     package internal(set) var counters = ResolverCounters()
     var configuration: ResolverConfiguration
     var cache: AnswerCache
-    var pending: [QuestionKey: PendingQuestion] = [:]
+    var pending: [QueryKey: PendingUpstreamQuery] = [:]
     /// The query key of each attempt in flight.
-    var exchanges: [UInt64: QuestionKey] = [:]
+    var exchanges: [UInt64: QueryKey] = [:]
     /// Health probes in flight.
     var probes: [UInt64: Attempt] = [:]
     /// An entry for every configured upstream.
     var health: [SocketAddress: UpstreamHealth] = [:]
     var nextExchange: UInt64 = 1
-    var limiter: SourceLimiter
+    var limiter: SourceRateLimiter
     /// Generated when the first client sends a cookie.
     var cookieSecrets: CookieSecrets?
     /// Never later than the earliest event of ``pending`` and ``probes``.
@@ -39,7 +39,7 @@ package struct Resolver {
         self.table = table
         self.configuration = configuration
         cache = AnswerCache(capacity: configuration.cacheCapacity)
-        limiter = SourceLimiter(rate: configuration.queriesPerSecond)
+        limiter = SourceRateLimiter(rate: configuration.queriesPerSecond)
         adoptUpstreams()
     }
 
@@ -87,7 +87,7 @@ package struct Resolver {
         query bytes: [UInt8], from client: DNSClient, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
-        switch examineQuery(bytes) {
+        switch parseQuery(bytes) {
         case .ignore(let reason):
             counters.dropped += 1
             actions.append(.dropped(reason))
@@ -116,7 +116,7 @@ package struct Resolver {
         if client.transport == .tcp {
             actions.append(.reply(to: client, query.emptyResponse(.refused)))
         } else if counters.rateLimited % 2 == 1 {
-            actions.append(.reply(to: client, query.cutResponse()))
+            actions.append(.reply(to: client, query.truncatedResponse()))
         } else {
             actions.append(.dropped(.rateLimited))
         }
@@ -157,19 +157,19 @@ package struct Resolver {
         random: inout SeededGenerator, into actions: inout [ResolverAction]
     ) {
         var query = query
-        switch answerAtOnce(&query, client: client, at: now) {
+        switch answerLocally(&query, client: client, at: now) {
         case .response(let response, let origin):
-            let waiting = PendingQuestion.Waiting(client: client, query: query)
+            let waiting = PendingUpstreamQuery.Waiter(client: client, query: query)
             reply(response, to: waiting, origin, into: &actions)
         case .expiring(let response):
-            let waiting = PendingQuestion.Waiting(client: client, query: query)
+            let waiting = PendingUpstreamQuery.Waiter(client: client, query: query)
             reply(response, to: waiting, .cache, into: &actions)
             prefetch(query.key, at: now, random: &random, into: &actions)
         case .unknown: ask(query, client: client, at: now, random: &random, into: &actions)
         }
     }
 
-    private enum Immediate {
+    private enum LocalResult {
         case response([UInt8], AnswerOrigin)
         /// A cache hit that is about to expire.
         case expiring([UInt8])
@@ -177,9 +177,9 @@ package struct Resolver {
     }
 
     /// Answers the query locally, if no upstream is needed.
-    private mutating func answerAtOnce(
+    private mutating func answerLocally(
         _ query: inout ClientQuery, client: DNSClient, at now: BootInstant
-    ) -> Immediate {
+    ) -> LocalResult {
         guard isAllowed(client), query.question.recordClass == .internet else {
             return .response(query.emptyResponse(.refused), .refusal)
         }
@@ -189,7 +189,7 @@ package struct Resolver {
         // Zone transfers are only for a zone's own servers.
         let isTransfer = query.question.type == .axfr || query.question.type == .ixfr
         if let answer = table.answer(query.question) {
-            guard let target = answer.foreignTarget, mayRecurse,
+            guard let target = answer.externalTarget, mayRecurse,
                 !servers(for: target).isEmpty
             else {
                 counters.ownAnswers += 1
@@ -198,7 +198,7 @@ package struct Resolver {
             query.aliases = answer.answers
             query.target = target
         } else if !isTransfer, route(of: query.question.name) == nil,
-            let special = SpecialName(query.question.name)
+            let special = SpecialUseName(query.question.name)
         {
             counters.ownAnswers += 1
             let answer = special.answer(query.question)
@@ -208,16 +208,16 @@ package struct Resolver {
             !servers(for: query.target ?? query.question.name).isEmpty
         else { return .response(query.emptyResponse(.refused), .refusal) }
         guard query.question.type != .any else {
-            return .response(query.response(with: .anyRefusal(query), limit: limit), .refusal)
+            return .response(query.response(with: .minimalAnyAnswer(query), limit: limit), .refusal)
         }
-        guard let hit = cache.find(query.key, at: now), !hit.isStale || hit.failedLately else {
+        guard let hit = cache.find(query.key, at: now), !hit.isStale || hit.failedRecently else {
             return .unknown
         }
         if hit.isStale { counters.staleAnswers += 1 } else { counters.cacheHits += 1 }
         let response = hit.reply.render(
             for: query, age: hit.age, stale: hit.isStale, limit: limit)
         if hit.isStale { return .response(response, .stale) }
-        return hit.endsSoon ? .expiring(response) : .response(response, .cache)
+        return hit.expiresSoon ? .expiring(response) : .response(response, .cache)
     }
 
     private func isAllowed(_ client: DNSClient) -> Bool {
@@ -250,10 +250,10 @@ package struct Resolver {
 }
 
 extension ClientQuery {
-    var key: QuestionKey {
+    var key: QueryKey {
         var asked = question
         if let target { asked.name = target }
-        return QuestionKey(
+        return QueryKey(
             question: asked, dnssecOK: edns?.dnssecOK ?? false,
             checkingDisabled: flags.contains(.checkingDisabled))
     }
@@ -273,7 +273,7 @@ extension ClientQuery {
         for record in answers where writer.count <= limit { writer.write(record, in: .answer) }
         for record in answer.authorities { writer.write(record, in: .authority) }
         guard writer.count + trailerSize <= limit else {
-            return cutResponse(
+            return truncatedResponse(
                 answer.code, flags: flags, answers: Array(answers), limit: limit)
         }
         for record in answer.additionals {
@@ -291,7 +291,7 @@ extension ClientQuery {
 
 extension NameAnswer {
     /// The synthesized HINFO answer to an ANY query (RFC 8482 section 4.2).
-    static func anyRefusal(_ query: ClientQuery) -> NameAnswer {
+    static func minimalAnyAnswer(_ query: ClientQuery) -> NameAnswer {
         var answer = NameAnswer()
         let text = Array("RFC8482".utf8)
         answer.answers = [

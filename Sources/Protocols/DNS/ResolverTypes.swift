@@ -84,7 +84,7 @@ extension [ResolverRoute] {
     package func adding(_ offered: [ResolverRoute]) -> [ResolverRoute] {
         self
             + offered.filter { route in
-                !route.suffix.isRoot && SpecialName(route.suffix) == nil
+                !route.suffix.isRoot && SpecialUseName(route.suffix) == nil
                     && !contains { route.suffix.isWithin($0.suffix) }
             }
     }

@@ -12,7 +12,7 @@ package struct ServerCookie: Sendable {
     private static let size = 24
     /// RFC 9018 section 4.3: accept cookies up to an hour old or five minutes in the future.
     private static let maximumAge: Int32 = 3600
-    private static let maximumLead: Int32 = 300
+    private static let maximumClockSkew: Int32 = 300
 
     /// - Parameter secret: 16 bytes.
     package init(secret: [UInt8]) {
@@ -42,7 +42,7 @@ package struct ServerCookie: Sendable {
         guard option.count == ServerCookie.size else { return false }
         let made = loadUInt32(option, at: 12)
         let age = Int32(bitPattern: seconds &- made)
-        guard (-ServerCookie.maximumLead...ServerCookie.maximumAge).contains(age) else {
+        guard (-ServerCookie.maximumClockSkew...ServerCookie.maximumAge).contains(age) else {
             return false
         }
         let expected = self.option(for: option, of: client, at: made)

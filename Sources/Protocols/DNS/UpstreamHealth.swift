@@ -5,10 +5,10 @@ import NetAddress
 struct UpstreamHealth {
     /// Consecutive attempts without a reply.
     private(set) var failures = 0
-    private(set) var avoidedUntil: BootInstant?
+    private(set) var backoffUntil: BootInstant?
     /// EDNS is disabled until this time, because the upstream returned FORMERR or NOTIMP (RFC 6891
     /// section 7).
-    var plainUntil: BootInstant?
+    var ednsDisabledUntil: BootInstant?
     /// Recent latencies in microseconds, unordered.
     private var samples: [UInt32] = []
     private var nextSample = 0
@@ -18,33 +18,33 @@ struct UpstreamHealth {
 
     /// After this many consecutive failures, other upstreams are preferred.
     static let failureLimit = 3
-    static let avoidance: Duration = .seconds(30)
-    static let plainPeriod: Duration = .seconds(900)
+    static let backoffPeriod: Duration = .seconds(30)
+    static let ednsDisabledPeriod: Duration = .seconds(900)
     /// Hedging any sooner would cost more than it saves.
     static let minimumHedgeDelay: Duration = .milliseconds(200)
     /// Enough for a 95th percentile that adapts within a minute of use.
     private static let maximumSamples = 32
 
-    func isAvoided(at now: BootInstant) -> Bool {
-        avoidedUntil.map { now < $0 } ?? false
+    func isInBackoff(at now: BootInstant) -> Bool {
+        backoffUntil.map { now < $0 } ?? false
     }
 
     /// Whether the upstream reached the failure limit and has not replied since.
-    var isUnderSuspicion: Bool { failures >= UpstreamHealth.failureLimit }
+    var isUnhealthy: Bool { failures >= UpstreamHealth.failureLimit }
 
-    mutating func noteSilence(at now: BootInstant) {
+    mutating func recordFailure(at now: BootInstant) {
         failures += 1
-        if isUnderSuspicion { avoidedUntil = now + UpstreamHealth.avoidance }
+        if isUnhealthy { backoffUntil = now + UpstreamHealth.backoffPeriod }
     }
 
     /// Records that a probe was sent, which defers the next one by the backoff period.
     mutating func noteProbe(at now: BootInstant) {
-        avoidedUntil = now + UpstreamHealth.avoidance
+        backoffUntil = now + UpstreamHealth.backoffPeriod
     }
 
     mutating func noteReply(after latency: Duration) {
         failures = 0
-        avoidedUntil = nil
+        backoffUntil = nil
         let sample = UInt32(clamping: latency.clampedNanoseconds / 1000)
         if samples.count < UpstreamHealth.maximumSamples {
             samples.append(sample)
@@ -67,8 +67,8 @@ struct UpstreamHealth {
 
     func fingerprint(into fingerprint: inout Fingerprint) {
         fingerprint.mix(failures)
-        fingerprint.mix(avoidedUntil)
-        fingerprint.mix(plainUntil)
+        fingerprint.mix(backoffUntil)
+        fingerprint.mix(ednsDisabledUntil)
         fingerprint.mix(samples.count)
         fingerprint.mix(nextSample)
         for sample in samples { fingerprint.mix(UInt64(sample)) }

@@ -41,7 +41,7 @@ struct UpstreamReply {
     init(
         _ bytes: [UInt8], question: DNSQuestion, isForbidden: (IPAddress) -> Bool = { _ in false }
     ) throws(DecodingFailure) {
-        var walk = ReplyWalk(question: question)
+        var walk = ReplyScanner(question: question)
         try walk.walk(bytes, isForbidden)
         if walk.foundForbidden || walk.optionsEnd ?? bytes.count != bytes.count {
             // A filtered record, or an OPT record that is not last. Both are rare enough to
@@ -97,7 +97,7 @@ struct UpstreamReply {
         }
         guard bytes.count + trailerSize <= limit else {
             let answers = message(age: age, stale: stale)?.answers ?? []
-            return query.cutResponse(code, answers: answers, limit: limit)
+            return query.truncatedResponse(code, answers: answers, limit: limit)
         }
         var response = [UInt8]()
         response.reserveCapacity(bytes.count + trailerSize)
@@ -135,7 +135,8 @@ struct UpstreamReply {
         var options = query.responseOptions()
         if stale { options?.extendedError = EDNS.staleAnswer }
         guard writer.count + (options?.size ?? 0) <= limit else {
-            return query.cutResponse(code, flags: .authoritative, answers: answers, limit: limit)
+            return query.truncatedResponse(
+                code, flags: .authoritative, answers: answers, limit: limit)
         }
         if let options { writer.write(options) }
         return writer.bytes
@@ -173,7 +174,7 @@ extension DNSMessage {
 }
 
 /// Scans a reply in one pass to find its TTLs and OPT record and to classify the answer.
-private struct ReplyWalk {
+private struct ReplyScanner {
     let question: DNSQuestion
     var questionEnd = 0
     var ttlOffsets: [UInt16] = []
@@ -214,7 +215,7 @@ private struct ReplyWalk {
         _ reader: inout DNSReader, isAnswer: Bool, _ isForbidden: (IPAddress) -> Bool
     ) throws(DecodingFailure) {
         let start = reader.offset
-        let head = try reader.readRecordHead()
+        let head = try reader.readRecordHeader()
         if head.type == .opt {
             guard optionsStart == nil, head.name.isRoot else { throw .field("OPT record") }
             optionsStart = start

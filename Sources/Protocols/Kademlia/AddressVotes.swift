@@ -22,7 +22,7 @@ struct AddressVotes: Sendable {
     }
 
     /// Returns the address that most observers reported. The most recent one wins a tie.
-    func believed(_ family: AddressFamily) -> SocketAddress? {
+    func externalAddress(_ family: AddressFamily) -> SocketAddress? {
         var counts: [SocketAddress: Int] = [:]
         var best: (address: SocketAddress, count: Int)?
         for vote in votes where vote.address.family == family {
@@ -35,7 +35,7 @@ struct AddressVotes: Sendable {
 
     /// Whether observers in at least `count` different subnets agree on `ip`.
     func agree(on ip: IPAddress, count: Int) -> Bool {
-        let observers = votes.filter { $0.address.ip == ip }.map(\.observer.neighbourhood)
+        let observers = votes.filter { $0.address.ip == ip }.map(\.observer.sourceSubnet)
         return Set(observers).count >= count
     }
 

@@ -13,7 +13,7 @@ package struct DHTAgent: Sendable {
     /// Lookups and writes started for the rendezvous.
     private var slots: [DHTOperation: RendezvousSlot] = [:]
     /// The latest lookup of each slot, whose write tokens a write to that slot uses.
-    private var walks: [RendezvousSlot: DHTOperation] = [:]
+    private var latestLookups: [RendezvousSlot: DHTOperation] = [:]
 
     /// - Parameters:
     ///   - rendezvous: `nil` for a node that only serves other nodes.
@@ -46,10 +46,10 @@ package struct DHTAgent: Sendable {
         rendezvous?.setEndpoints(addresses, at: now)
     }
 
-    /// See ``Rendezvous/setAlone(_:at:)``.
-    package mutating func setAlone(_ alone: Bool, at now: BootInstant) {
-        rendezvous?.setAlone(alone, at: now)
-        announcer?.setAlone(alone, at: now)
+    /// See ``Rendezvous/setIsolated(_:at:)``.
+    package mutating func setIsolated(_ alone: Bool, at now: BootInstant) {
+        rendezvous?.setIsolated(alone, at: now)
+        announcer?.setIsolated(alone, at: now)
     }
 
     /// Runs `body` on the node and passes the resulting actions to the rendezvous.
@@ -124,9 +124,9 @@ package struct DHTAgent: Sendable {
     ) {
         for result in results {
             switch result {
-            case .walked(let operation, let walk):
+            case .lookupFinished(let operation, let lookupResult):
                 if announcements.remove(operation) != nil {
-                    let peers = walk.peers.prefix(PeerAnnouncer.peerLimit)
+                    let peers = lookupResult.peers.prefix(PeerAnnouncer.peerLimit)
                     if !peers.isEmpty { actions.append(.foundPeers(Array(peers))) }
                     continue
                 }
@@ -136,7 +136,8 @@ package struct DHTAgent: Sendable {
                 }
                 var wanted: [RendezvousAction] = []
                 rendezvous?.read(
-                    slot, item: walk.item, storers: walk.storers, at: now, random: &random,
+                    slot, item: lookupResult.item, storageNodes: lookupResult.storageNodes, at: now,
+                    random: &random,
                     into: &wanted)
                 // The lookup's result is only needed for a write.
                 if !wanted.contains(where: \.isWrite) { forget(operation) }
@@ -150,11 +151,11 @@ package struct DHTAgent: Sendable {
                 rendezvous?.wrote(
                     slot, stored: storing.stored, conflicts: storing.conflicts, at: now,
                     random: &random)
-            case .foundEarly(let operation, let item):
+            case .earlyResult(let operation, let item):
                 // Contact the members found so far instead of waiting for the slowest DHT node.
                 guard let slot = slots[operation] else { continue }
                 var wanted: [RendezvousAction] = []
-                rendezvous?.foundEarly(slot, item: item, at: now, into: &wanted)
+                rendezvous?.earlyResult(slot, item: item, at: now, into: &wanted)
                 perform(wanted, at: now, random: &random, into: &actions)
             case .met:
                 if node.nodeCount == 1 {
@@ -170,29 +171,29 @@ package struct DHTAgent: Sendable {
 
     private mutating func forget(_ operation: DHTOperation) {
         guard let slot = slots.removeValue(forKey: operation) else { return }
-        if walks[slot] == operation { walks[slot] = nil }
+        if latestLookups[slot] == operation { latestLookups[slot] = nil }
     }
 
     private mutating func perform(
         _ wanted: [RendezvousAction], at now: Now, random: inout SeededGenerator,
         into actions: inout [DHTAction]
     ) {
-        for wish in wanted {
-            switch wish {
+        for action in wanted {
+            switch action {
             case .look(let slot, let key, let salt):
-                if let former = walks[slot] { forget(former) }
+                if let former = latestLookups[slot] { forget(former) }
                 var results: [DHTAction] = []
                 let operation = node.get(
                     key, salt: salt, at: now.boot, random: &random, into: &results)
                 if let operation {
                     slots[operation] = slot
-                    walks[slot] = operation
+                    latestLookups[slot] = operation
                 }
                 take(results, at: now, random: &random, into: &actions)
             case .write(let slot, let item):
                 var results: [DHTAction] = []
                 let isBegun =
-                    walks[slot].map {
+                    latestLookups[slot].map {
                         node.put(
                             .mutable(item), after: $0, at: now.boot, random: &random,
                             into: &results)

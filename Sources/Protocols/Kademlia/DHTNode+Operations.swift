@@ -4,11 +4,11 @@ import NetAddress
 /// A lookup, and the write that may follow it.
 struct RunningOperation: Sendable {
     var lookup: Lookup
-    var isUpkeep = false
+    var isMaintenance = false
     var hasEnded = false
     /// If set, this node announces itself when the lookup finishes (BEP 5).
     var announcing: Announcement?
-    var writing: Writing?
+    var writing: PendingWrite?
     /// When the result of the finished lookup is discarded.
     var expiresAt: BootInstant?
 
@@ -17,9 +17,9 @@ struct RunningOperation: Sendable {
         var port: UInt16
     }
 
-    struct Writing: Sendable {
+    struct PendingWrite: Sendable {
         var waiting: Int
-        var result = DHTStoring()
+        var result = DHTWriteResult()
     }
 }
 
@@ -80,18 +80,18 @@ extension DHTNode {
         guard var running = operations[operation], running.hasEnded, running.writing == nil,
             running.lookup.target == value.target
         else { return false }
-        let storers = running.lookup.storers
-        guard !storers.isEmpty else { return false }
-        running.writing = .init(waiting: storers.count)
+        let storageNodes = running.lookup.storageNodes
+        guard !storageNodes.isEmpty else { return false }
+        running.writing = .init(waiting: storageNodes.count)
         running.expiresAt = nil
         operations[operation] = running
-        for storer in storers {
+        for storer in storageNodes {
             var comparing: Int64?
             if case .mutable = value { comparing = storer.sequence ?? 0 }
-            let isAsked = ask(
+            let isSent = ask(
                 .put(value, comparing: comparing, token: storer.token ?? []), storer.address,
                 for: .store(operation), at: now, random: &random, into: &actions)
-            if !isAsked { wrote(operation, .failed, at: now, into: &actions) }
+            if !isSent { wrote(operation, .failed, at: now, into: &actions) }
         }
         return true
     }
@@ -99,13 +99,13 @@ extension DHTNode {
     // MARK: - Lookups
 
     mutating func walk(
-        _ start: Lookup, isUpkeep: Bool = false, at now: BootInstant,
+        _ start: Lookup, isMaintenance: Bool = false, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [DHTAction]
     ) -> DHTOperation? {
         guard operations.count < Self.operationLimit || forgetOldest() else { return nil }
         var lookup = start
-        if rules.expectsCrowds {
-            lookup.crowdRadius = sizes.mapValues(\.crowdRadius)
+        if rules.expectsSybils {
+            lookup.sybilRadius = sizes.mapValues(\.sybilRadius)
         }
         for family in AddressFamily.allCases {
             let known = tables[family]?.closest(to: lookup.target, count: 16) ?? []
@@ -117,7 +117,7 @@ extension DHTNode {
         }
         let operation = DHTOperation(number: nextOperation)
         nextOperation += 1
-        operations[operation] = RunningOperation(lookup: lookup, isUpkeep: isUpkeep)
+        operations[operation] = RunningOperation(lookup: lookup, isMaintenance: isMaintenance)
         advance(operation, at: now, random: &random, into: &actions)
         return operation
     }
@@ -146,9 +146,9 @@ extension DHTNode {
         while let address = operations[operation]?.lookup.nextUnlessFinished() {
             let lacksStorage = kind.isGet && storageSupport.isMissing(at: address, at: now)
             let method = lacksStorage ? .findNode(target: target) : method
-            let isAsked = ask(
+            let isSent = ask(
                 method, address, for: .walk(operation), at: now, random: &random, into: &actions)
-            if !isAsked { operations[operation]?.lookup.mark(address, .failed) }
+            if !isSent { operations[operation]?.lookup.mark(address, .failed) }
         }
         guard operations[operation]?.lookup.isFinished == true else { return }
         operations[operation]?.hasEnded = true
@@ -164,29 +164,29 @@ extension DHTNode {
             sizes[family, default: SizeEstimate()].add(
                 distances: running.lookup.nearestDistances(family))
         }
-        if running.isUpkeep {
+        if running.isMaintenance {
             operations[operation] = nil
             return
         }
         keepResult(of: operation, until: now + Self.resultLifetime)
         let lookup = running.lookup
         actions.append(
-            .walked(
+            .lookupFinished(
                 operation,
-                DHTWalk(
+                DHTLookupResult(
                     item: lookup.best, value: lookup.immutable, peers: lookup.peers,
-                    answered: lookup.answeredCount, storers: lookup.storers.count)))
-        guard let announcing = running.announcing, !lookup.storers.isEmpty else { return }
-        operations[operation]?.writing = .init(waiting: lookup.storers.count)
+                    answered: lookup.answeredCount, storageNodes: lookup.storageNodes.count)))
+        guard let announcing = running.announcing, !lookup.storageNodes.isEmpty else { return }
+        operations[operation]?.writing = .init(waiting: lookup.storageNodes.count)
         operations[operation]?.expiresAt = nil
-        for storer in lookup.storers {
-            let isAsked = ask(
+        for storer in lookup.storageNodes {
+            let isSent = ask(
                 .announcePeer(
                     infoHash: lookup.target,
-                    port: believed[storer.address.family]?.port ?? announcing.port,
+                    port: externalAddress[storer.address.family]?.port ?? announcing.port,
                     isImplied: true, token: storer.token ?? []),
                 storer.address, for: .store(operation), at: now, random: &random, into: &actions)
-            if !isAsked { wrote(operation, .failed, at: now, into: &actions) }
+            if !isSent { wrote(operation, .failed, at: now, into: &actions) }
         }
     }
 

@@ -9,13 +9,13 @@ extension DHTNode {
         _ datagram: [UInt8], from source: SocketAddress, room: Int? = nil,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
     ) {
-        let replyLimit = rules.trimsReplies ? room ?? datagram.count : nil
+        let replyLimit = rules.limitsAmplification ? room ?? datagram.count : nil
         guard source.isUsable, tables[source.family] != nil else {
             actions.append(.dropped(.malformed))
             return
         }
         let message: KRPCMessage
-        do throws(KRPCProblem) {
+        do throws(KRPCDecodingError) {
             message = try KRPCMessage(decoding: datagram)
         } catch {
             guard case .refused(let transaction, let failure) = error, reachability.serves,
@@ -67,16 +67,18 @@ extension DHTNode {
         _ message: KRPCMessage, answering query: PendingQuery, at now: BootInstant,
         into actions: inout [DHTAction]
     ) {
-        if !query.wasRepeated { roundTrip.add(now - query.sentAt) }
+        if !query.wasRetransmitted { roundTrip.add(now - query.sentAt) }
         if query.isGet { storageSupport.answered(query.address, at: now) }
-        upkeep.heardAt = now
+        upkeep.lastResponseAt = now
         guard let observed = message.observed else { return }
         votes.add(observed, by: query.address)
         let family = query.address.family
-        guard let address = votes.believed(family), address != believed[family] else { return }
-        believed[family] = address
+        guard let address = votes.externalAddress(family), address != externalAddress[family] else {
+            return
+        }
+        externalAddress[family] = address
         actions.append(.observed(address))
-        noteReachability(at: now)
+        updateReachability(at: now)
     }
 
     private mutating func receiveResponse(
@@ -98,13 +100,13 @@ extension DHTNode {
             let former = operations[operation]?.lookup.best
             operations[operation]?.lookup.answered(response, from: query.address)
             if let item = operations[operation]?.lookup.best, item != former {
-                actions.append(.foundEarly(operation, item))
+                actions.append(.earlyResult(operation, item))
             }
             advance(operation, at: now, random: &random, into: &actions)
         case .store(let operation):
             wrote(operation, .stored, at: now, into: &actions)
         case .doubt:
-            storageSupport.noteSilence(of: query.address, at: now)
+            storageSupport.recordIgnoredGet(of: query.address, at: now)
         case .upkeep:
             break
         }
@@ -152,7 +154,7 @@ extension DHTNode {
             observed: source)
         reply(answer, to: source, limit: replyLimit, at: now, into: &actions)
         let contact = NodeContact(id: query.sender, address: source)
-        if !message.isReadOnly, tables[source.family]?.heardOf(contact, at: now) == true {
+        if !message.isReadOnly, tables[source.family]?.recordUnverified(contact, at: now) == true {
             verify(source, at: now, random: &random, into: &actions)
         }
     }
@@ -190,7 +192,7 @@ extension DHTNode {
     static let replyLimit = 1_024
     /// Nodes per response when the response budget is low: enough for a lookup to proceed, at a
     /// third of the bytes.
-    static let strainedCount = 2
+    static let reducedNodeCount = 2
 
     private mutating func answer(
         _ query: KRPCQuery, from source: SocketAddress, at now: BootInstant,
@@ -241,7 +243,7 @@ extension DHTNode {
         to target: KademliaID, _ query: KRPCQuery, _ family: AddressFamily, at now: BootInstant
     ) -> [NodeContact] {
         let count =
-            limiter.isStrained(at: now) ? Self.strainedCount : RoutingTable.bucketSize
+            limiter.isResponseBudgetLow(at: now) ? Self.reducedNodeCount : RoutingTable.bucketSize
         let wanted =
             query.want.isEmpty ? [family] : AddressFamily.allCases.filter(query.want.contains)
         return wanted.flatMap { tables[$0]?.closest(to: target, count: count) ?? [] }

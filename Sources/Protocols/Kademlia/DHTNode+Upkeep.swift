@@ -2,75 +2,77 @@ import MeshBase
 import NetAddress
 
 /// The schedule of routing table maintenance.
-struct Upkeep: Sendable {
+struct DHTMaintenance: Sendable {
     /// When to look up this node's own ID next.
-    var walkAt: BootInstant
+    var selfLookupAt: BootInstant
     /// Self-lookups since the routing tables were last empty.
     var attempts = 0
     /// When to check the least recently queried node next.
     var tickAt: BootInstant
     /// When the last response arrived.
-    var heardAt: BootInstant
+    var lastResponseAt: BootInstant
 
     init(at now: BootInstant) {
-        walkAt = now
+        selfLookupAt = now
         tickAt = now + Self.tick
-        heardAt = now
+        lastResponseAt = now
     }
 
-    var deadline: BootInstant { min(walkAt, tickAt) }
+    var deadline: BootInstant { min(selfLookupAt, tickAt) }
 
     /// libtorrent uses 5 s. A third of that rate costs 5 bytes per second and refreshes a table of
     /// 100 nodes within the hour for which routers keep a mapping anyway.
     static let tick = Duration.seconds(15)
     /// A node is good for 15 minutes after its last response (BEP 5).
     static let freshness = Duration.seconds(15 * 60)
-    static let ownWalk = Duration.seconds(10 * 60)
+    static let selfLookupInterval = Duration.seconds(10 * 60)
 
     /// The delay until the next self-lookup: 1 s, doubling up to a minute, while no node is known.
     /// The first quick lookups let nodes that start together find each other.
     static func pause(afterAttempt attempt: Int, isKnown: Bool) -> Duration {
-        if isKnown { return attempt <= 3 ? .seconds(5 * attempt) : ownWalk }
+        if isKnown { return attempt <= 3 ? .seconds(5 * attempt) : selfLookupInterval }
         return .seconds(min(60, 1 << min(attempt - 1, 6)))
     }
 }
 
 extension DHTNode {
-    mutating func keepUp(
+    mutating func runMaintenance(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
     ) {
         tokens.rotate(at: now, random: &random)
-        if reachability.advance(at: now) { noteReachability(at: now) }
-        if upkeep.walkAt <= now {
+        if reachability.advance(at: now) { updateReachability(at: now) }
+        if upkeep.selfLookupAt <= now {
             upkeep.attempts += 1
-            let pause = Upkeep.pause(afterAttempt: upkeep.attempts, isKnown: nodeCount > 0)
-            upkeep.walkAt = now + pause + random.duration(in: .zero...(pause / 4))
+            let pause = DHTMaintenance.pause(afterAttempt: upkeep.attempts, isKnown: nodeCount > 0)
+            upkeep.selfLookupAt = now + pause + random.duration(in: .zero...(pause / 4))
             for family in AddressFamily.allCases {
                 guard let target = tables[family]?.ownID else { continue }
                 _ = walk(
-                    Lookup(target: target, kind: .findNode, rules: rules), isUpkeep: true, at: now,
+                    Lookup(target: target, kind: .findNode, rules: rules), isMaintenance: true,
+                    at: now,
                     random: &random, into: &actions)
             }
-            askLost(at: now, random: &random, into: &actions)
+            pingMissingBootstrapNodes(at: now, random: &random, into: &actions)
         }
         guard upkeep.tickAt <= now else { return }
-        upkeep.tickAt = now + Upkeep.tick
+        upkeep.tickAt = now + DHTMaintenance.tick
         storage.expire(at: now)
         if nodeCount == 0, upkeep.attempts > 3 {
             // The network was down, so bootstrap again.
             upkeep.attempts = 0
-            upkeep.walkAt = min(upkeep.walkAt, now + .seconds(60))
+            upkeep.selfLookupAt = min(upkeep.selfLookupAt, now + .seconds(60))
         }
         for family in AddressFamily.allCases {
             if let stale = tables[family]?.stalest(olderThan: staleAge, at: now) {
                 ask(
                     .ping, stale.address, for: .upkeep, at: now, random: &random, into: &actions)
             } else if let bucket = tables[family]?.bucketToRefresh(
-                after: Upkeep.freshness, at: now), let ownID = tables[family]?.ownID
+                after: DHTMaintenance.freshness, at: now), let ownID = tables[family]?.ownID
             {
-                let target = ownID.neighbour(sharing: bucket, random: &random)
+                let target = ownID.randomID(sharing: bucket, random: &random)
                 _ = walk(
-                    Lookup(target: target, kind: .findNode, rules: rules), isUpkeep: true, at: now,
+                    Lookup(target: target, kind: .findNode, rules: rules), isMaintenance: true,
+                    at: now,
                     random: &random, into: &actions)
             }
         }
@@ -78,7 +80,7 @@ extension DHTNode {
 
     /// Pings bootstrap addresses that are not in the table, so that a small network recovers from a
     /// partition. Skipped on the public DHT, which does not partition and has busy routers.
-    private mutating func askLost(
+    private mutating func pingMissingBootstrapNodes(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [DHTAction]
     ) {
         guard !rules.startsReadOnly, nodeCount > 0 else { return }
@@ -90,24 +92,24 @@ extension DHTNode {
 
     /// Shorter in a small private DHT, where a departed node should be detected quickly.
     private var staleAge: Duration {
-        rules.startsReadOnly ? Upkeep.freshness : .seconds(120)
+        rules.startsReadOnly ? DHTMaintenance.freshness : .seconds(120)
     }
 
     /// Updates the node ID (BEP 42) and the read-only state (BEP 43) from the external addresses.
-    mutating func noteReachability(at now: BootInstant) {
+    mutating func updateReachability(at now: BootInstant) {
         for family in AddressFamily.allCases {
-            guard let address = believed[family] else { continue }
+            guard let address = externalAddress[family] else { continue }
             if reachability.local.contains(address.ip) { reachability.isDirect(at: now) }
             if votes.agree(on: address.ip, count: rules.observerQuorum) {
-                earnName(for: address.ip, family, at: now)
+                adoptSecureID(for: address.ip, family, at: now)
             }
         }
     }
 
     /// Switches to a node ID that is valid for `ip`, if the rules require BEP 42 IDs.
-    mutating func earnName(for ip: IPAddress, _ family: AddressFamily, at now: BootInstant) {
-        guard rules.requiresEarnedNames, let ownID = tables[family]?.ownID,
-            !ownID.isEarned(by: ip)
+    mutating func adoptSecureID(for ip: IPAddress, _ family: AddressFamily, at now: BootInstant) {
+        guard rules.requiresSecureIDs, let ownID = tables[family]?.ownID,
+            !ownID.isSecured(by: ip)
         else { return }
         // The new ID depends only on the address and the previous ID.
         var random = SeededGenerator(
@@ -116,7 +118,7 @@ extension DHTNode {
             KademliaID(
                 for: ip, seed: UInt8(truncatingIfNeeded: random.next()), random: &random), at: now)
         upkeep.attempts = 0
-        upkeep.walkAt = now
+        upkeep.selfLookupAt = now
     }
 
     // MARK: - Persistence

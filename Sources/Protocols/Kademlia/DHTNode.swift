@@ -20,15 +20,15 @@ package struct DHTNode: Sendable {
     var limiter: QueryLimiter
     var verifications: TokenBucket
     var votes = AddressVotes()
-    var believed: [AddressFamily: SocketAddress] = [:]
+    var externalAddress: [AddressFamily: SocketAddress] = [:]
     var reachability: Reachability
     var roundTrip = RoundTripEstimate()
-    var storageSupport = StorageSupport()
+    var storageSupport = StorageSupportTracker()
     var sizes: [AddressFamily: SizeEstimate] = [:]
     var bootstrap: [SocketAddress] = []
     /// The well-known routers among `bootstrap`.
     var routers: Set<SocketAddress> = []
-    var upkeep: Upkeep
+    var upkeep: DHTMaintenance
 
     var rules: DHTRules { configuration.rules }
 
@@ -54,7 +54,7 @@ package struct DHTNode: Sendable {
         verifications = TokenBucket(
             rate: rules.verificationRate, burst: 5 * rules.verificationRate, at: now)
         reachability = Reachability(rules: rules, at: now)
-        upkeep = Upkeep(at: now)
+        upkeep = DHTMaintenance(at: now)
     }
 
     // MARK: - Contacts and addresses
@@ -76,7 +76,7 @@ package struct DHTNode: Sendable {
         }
         if isNew, nodeCount < RoutingTable.bucketSize {
             upkeep.attempts = 0
-            upkeep.walkAt = min(upkeep.walkAt, now)
+            upkeep.selfLookupAt = min(upkeep.selfLookupAt, now)
         }
     }
 
@@ -89,10 +89,10 @@ package struct DHTNode: Sendable {
             let own = addresses.filter { $0.isPublic && $0.isIPv4 == (family == .v4) }
             // Any of them will do; they often differ only in bits that do not affect the ID.
             if let ip = own.min(by: { $0.bytes.lexicographicallyPrecedes($1.bytes) }) {
-                earnName(for: ip, family, at: now)
+                adoptSecureID(for: ip, family, at: now)
             }
         }
-        noteReachability(at: now)
+        updateReachability(at: now)
     }
 
     package var nodeCount: Int { tables.values.reduce(0) { $0 + $1.count } }
@@ -104,13 +104,15 @@ package struct DHTNode: Sendable {
     }
 
     /// Returns the external address that most other nodes report.
-    package func observedAddress(_ family: AddressFamily) -> SocketAddress? { believed[family] }
+    package func observedAddress(_ family: AddressFamily) -> SocketAddress? {
+        externalAddress[family]
+    }
 
     package var status: DHTStatus {
         DHTStatus(
             nodesIPv4: tables[.v4]?.count ?? 0, nodesIPv6: tables[.v6]?.count ?? 0,
-            isServing: reachability.serves, observedIPv4: believed[.v4],
-            observedIPv6: believed[.v6], storedItems: storage.items.count,
+            isServing: reachability.serves, observedIPv4: externalAddress[.v4],
+            observedIPv6: externalAddress[.v6], storedItems: storage.items.count,
             storedPeers: storage.torrents.values.reduce(0) { $0 + $1.count })
     }
 
@@ -143,13 +145,13 @@ package struct DHTNode: Sendable {
             version: DHTConfiguration.version, isReadOnly: !reachability.serves)
         let query = PendingQuery(
             address: address, purpose: purpose, datagram: message.encoded,
-            answerRoom: method.answerRoom(families: wants ? 2 : 1), isGet: method.isGet,
-            sentAt: now, again: now + roundTrip.answerTimeout)
+            responseBudget: method.responseBudget(families: wants ? 2 : 1), isGet: method.isGet,
+            sentAt: now, again: now + roundTrip.responseTimeout)
         pending[transaction] = query
         dueAt = earlier(dueAt, query.next)
         reachability.contacted(address.ip, at: now)
         tables[address.family]?.asked(address, at: now)
-        actions.append(.send(query.datagram, to: address, atLeast: query.answerRoom))
+        actions.append(.send(query.datagram, to: address, atLeast: query.responseBudget))
         return true
     }
 
@@ -170,7 +172,7 @@ package struct DHTNode: Sendable {
             for operation in expired { operations[operation] = nil }
             findDue()
         }
-        keepUp(at: now, random: &random, into: &actions)
+        runMaintenance(at: now, random: &random, into: &actions)
     }
 
     mutating func keepResult(of operation: DHTOperation, until end: BootInstant) {
@@ -192,13 +194,14 @@ package struct DHTNode: Sendable {
     ) {
         guard var query = pending[transaction] else { return }
         if query.again != nil, now < query.deadline {
-            let isFirst = !query.wasRepeated
-            query.wasRepeated = true
+            let isFirst = !query.wasRetransmitted
+            query.wasRetransmitted = true
             query.again =
-                isFirst && query.isWorthRepeating ? now + roundTrip.answerTimeout * 2 : nil
+                isFirst && query.isRetransmittable ? now + roundTrip.responseTimeout * 2 : nil
             pending[transaction] = query
             if query.again != nil {
-                actions.append(.send(query.datagram, to: query.address, atLeast: query.answerRoom))
+                actions.append(
+                    .send(query.datagram, to: query.address, atLeast: query.responseBudget))
             }
             if case .walk(let operation) = query.purpose {
                 operations[operation]?.lookup.mark(query.address, isFirst ? .slow : .failed)
@@ -280,12 +283,12 @@ struct PendingQuery: Sendable {
     var address: SocketAddress
     var purpose: Purpose
     var datagram: [UInt8]
-    var answerRoom: Int
+    var responseBudget: Int
     var isGet: Bool
     var sentAt: BootInstant
     /// The next soft timeout; `nil` after the last one.
     var again: BootInstant?
-    var wasRepeated = false
+    var wasRetransmitted = false
 
     enum Purpose: Hashable, Sendable {
         case walk(DHTOperation)
@@ -301,7 +304,7 @@ struct PendingQuery: Sendable {
     var deadline: BootInstant { sentAt + Self.limit }
     var next: BootInstant { again.map { min($0, deadline) } ?? deadline }
     /// Maintenance queries are periodic, so they need no retransmission.
-    var isWorthRepeating: Bool { purpose != .upkeep && purpose != .doubt }
+    var isRetransmittable: Bool { purpose != .upkeep && purpose != .doubt }
 }
 
 /// Estimates the RTT, so that a lookup can query another node early without giving up on a slow
@@ -321,7 +324,7 @@ struct RoundTripEstimate: Sendable {
     }
 
     /// The retransmission timeout of RFC 6298, clamped to 0.4 to 1 s.
-    var answerTimeout: Duration {
+    var responseTimeout: Duration {
         guard let smoothed else { return .seconds(1) }
         return .milliseconds(Int(min(1, max(0.4, smoothed + 4 * deviation)) * 1_000))
     }
@@ -333,7 +336,7 @@ extension KRPCQuery.Method {
     }
 
     /// The size to pad this query to, for nodes whose responses are never larger than the query.
-    fileprivate func answerRoom(families: Int) -> Int {
+    fileprivate func responseBudget(families: Int) -> Int {
         switch self {
         case .ping, .announcePeer, .put: 128
         case .findNode, .unknown: families == 1 ? 432 : 704

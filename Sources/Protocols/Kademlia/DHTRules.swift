@@ -4,9 +4,9 @@ import NetAddress
 /// The limits and policies of a node, which differ between the public DHT and a private one.
 package struct DHTRules: Hashable, Sendable {
     /// Node IDs must be derived from IP addresses (BEP 42).
-    var requiresEarnedNames: Bool
+    var requiresSecureIDs: Bool
     /// Allows one entry per /24 or /64 instead of one per address and port.
-    var limitsNeighbourhoods: Bool
+    var limitsPerSubnet: Bool
     /// The node is read-only until it proves to be reachable (BEP 43).
     var startsReadOnly: Bool
     /// The query rate limit per source: queries per second, and burst.
@@ -16,45 +16,45 @@ package struct DHTRules: Hashable, Sendable {
     var replyRate: Double
     var replyBurst: Double
     /// Prevents amplification: a response to an unverified address is never larger than the query.
-    var trimsReplies: Bool
+    var limitsAmplification: Bool
     /// How many distinct observers must agree on the external address before the node ID changes.
     var observerQuorum: Int
     /// The number of disjoint paths in a lookup.
     var branches: Int
     /// Whether to expect Sybil attacks, in which many IDs are placed near a target.
-    var expectsCrowds: Bool
+    var expectsSybils: Bool
     /// Pings per second to nodes that sent a query, to verify them for the routing table.
     var verificationRate: Double
 
     /// The public DHT, with libtorrent's limits (5 messages per second per source, 8 kB/s).
     package static let world = DHTRules(
-        requiresEarnedNames: true, limitsNeighbourhoods: true, startsReadOnly: true,
+        requiresSecureIDs: true, limitsPerSubnet: true, startsReadOnly: true,
         sourceRate: 5, sourceBurst: 50, replyRate: 8_000, replyBurst: 24_000,
-        trimsReplies: false, observerQuorum: 5, branches: 2, expectsCrowds: true,
+        limitsAmplification: false, observerQuorum: 5, branches: 2, expectsSybils: true,
         verificationRate: 2)
 
     /// The private DHT of members, inside the encrypted envelope. Many may share one IP address.
     package static let members = DHTRules(
-        requiresEarnedNames: false, limitsNeighbourhoods: false, startsReadOnly: false,
+        requiresSecureIDs: false, limitsPerSubnet: false, startsReadOnly: false,
         sourceRate: 50, sourceBurst: 200, replyRate: 64_000, replyBurst: 192_000,
-        trimsReplies: true, observerQuorum: 2, branches: 1, expectsCrowds: false,
+        limitsAmplification: true, observerQuorum: 2, branches: 1, expectsSybils: false,
         verificationRate: 10)
 
     /// A private network with plain KRPC, for interoperability tests.
     package static let plain = DHTRules(
-        requiresEarnedNames: false, limitsNeighbourhoods: false, startsReadOnly: false,
+        requiresSecureIDs: false, limitsPerSubnet: false, startsReadOnly: false,
         sourceRate: 50, sourceBurst: 200, replyRate: 64_000, replyBurst: 192_000,
-        trimsReplies: false, observerQuorum: 2, branches: 1, expectsCrowds: false,
+        limitsAmplification: false, observerQuorum: 2, branches: 1, expectsSybils: false,
         verificationRate: 10)
 
     func admits(_ contact: NodeContact) -> Bool {
         contact.address.isUsable
-            && (!requiresEarnedNames || contact.id.isEarned(by: contact.address.ip))
+            && (!requiresSecureIDs || contact.id.isSecured(by: contact.address.ip))
     }
 
     /// Whether two addresses count as one source.
-    func areNeighbours(_ first: SocketAddress, _ second: SocketAddress) -> Bool {
-        limitsNeighbourhoods
-            ? first.ip.neighbourhood == second.ip.neighbourhood : first == second
+    func areSameSource(_ first: SocketAddress, _ second: SocketAddress) -> Bool {
+        limitsPerSubnet
+            ? first.ip.sourceSubnet == second.ip.sourceSubnet : first == second
     }
 }

@@ -15,7 +15,7 @@ struct DHTStorage: Sendable {
     /// 1.5 times the announce interval, as in libtorrent.
     static let peerLifetime = Duration.seconds(45 * 60)
     /// 50 peers of 8 bytes plus the node list stay below 1,024 bytes (BEP 32).
-    static let peersPerAnswer = 50
+    static let peersPerResponse = 50
 
     struct StoredItem: Sendable {
         var value: StoredValue
@@ -91,8 +91,8 @@ struct DHTStorage: Sendable {
         let live = (torrents[infoHash] ?? [:]).filter {
             now - $0.value < Self.peerLifetime && $0.key.family == family
         }.keys.sorted { $0.compact.lexicographicallyPrecedes($1.compact) }
-        guard live.count > Self.peersPerAnswer else { return live }
-        return Array(live.shuffled(using: &random).prefix(Self.peersPerAnswer))
+        guard live.count > Self.peersPerResponse else { return live }
+        return Array(live.shuffled(using: &random).prefix(Self.peersPerResponse))
     }
 
     mutating func expire(at now: BootInstant) {

@@ -30,11 +30,11 @@ package enum DHTAction: Sendable {
     ///   response may not be larger.
     case send([UInt8], to: SocketAddress, atLeast: Int)
     /// A running lookup received a value that is the newest so far.
-    case foundEarly(DHTOperation, MutableItem)
+    case earlyResult(DHTOperation, MutableItem)
     /// A lookup finished.
-    case walked(DHTOperation, DHTWalk)
+    case lookupFinished(DHTOperation, DHTLookupResult)
     /// A write finished.
-    case stored(DHTOperation, DHTStoring)
+    case stored(DHTOperation, DHTWriteResult)
     /// The externally observed address changed.
     case observed(SocketAddress)
     /// A node responded for the first time.
@@ -53,7 +53,7 @@ package enum DHTDropReason: String, Sendable, CaseIterable {
 }
 
 /// The result of a lookup.
-package struct DHTWalk: Sendable {
+package struct DHTLookupResult: Sendable {
     /// The signed value with the highest sequence number.
     package var item: MutableItem?
     /// An immutable value, bencoded.
@@ -62,11 +62,11 @@ package struct DHTWalk: Sendable {
     /// The number of nodes that responded.
     package var answered = 0
     /// The number of nodes that would store a value. If it is 0, a write cannot succeed.
-    package var storers = 0
+    package var storageNodes = 0
 }
 
 /// The result of a write.
-package struct DHTStoring: Sendable {
+package struct DHTWriteResult: Sendable {
     package var stored = 0
     /// Rejected because another writer was first (errors 301 and 302).
     package var conflicts = 0

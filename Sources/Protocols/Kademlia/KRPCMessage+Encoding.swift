@@ -85,7 +85,7 @@ extension KRPCResponse {
 // MARK: - Decoding
 
 /// The reason that a datagram could not be decoded.
-package enum KRPCProblem: Error, Hashable, Sendable {
+package enum KRPCDecodingError: Error, Hashable, Sendable {
     /// Not a KRPC message. It gets no response.
     case notKRPC
     /// An invalid query with a transaction ID. It may get an error response.
@@ -101,7 +101,7 @@ extension KRPCMessage {
     static let tokenLimit = 64
     static let peerLimit = 128
 
-    package init(decoding datagram: [UInt8]) throws(KRPCProblem) {
+    package init(decoding datagram: [UInt8]) throws(KRPCDecodingError) {
         guard datagram.count <= Self.sizeLimit, let root = try? Bencode(decoding: datagram),
             let transaction = root["t"]?.bytesValue, transaction.count <= Self.transactionLimit,
             let kind = root["y"]?.bytesValue

@@ -69,7 +69,7 @@ package struct KademliaID: Hashable, Comparable, Sendable, CustomStringConvertib
     }
 
     /// Returns a random ID that shares exactly `bits` leading bits with this one.
-    func neighbour(sharing bits: Int, random: inout SeededGenerator) -> KademliaID {
+    func randomID(sharing bits: Int, random: inout SeededGenerator) -> KademliaID {
         var result = bytes
         let noise = random.bytes(Self.count)
         for bit in bits..<160 {
@@ -99,8 +99,8 @@ extension KademliaID {
     }
 
     /// Whether this ID is valid for `address`. Any ID is valid for a local address.
-    package func isEarned(by address: IPAddress) -> Bool {
-        if address.isExemptFromSecureNames { return true }
+    package func isSecured(by address: IPAddress) -> Bool {
+        if address.isExemptFromSecureIDs { return true }
         let checksum = KademliaID.checksum(of: address, seed: UInt8(truncatingIfNeeded: low))
         return (UInt32(truncatingIfNeeded: high >> 32) ^ checksum) >> 11 == 0
     }
@@ -117,7 +117,7 @@ extension KademliaID {
 
 extension IPAddress {
     /// Whether this is in one of the local ranges that BEP 42 exempts, or in an IPv6 equivalent.
-    package var isExemptFromSecureNames: Bool {
+    package var isExemptFromSecureIDs: Bool {
         if isLoopback || isLinkLocal { return true }
         switch self {
         case .v4(let value):
@@ -129,14 +129,14 @@ extension IPAddress {
 
     /// Whether the address is globally routable.
     var isPublic: Bool {
-        guard !isExemptFromSecureNames, !isUnspecified, !isMulticast else { return false }
+        guard !isExemptFromSecureIDs, !isUnspecified, !isMulticast else { return false }
         // Carrier-grade NAT space (RFC 6598).
         if case .v4(let value) = self { return value >> 22 != 0x6440_0000 >> 22 }
         return true
     }
 
     /// The subnet whose addresses count as one source: the IPv4 /24 or the IPv6 /64.
-    package var neighbourhood: IPAddress { masked(to: isIPv4 ? 24 : 64) }
+    package var sourceSubnet: IPAddress { masked(to: isIPv4 ? 24 : 64) }
 }
 
 /// Computes CRC-32C (RFC 3720 appendix B.4) bit by bit, which is fast enough for a few bytes a few

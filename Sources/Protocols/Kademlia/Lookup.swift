@@ -19,7 +19,7 @@ struct Lookup: Sendable {
     private(set) var best: MutableItem?
     private(set) var immutable: [UInt8]?
     private(set) var peers: [SocketAddress] = []
-    private var questions = 0
+    private var queryCount = 0
 
     enum Kind: Hashable, Sendable {
         case findNode
@@ -62,15 +62,15 @@ struct Lookup: Sendable {
     /// The closest candidates to keep. A lookup queries 20 to 60.
     static let candidateLimit = 100
     /// After this many queries, a lookup adds no more candidates, which guarantees termination.
-    static let questionLimit = 200
+    static let queryLimit = 200
     /// Concurrent queries per branch.
     let concurrency: Int
     static let peerLimit = 500
     /// The most nodes to query per branch, and to write to in total, in a Sybil cluster. The
     /// mainline crate always uses this many.
-    static let crowdLimit = 20
-    /// See ``SizeEstimate/crowdRadius``. Empty if the rules do not expect Sybil attacks.
-    var crowdRadius: [AddressFamily: Double] = [:]
+    static let sybilLimit = 20
+    /// See ``SizeEstimate/sybilRadius``. Empty if the rules do not expect Sybil attacks.
+    var sybilRadius: [AddressFamily: Double] = [:]
 
     init(target: KademliaID, kind: Kind, rules: DHTRules) {
         self.target = target
@@ -92,10 +92,10 @@ struct Lookup: Sendable {
         }
         // Keep the first candidate of each subnet. It came from a node that responded, and later
         // Sybil nodes cannot displace it.
-        let isCrowded = candidates.contains {
-            $0.id == contact.id || rules.areNeighbours($0.address, contact.address)
+        let isDuplicateSource = candidates.contains {
+            $0.id == contact.id || rules.areSameSource($0.address, contact.address)
         }
-        guard !isCrowded else { return }
+        guard !isDuplicateSource else { return }
         insert(
             Candidate(id: contact.id, address: contact.address, branch: branch ?? nextBranch))
     }
@@ -145,7 +145,7 @@ struct Lookup: Sendable {
             for family in AddressFamily.allCases {
                 for index in nearest(family, branch) where candidates[index].state == .fresh {
                     candidates[index].state = .asked
-                    questions += 1
+                    queryCount += 1
                     return candidates[index].address
                 }
             }
@@ -160,13 +160,14 @@ struct Lookup: Sendable {
 
     /// Returns the closest candidates that satisfy `counts`: k of them, or more in a Sybil cluster.
     private func around(_ family: AddressFamily, _ counts: (Candidate) -> Bool) -> [Int] {
-        let radius = crowdRadius[family] ?? 0
+        let radius = sybilRadius[family] ?? 0
         var result: [Int] = []
         for index in candidates.indices
         where candidates[index].address.family == family && counts(candidates[index]) {
             if result.count >= RoutingTable.bucketSize {
-                let isCrowd = result.last.flatMap { distance($0) }.map { $0 < radius } ?? false
-                guard isCrowd, result.count < Self.crowdLimit else { break }
+                let isSybilCluster =
+                    result.last.flatMap { distance($0) }.map { $0 < radius } ?? false
+                guard isSybilCluster, result.count < Self.sybilLimit else { break }
             }
             result.append(index)
         }
@@ -212,16 +213,20 @@ struct Lookup: Sendable {
         take(response, at: index)
         let branch = candidates[index].branch
         insert(candidates.remove(at: index))
-        guard questions < Self.questionLimit else { return }
-        for contact in credible(response.nodes, from: address) { add(contact, branch: branch) }
+        guard queryCount < Self.queryLimit else { return }
+        for contact in acceptedContacts(response.nodes, from: address) {
+            add(contact, branch: branch)
+        }
     }
 
     /// Returns the k closest contacts per family (BEP 5), so that one response cannot displace all
     /// other candidates. Drops private addresses from a public node, because any ID is valid for
     /// them (BEP 42).
-    private func credible(_ contacts: [NodeContact], from source: SocketAddress) -> [NodeContact] {
-        let takesPrivate = !rules.requiresEarnedNames || source.ip.isExemptFromSecureNames
-        let nearest = contacts.filter { takesPrivate || !$0.address.ip.isExemptFromSecureNames }
+    private func acceptedContacts(_ contacts: [NodeContact], from source: SocketAddress)
+        -> [NodeContact]
+    {
+        let takesPrivate = !rules.requiresSecureIDs || source.ip.isExemptFromSecureIDs
+        let nearest = contacts.filter { takesPrivate || !$0.address.ip.isExemptFromSecureIDs }
             .sorted { $0.id ^ target < $1.id ^ target }
         return AddressFamily.allCases.flatMap { family in
             nearest.filter { $0.address.family == family }.prefix(RoutingTable.bucketSize)
@@ -253,7 +258,7 @@ struct Lookup: Sendable {
     }
 
     /// The nodes to write to: the closest ones of each family that returned a write token.
-    var storers: [Candidate] {
+    var storageNodes: [Candidate] {
         AddressFamily.allCases.flatMap { family in
             around(family) { $0.state == .answered && $0.token != nil }.map { candidates[$0] }
         }
@@ -270,6 +275,6 @@ struct Lookup: Sendable {
         }
         fingerprint.mix(best?.signature ?? [])
         fingerprint.mix(peers.count)
-        fingerprint.mix(questions)
+        fingerprint.mix(queryCount)
     }
 }

@@ -10,7 +10,7 @@ import NetAddress
 package struct PeerAnnouncer: Sendable {
     private let secret: SecretBytes
     let port: UInt16
-    private var isAlone = true
+    private var isIsolated = true
     private var rounds = 0
     private var nextRound: BootInstant
 
@@ -36,9 +36,9 @@ package struct PeerAnnouncer: Sendable {
         return KademliaID(hashing: key)
     }
 
-    mutating func setAlone(_ alone: Bool, at now: BootInstant) {
-        guard alone != isAlone else { return }
-        isAlone = alone
+    mutating func setIsolated(_ alone: Bool, at now: BootInstant) {
+        guard alone != isIsolated else { return }
+        isIsolated = alone
         rounds = 0
         nextRound = alone ? now : now + .seconds(60)
     }
@@ -54,7 +54,7 @@ package struct PeerAnnouncer: Sendable {
     mutating func timeout(at now: Now, random: inout SeededGenerator) -> [KademliaID] {
         guard nextRound <= now.boot else { return [] }
         rounds += 1
-        let pause = RendezvousSlot.pause(afterRound: rounds, isAlone: isAlone)
+        let pause = RendezvousSlot.pause(afterRound: rounds, isIsolated: isIsolated)
         nextRound = now.boot + pause + random.duration(in: .zero...(pause / 4))
         return RendezvousSlot.epochs(at: now.wall).map {
             PeerAnnouncer.name(of: $0, secret: secret)

@@ -50,7 +50,7 @@ struct QueryLimiter: Sendable {
     }
 
     mutating func admitsQuery(from ip: IPAddress, at now: BootInstant) -> Bool {
-        let source = rules.limitsNeighbourhoods ? ip.neighbourhood : ip
+        let source = rules.limitsPerSubnet ? ip.sourceSubnet : ip
         if sources[source] == nil, sources.count >= Self.sourceLimit {
             sources = sources.filter { !$0.value.isFull(at: now) }
             guard sources.count < Self.sourceLimit else { return others.spend(1, at: now) }
@@ -63,7 +63,7 @@ struct QueryLimiter: Sendable {
     }
 
     /// Whether the response budget is low, so that responses should be shortened.
-    func isStrained(at now: BootInstant) -> Bool { replies.isLow(at: now) }
+    func isResponseBudgetLow(at now: BootInstant) -> Bool { replies.isLow(at: now) }
 
     mutating func admitsReply(of count: Int, at now: BootInstant) -> Bool {
         replies.spend(Double(count), at: now)

@@ -15,14 +15,14 @@ import NetAddress
 package struct Rendezvous: Sendable {
     private let node: NodeID
     private let secret: SecretBytes
-    private var slots: [RendezvousSlot: Place] = [:]
+    private var slots: [RendezvousSlot: SlotState] = [:]
     private var endpoints: [SocketAddress] = []
-    private var isAlone = true
+    private var isIsolated = true
     /// Read rounds since the schedule was last reset.
     private var rounds = 0
     private var nextRound: BootInstant
 
-    private struct Place: Sendable {
+    private struct SlotState: Sendable {
         var keys: RendezvousKeys
         var readAt: BootInstant
         /// Set while a lookup or write is running. After this time it counts as lost.
@@ -64,9 +64,9 @@ package struct Rendezvous: Sendable {
     }
 
     /// Sets whether this node has no connected members.
-    package mutating func setAlone(_ alone: Bool, at now: BootInstant) {
-        guard alone != isAlone else { return }
-        isAlone = alone
+    package mutating func setIsolated(_ alone: Bool, at now: BootInstant) {
+        guard alone != isIsolated else { return }
+        isIsolated = alone
         rounds = 0
         nextRound = alone ? now : now + .seconds(60)
     }
@@ -79,8 +79,8 @@ package struct Rendezvous: Sendable {
 
     package var deadline: BootInstant? {
         var result = nextRound
-        for place in slots.values {
-            result = min(result, place.busyUntil ?? place.readAt)
+        for slotState in slots.values {
+            result = min(result, slotState.busyUntil ?? slotState.readAt)
         }
         return result
     }
@@ -92,29 +92,29 @@ package struct Rendezvous: Sendable {
     ) {
         if nextRound <= now.boot { beginRound(at: now, random: &random) }
         for slot in slots.keys.sorted() {
-            guard var place = slots[slot] else { continue }
-            if let busy = place.busyUntil {
+            guard var slotState = slots[slot] else { continue }
+            if let busy = slotState.busyUntil {
                 guard busy <= now.boot else { continue }
-                place.busyUntil = nil
+                slotState.busyUntil = nil
             }
-            if place.readAt <= now.boot {
-                place.busyUntil = now.boot + Self.writeTimeout
-                place.readAt = .distantFuture
+            if slotState.readAt <= now.boot {
+                slotState.busyUntil = now.boot + Self.writeTimeout
+                slotState.readAt = .distantFuture
                 actions.append(
-                    .look(slot, key: place.keys.signer.publicKey, salt: place.keys.salt))
+                    .look(slot, key: slotState.keys.signer.publicKey, salt: slotState.keys.salt))
             }
-            slots[slot] = place
+            slots[slot] = slotState
         }
     }
 
     private mutating func beginRound(at now: Now, random: inout SeededGenerator) {
         rounds += 1
-        let pause = RendezvousSlot.pause(afterRound: rounds, isAlone: isAlone)
+        let pause = RendezvousSlot.pause(afterRound: rounds, isIsolated: isIsolated)
         nextRound = now.boot + pause + random.duration(in: .zero...(pause / 4))
         let active = RendezvousSlot.epochs(at: now.wall)
         var epochs = active
         // Also read the adjacent epochs, in case a clock is off by an hour.
-        if isAlone, rounds.isMultiple(of: 4), let current = active.first {
+        if isIsolated, rounds.isMultiple(of: 4), let current = active.first {
             epochs = [current - 1, current, current + 1]
         }
         slots = slots.filter { epochs.contains($0.key.epoch) || $0.value.busyUntil != nil }
@@ -122,7 +122,7 @@ package struct Rendezvous: Sendable {
             for index in 0..<RendezvousSlot.count {
                 let slot = RendezvousSlot(epoch: epoch, index: index)
                 if slots[slot] == nil {
-                    slots[slot] = Place(
+                    slots[slot] = SlotState(
                         keys: RendezvousKeys(slot, secret: secret), readAt: .distantFuture)
                 }
                 if slots[slot]?.busyUntil == nil { slots[slot]?.readAt = now.boot }
@@ -138,25 +138,25 @@ package struct Rendezvous: Sendable {
     ///   - item: the value found, verified with the slot's key.
     ///   - storers: the number of nodes that would accept a write.
     package mutating func read(
-        _ slot: RendezvousSlot, item: MutableItem?, storers: Int, at now: Now,
+        _ slot: RendezvousSlot, item: MutableItem?, storageNodes: Int, at now: Now,
         random: inout SeededGenerator, into actions: inout [RendezvousAction]
     ) {
-        guard var place = slots[slot], place.busyUntil != nil else { return }
-        place.busyUntil = nil
+        guard var slotState = slots[slot], slotState.busyUntil != nil else { return }
+        slotState.busyUntil = nil
         var records: [RendezvousRecord] = []
         if let item {
-            place.lastSequence = max(place.lastSequence, item.sequence)
-            if let read = freshRecords(item, slot, place, at: now) {
+            slotState.lastSequence = max(slotState.lastSequence, item.sequence)
+            if let read = freshRecords(item, slot, slotState, at: now) {
                 records = read
             } else {
                 actions.append(.dropped)
             }
         }
-        slots[slot] = place
+        slots[slot] = slotState
         let others = records.filter { $0.tag != ownTag }
         if !others.isEmpty { actions.append(.found(others)) }
         guard slot == RendezvousSlot(of: node, epoch: slot.epoch),
-            RendezvousSlot.epochs(at: now.wall).contains(slot.epoch), storers > 0,
+            RendezvousSlot.epochs(at: now.wall).contains(slot.epoch), storageNodes > 0,
             !endpoints.isEmpty
         else { return }
         write(
@@ -165,20 +165,20 @@ package struct Rendezvous: Sendable {
     }
 
     /// Handles an early result of a running lookup. `item` is verified with the slot's key.
-    package func foundEarly(
+    package func earlyResult(
         _ slot: RendezvousSlot, item: MutableItem, at now: Now,
         into actions: inout [RendezvousAction]
     ) {
-        guard let place = slots[slot] else { return }
-        let others = freshRecords(item, slot, place, at: now)?.filter { $0.tag != ownTag } ?? []
+        guard let slotState = slots[slot] else { return }
+        let others = freshRecords(item, slot, slotState, at: now)?.filter { $0.tag != ownTag } ?? []
         if !others.isEmpty { actions.append(.found(others)) }
     }
 
     /// Returns the unexpired records, or `nil` if no member wrote the item.
     private func freshRecords(
-        _ item: MutableItem, _ slot: RendezvousSlot, _ place: Place, at now: Now
+        _ item: MutableItem, _ slot: RendezvousSlot, _ slotState: SlotState, at now: Now
     ) -> [RendezvousRecord]? {
-        RendezvousContent.open(item.value, slot: slot, keys: place.keys)?.filter {
+        RendezvousContent.open(item.value, slot: slot, keys: slotState.keys)?.filter {
             abs(Int64($0.time) - now.wall.seconds) <= Self.lifetime
         }
     }
@@ -187,11 +187,11 @@ package struct Rendezvous: Sendable {
         _ slot: RendezvousSlot, own: RendezvousRecord?, others: [RendezvousRecord], at now: Now,
         random: inout SeededGenerator, into actions: inout [RendezvousAction]
     ) {
-        guard var place = slots[slot] else { return }
+        guard var slotState = slots[slot] else { return }
         let time = UInt32(clamping: now.wall.seconds)
         if let own, own.endpoints == endpoints, own.time <= time, time - own.time < Self.renewal {
-            place.conflicts = 0
-            slots[slot] = place
+            slotState.conflicts = 0
+            slots[slot] = slotState
             return
         }
         // A busy slot works without this node's record, so skip half of the writes.
@@ -200,18 +200,18 @@ package struct Rendezvous: Sendable {
         let newest = others.sorted { ($0.time, $0.tag) > ($1.time, $1.tag) }
         let record = RendezvousRecord(tag: ownTag, time: time, endpoints: endpoints)
         let milliseconds = now.wall.seconds * 1_000 + Int64(now.wall.nanoseconds / 1_000_000)
-        let sequence = max(place.lastSequence &+ 1, milliseconds, 1)
+        let sequence = max(slotState.lastSequence &+ 1, milliseconds, 1)
         // The sequence number is exhausted.
-        guard sequence > place.lastSequence else { return }
-        place.busyUntil = now.boot + Self.writeTimeout
-        slots[slot] = place
+        guard sequence > slotState.lastSequence else { return }
+        slotState.busyUntil = now.boot + Self.writeTimeout
+        slots[slot] = slotState
         let content = RendezvousContent.seal(
-            [record] + newest, slot: slot, keys: place.keys, random: &random)
+            [record] + newest, slot: slot, keys: slotState.keys, random: &random)
         actions.append(
             .write(
                 slot,
                 MutableItem(
-                    signing: content, with: place.keys.signer, salt: place.keys.salt,
+                    signing: content, with: slotState.keys.signer, salt: slotState.keys.salt,
                     sequence: sequence)))
     }
 
@@ -220,36 +220,36 @@ package struct Rendezvous: Sendable {
         _ slot: RendezvousSlot, stored: Int, conflicts: Int, at now: Now,
         random: inout SeededGenerator
     ) {
-        guard var place = slots[slot], place.busyUntil != nil else { return }
-        place.busyUntil = nil
-        if conflicts > 0, place.conflicts < Self.conflictLimit {
-            place.conflicts += 1
-            place.readAt =
+        guard var slotState = slots[slot], slotState.busyUntil != nil else { return }
+        slotState.busyUntil = nil
+        if conflicts > 0, slotState.conflicts < Self.conflictLimit {
+            slotState.conflicts += 1
+            slotState.readAt =
                 now.boot + random.duration(in: .milliseconds(50)...(.milliseconds(500)))
         } else if stored > 0 {
             // Read back once, in case a concurrent write replaced this node's record.
-            if place.publishedAt.map({ now.boot - $0 > .seconds(60) }) ?? true {
-                place.readAt = now.boot + random.duration(in: .seconds(3)...(.seconds(6)))
+            if slotState.publishedAt.map({ now.boot - $0 > .seconds(60) }) ?? true {
+                slotState.readAt = now.boot + random.duration(in: .seconds(3)...(.seconds(6)))
             }
-            place.publishedAt = now.boot
-            place.conflicts = 0
+            slotState.publishedAt = now.boot
+            slotState.conflicts = 0
         } else {
-            place.conflicts = 0
-            place.readAt = now.boot + random.duration(in: .seconds(10)...(.seconds(20)))
+            slotState.conflicts = 0
+            slotState.readAt = now.boot + random.duration(in: .seconds(10)...(.seconds(20)))
         }
-        slots[slot] = place
+        slots[slot] = slotState
     }
 
     package func fingerprint(into fingerprint: inout Fingerprint) {
-        for (slot, place) in slots.sorted(by: { $0.key < $1.key }) {
+        for (slot, slotState) in slots.sorted(by: { $0.key < $1.key }) {
             fingerprint.mix(slot.context)
-            fingerprint.mix(place.readAt)
-            fingerprint.mix(place.busyUntil)
-            fingerprint.mix(place.conflicts)
-            fingerprint.mix(UInt64(bitPattern: place.lastSequence))
+            fingerprint.mix(slotState.readAt)
+            fingerprint.mix(slotState.busyUntil)
+            fingerprint.mix(slotState.conflicts)
+            fingerprint.mix(UInt64(bitPattern: slotState.lastSequence))
         }
         fingerprint.mix(nextRound)
-        fingerprint.mix(isAlone)
+        fingerprint.mix(isIsolated)
         for endpoint in endpoints { fingerprint.mix(endpoint.compact) }
     }
 }

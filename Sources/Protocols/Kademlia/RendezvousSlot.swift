@@ -42,8 +42,8 @@ package struct RendezvousSlot: Hashable, Comparable, Sendable {
 
     /// Returns the delay between read rounds. While isolated: 1, 2, 4 ... 60 s, and five minutes
     /// after about 15 minutes. While connected: 15 minutes.
-    static func pause(afterRound round: Int, isAlone: Bool) -> Duration {
-        guard isAlone else { return .seconds(15 * 60) }
+    static func pause(afterRound round: Int, isIsolated: Bool) -> Duration {
+        guard isIsolated else { return .seconds(15 * 60) }
         return round > 20 ? .seconds(300) : .seconds(min(60, 1 << min(max(round - 1, 0), 6)))
     }
 
@@ -87,7 +87,7 @@ package struct RendezvousRecord: Hashable, Sendable {
     package var endpoints: [SocketAddress]
 
     package static let size = 64
-    static let endpointRoom = 51
+    static let endpointCapacity = 51
 
     package init(tag: UInt64, time: UInt32, endpoints: [SocketAddress]) {
         self.tag = tag
@@ -108,7 +108,7 @@ package struct RendezvousRecord: Hashable, Sendable {
         tag = try reader.readUInt64()
         time = try reader.readUInt32()
         let count = try reader.readByte()
-        var room = ByteReader(try reader.readBytes(Self.endpointRoom))
+        var room = ByteReader(try reader.readBytes(Self.endpointCapacity))
         endpoints = []
         for _ in 0..<count {
             let endpoint = try SocketAddress(from: &room)
@@ -120,7 +120,7 @@ package struct RendezvousRecord: Hashable, Sendable {
 
     /// Returns the endpoints that fit in a record, in order.
     static func fitting(_ endpoints: [SocketAddress]) -> [SocketAddress] {
-        var room = endpointRoom
+        var room = endpointCapacity
         return endpoints.filter { endpoint in
             let size = endpoint.ip.isIPv4 ? 7 : 19
             guard endpoint.isUsable, size <= room else { return false }

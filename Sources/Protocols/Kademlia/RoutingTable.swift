@@ -11,20 +11,20 @@ package struct RoutingTable: Sendable {
     let rules: DHTRules
     private var buckets: [Int: Bucket] = [:]
     /// The bucket index of each address.
-    private var places: [SocketAddress: Int] = [:]
+    private var bucketIndexes: [SocketAddress: Int] = [:]
 
     /// k = 8 (BEP 5). As in libtorrent, the first four buckets are larger: they cover 15/16 of the
     /// key space, and the extra entries cheaply save a hop.
     package static let bucketSize = 8
     static let wideBuckets = [128, 64, 32, 16]
     /// The size of each bucket's replacement cache.
-    static let spareLimit = 8
+    static let replacementLimit = 8
     /// BEP 5: a node that failed twice is bad.
     static let failureLimit = 2
 
     struct Entry: Sendable {
         var contact: NodeContact
-        var answeredAt: BootInstant
+        var lastRespondedAt: BootInstant
         var askedAt: BootInstant
         var failures = 0
     }
@@ -32,7 +32,7 @@ package struct RoutingTable: Sendable {
     struct Bucket: Sendable {
         var entries: [Entry] = []
         /// The replacement cache: unverified candidates, newest last.
-        var spares: [NodeContact] = []
+        var replacements: [NodeContact] = []
         var refreshedAt: BootInstant
     }
 
@@ -41,7 +41,7 @@ package struct RoutingTable: Sendable {
         self.rules = rules
     }
 
-    package var count: Int { places.count }
+    package var count: Int { bucketIndexes.count }
     package var contacts: [NodeContact] { sortedEntries.map(\.contact) }
 
     private var sortedEntries: [Entry] {
@@ -52,7 +52,7 @@ package struct RoutingTable: Sendable {
         index < wideBuckets.count ? wideBuckets[index] : bucketSize
     }
 
-    func contains(_ address: SocketAddress) -> Bool { places[address] != nil }
+    func contains(_ address: SocketAddress) -> Bool { bucketIndexes[address] != nil }
 
     /// Returns the `count` nodes closest to `target` that have not failed since their last
     /// response.
@@ -86,10 +86,10 @@ package struct RoutingTable: Sendable {
     /// - Returns: `false` if the node changed its ID and was evicted.
     @discardableResult
     mutating func answered(_ contact: NodeContact, at now: BootInstant) -> Bool {
-        if let index = places[contact.address] {
+        if let index = bucketIndexes[contact.address] {
             guard let position = position(of: contact.address, in: index) else { return true }
             if buckets[index]?.entries[position].contact.id == contact.id {
-                buckets[index]?.entries[position].answeredAt = now
+                buckets[index]?.entries[position].lastRespondedAt = now
                 buckets[index]?.entries[position].failures = 0
                 return true
             }
@@ -100,26 +100,26 @@ package struct RoutingTable: Sendable {
         guard contact.id != ownID, rules.admits(contact) else { return true }
         let index = ownID.sharedBits(with: contact.id)
         var bucket = buckets[index] ?? Bucket(refreshedAt: now)
-        bucket.spares.removeAll { $0.address == contact.address }
-        let entry = Entry(contact: contact, answeredAt: now, askedAt: now)
+        bucket.replacements.removeAll { $0.address == contact.address }
+        let entry = Entry(contact: contact, lastRespondedAt: now, askedAt: now)
         if let rival = bucket.entries.firstIndex(where: {
-            $0.contact.id == contact.id || rules.areNeighbours($0.contact.address, contact.address)
+            $0.contact.id == contact.id || rules.areSameSource($0.contact.address, contact.address)
         }) {
             // Replace an entry with the same ID or subnet only if it has failed.
             if bucket.entries[rival].failures > 0 {
-                places[bucket.entries[rival].contact.address] = nil
+                bucketIndexes[bucket.entries[rival].contact.address] = nil
                 bucket.entries[rival] = entry
-                places[contact.address] = index
+                bucketIndexes[contact.address] = index
             }
         } else if bucket.entries.count < Self.capacity(ofBucket: index) {
             bucket.entries.append(entry)
-            places[contact.address] = index
+            bucketIndexes[contact.address] = index
         } else if let bad = bucket.entries.firstIndex(where: { $0.failures > 0 }) {
-            places[bucket.entries[bad].contact.address] = nil
+            bucketIndexes[bucket.entries[bad].contact.address] = nil
             bucket.entries[bad] = entry
-            places[contact.address] = index
+            bucketIndexes[contact.address] = index
         } else {
-            bucket.addSpare(contact)
+            bucket.addReplacement(contact)
         }
         buckets[index] = bucket
         return true
@@ -127,34 +127,36 @@ package struct RoutingTable: Sendable {
 
     /// Records an unverified contact. Returns `true` if it is worth a ping because its bucket has
     /// room.
-    mutating func heardOf(_ contact: NodeContact, at now: BootInstant) -> Bool {
-        guard contact.id != ownID, rules.admits(contact), places[contact.address] == nil else {
+    mutating func recordUnverified(_ contact: NodeContact, at now: BootInstant) -> Bool {
+        guard contact.id != ownID, rules.admits(contact), bucketIndexes[contact.address] == nil
+        else {
             return false
         }
         let index = ownID.sharedBits(with: contact.id)
         var bucket = buckets[index] ?? Bucket(refreshedAt: now)
-        let isCrowded = bucket.entries.contains {
-            rules.areNeighbours($0.contact.address, contact.address)
+        let isDuplicateSource = bucket.entries.contains {
+            rules.areSameSource($0.contact.address, contact.address)
         }
-        guard !isCrowded else { return false }
+        guard !isDuplicateSource else { return false }
         if bucket.entries.count < Self.capacity(ofBucket: index)
             || bucket.entries.contains(where: { $0.failures > 0 })
         {
             return true
         }
-        bucket.addSpare(contact)
+        bucket.addReplacement(contact)
         buckets[index] = bucket
         return false
     }
 
     /// Records a timeout. Returns a replacement candidate to verify, if there is one.
     mutating func failed(_ address: SocketAddress) -> NodeContact? {
-        guard let index = places[address], let position = position(of: address, in: index) else {
+        guard let index = bucketIndexes[address], let position = position(of: address, in: index)
+        else {
             return nil
         }
         buckets[index]?.entries[position].failures += 1
         let failures = buckets[index]?.entries[position].failures ?? 0
-        let spare = buckets[index]?.spares.popLast()
+        let spare = buckets[index]?.replacements.popLast()
         // Without a replacement, keep the node for a while: the local network may be down.
         if failures >= Self.failureLimit, spare != nil || failures >= 4 * Self.failureLimit {
             remove(address)
@@ -163,14 +165,15 @@ package struct RoutingTable: Sendable {
     }
 
     mutating func asked(_ address: SocketAddress, at now: BootInstant) {
-        guard let index = places[address], let position = position(of: address, in: index) else {
+        guard let index = bucketIndexes[address], let position = position(of: address, in: index)
+        else {
             return
         }
         buckets[index]?.entries[position].askedAt = now
     }
 
     private mutating func remove(_ address: SocketAddress) {
-        guard let index = places.removeValue(forKey: address) else { return }
+        guard let index = bucketIndexes.removeValue(forKey: address) else { return }
         buckets[index]?.entries.removeAll { $0.contact.address == address }
     }
 
@@ -183,8 +186,8 @@ package struct RoutingTable: Sendable {
         let former = sortedEntries
         ownID = id
         buckets = [:]
-        places = [:]
-        for entry in former { answered(entry.contact, at: entry.answeredAt) }
+        bucketIndexes = [:]
+        for entry in former { answered(entry.contact, at: entry.lastRespondedAt) }
     }
 
     // MARK: - Maintenance
@@ -217,19 +220,19 @@ package struct RoutingTable: Sendable {
             fingerprint.mix(bucket.refreshedAt)
             for entry in bucket.entries {
                 fingerprint.mix(entry.contact.compact)
-                fingerprint.mix(entry.answeredAt)
+                fingerprint.mix(entry.lastRespondedAt)
                 fingerprint.mix(entry.askedAt)
                 fingerprint.mix(entry.failures)
             }
-            for spare in bucket.spares { fingerprint.mix(spare.compact) }
+            for spare in bucket.replacements { fingerprint.mix(spare.compact) }
         }
     }
 }
 
 extension RoutingTable.Bucket {
-    fileprivate mutating func addSpare(_ contact: NodeContact) {
-        spares.removeAll { $0.address == contact.address }
-        spares.append(contact)
-        if spares.count > RoutingTable.spareLimit { spares.removeFirst() }
+    fileprivate mutating func addReplacement(_ contact: NodeContact) {
+        replacements.removeAll { $0.address == contact.address }
+        replacements.append(contact)
+        if replacements.count > RoutingTable.replacementLimit { replacements.removeFirst() }
     }
 }

@@ -36,7 +36,7 @@ struct SizeEstimate: Sendable {
 
     /// More than k IDs within this distance of a target suggest a Sybil cluster. It is half the
     /// expected span of eight IDs, which occurs by chance in one of twenty lookups.
-    var crowdRadius: Double {
+    var sybilRadius: Double {
         guard let count else { return 0 }
         return Double(RoutingTable.bucketSize) / count / 2
     }

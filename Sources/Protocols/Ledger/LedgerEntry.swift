@@ -86,7 +86,7 @@ package struct LedgerEntry: Hashable, Sendable {
     package var owner: NodeID { id.owner }
 
     /// Whether the entry counts against the quota for user buckets.
-    var isUsers: Bool { BucketPolicy.of(bucket).writer == .user }
+    var isInUserBucket: Bool { BucketPolicy.of(bucket).writer == .user }
 
     package static let bucketLimit = 32
     package static let keyLimit = 128

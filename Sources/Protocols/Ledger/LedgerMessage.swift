@@ -64,17 +64,17 @@ package enum LedgerMessage: Hashable, Sendable {
     case wantEntries(owner: NodeID, hashes: [UInt64])
     case rumor([LedgerEntry])
     case answer([LedgerEntry])
-    case offer([LargeEntry], isRumor: Bool)
+    case offer([EntryReference], isRumor: Bool)
     case pull(owner: NodeID, hash: Bytes32, chunks: UInt8)
     case chunk(hash: Bytes32, index: UInt8, bytes: [UInt8])
 
     /// The size of a digest's header in bytes.
-    static let digestHead = 9
-    static let offersPerMessage = (LedgerLimits.messageBytes - 2) / LargeEntry.encodedCount
+    static let digestHeaderSize = 9
+    static let offersPerMessage = (LedgerLimits.messageBytes - 2) / EntryReference.encodedCount
     /// The maximum number of owners in one `wantOwners` message.
     static let wantedOwners = 148
 
-    var asksForAnswer: Bool {
+    var expectsResponse: Bool {
         switch self {
         case .digest, .wantOwners, .summary, .wantEntries, .pull: true
         case .same, .rumor, .answer, .offer, .chunk: false
@@ -138,8 +138,8 @@ package enum LedgerMessage: Hashable, Sendable {
         case 7: self = .answer(try reader.readEntries())
         case 8:
             let flags = try reader.readByte()
-            var offered: [LargeEntry] = []
-            while reader.remaining > 0 { offered.append(try LargeEntry(from: &reader)) }
+            var offered: [EntryReference] = []
+            while reader.remaining > 0 { offered.append(try EntryReference(from: &reader)) }
             self = .offer(offered, isRumor: flags & 1 != 0)
         case 9:
             self = .pull(
@@ -156,7 +156,7 @@ package enum LedgerMessage: Hashable, Sendable {
 
 /// A reference to an entry by hash, for entries that are too large for one message or are gossiped
 /// lazily. The receiver pulls the entry in chunks.
-package struct LargeEntry: Hashable, Sendable {
+package struct EntryReference: Hashable, Sendable {
     package let owner: NodeID
     package let hash: Bytes32
     /// The encoded size in bytes.

@@ -2,7 +2,7 @@ import Cryptography
 import MeshBase
 
 /// The result of processing a received entry.
-enum Acceptance: Hashable {
+enum AcceptResult: Hashable {
     case accepted
     /// Already known, or older than the stored entry.
     case stale
@@ -15,7 +15,7 @@ extension LedgerState {
     mutating func accept(
         _ entry: LedgerEntry, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
-    ) -> Acceptance {
+    ) -> AcceptResult {
         let stored = StoredEntry(entry)
         if let current = held(entry.id), !stored.supersedes(current) { return .stale }
         let writes = owners[entry.owner]?.writes ?? RateLimit()
@@ -37,7 +37,7 @@ extension LedgerState {
     }
 
     /// Loads an entry from disk, without rate limiting or gossip.
-    mutating func restore(_ entry: LedgerEntry) -> Acceptance {
+    mutating func restore(_ entry: LedgerEntry) -> AcceptResult {
         let stored = StoredEntry(entry)
         if let current = held(entry.id), !stored.supersedes(current) { return .stale }
         if let reason = objection(to: stored) { return .rejected(reason) }
@@ -67,7 +67,7 @@ extension LedgerState {
         } else if held(.certificate(of: entry.owner)) == nil {
             return .noCertificate
         }
-        guard unheardOwners(inTheWayOf: entry) != nil else { return .ledgerFull }
+        guard ownersToEvict(toFit: entry) != nil else { return .ledgerFull }
         return entry.isSigned(meshID: configuration.meshID) ? nil : .signature
     }
 
@@ -77,10 +77,10 @@ extension LedgerState {
     private mutating func acceptOwn(
         _ stored: StoredEntry, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
-    ) -> Acceptance {
+    ) -> AcceptResult {
         let entry = stored.entry
         var wanted: [UInt8]??
-        if writtenHere.contains(entry.id) {
+        if writtenThisRun.contains(entry.id) {
             wanted = .some(held(entry.id).flatMap { $0.entry.isTombstone ? nil : $0.entry.value })
         } else if held(entry.id) == nil, entry.version <= prunedVersion {
             wanted = .some(nil)
@@ -93,7 +93,7 @@ extension LedgerState {
         // Rate-limit this, or a clone of this machine would cause an endless write loop.
         owners[local]?.writes.charge(at: now, interval: LedgerLimits.writeInterval)
         if let wanted {
-            do throws(LedgerProblem) {
+            do throws(LedgerWriteError) {
                 try write(entry.id, value: wanted, at: now, random: &random, into: &actions)
                 return .accepted
             } catch {
@@ -111,8 +111,8 @@ extension LedgerState {
         into actions: inout [LedgerAction]
     ) {
         let owner = stored.entry.owner
-        for unheard in unheardOwners(inTheWayOf: stored.entry) ?? [] {
-            forget(unheard, into: &actions)
+        for unseen in ownersToEvict(toFit: stored.entry) ?? [] {
+            forget(unseen, into: &actions)
         }
         if owners[owner] == nil {
             let index = order.firstIndex { owner < $0 } ?? order.count

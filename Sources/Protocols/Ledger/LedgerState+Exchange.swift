@@ -45,7 +45,7 @@ extension LedgerState {
         if peers.isEmpty {
             nextAntiEntropy = nil
             // Peers that reconnect catch up through digests.
-            news = []
+            pendingOffers = []
         }
     }
 
@@ -61,9 +61,9 @@ extension LedgerState {
         } catch {
             return actions.append(.dropped(.malformed(error)))
         }
-        if message.asksForAnswer, !canAnswer(sender, at: now) {
+        if message.expectsResponse, !canRespond(sender, at: now) {
             // Computing a response is also work. The next digest resumes the sync.
-            return hurrySync(with: sender, to: now + LedgerTiming.continuation)
+            return scheduleSync(with: sender, to: now + LedgerTiming.continuation)
         }
         switch message {
         case .digest(let root, let items):
@@ -115,10 +115,10 @@ extension LedgerState {
         }
         guard acceptedAny else { return }
         peers[sender]?.pause = LedgerTiming.firstRetry
-        if !isRumor { announceNews(except: sender, at: now, random: &random) }
+        if !isRumor { scheduleDigests(except: sender, at: now, random: &random) }
     }
 
-    mutating func hurrySync(with node: NodeID, to instant: BootInstant) {
+    mutating func scheduleSync(with node: NodeID, to instant: BootInstant) {
         guard let peer = peers[node] else { return }
         peers[node]?.syncAt = earlier(peer.syncAt, instant)
     }
@@ -132,7 +132,7 @@ extension LedgerState {
         var next = nextAntiEntropy
         for peer in peers.values { next = earlier(next, peer.syncAt) }
         for pull in pulls.values { next = earlier(next, pull.retryAt) }
-        for item in news { next = earlier(next, item.offerAt) }
+        for item in pendingOffers { next = earlier(next, item.offerAt) }
         return next
     }
 
@@ -141,7 +141,7 @@ extension LedgerState {
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
     ) {
         retryPulls(at: now, into: &actions)
-        offerNews(at: now, random: &random, into: &actions)
+        sendDueOffers(at: now, random: &random, into: &actions)
         if let due = nextAntiEntropy, due <= now {
             let isIdle = now - lastChange > LedgerTiming.idleAfter
             nextAntiEntropy =
@@ -205,7 +205,7 @@ extension LedgerState {
             return actions.append(.send(to: sender, LedgerMessage.same(root: own).encode()))
         }
         peers[sender]?.unanswered = 0
-        if let pause = peers[sender]?.pause { hurrySync(with: sender, to: now + pause) }
+        if let pause = peers[sender]?.pause { scheduleSync(with: sender, to: now + pause) }
 
         var details: [DigestItem] = []
         var difference = Difference()
@@ -233,7 +233,7 @@ extension LedgerState {
             guard reply(summary, to: sender, at: now, into: &actions) else { break }
         }
         let wanted = difference.lacking.prefix(LedgerMessage.wantedOwners)
-        if !wanted.isEmpty, !knowsWhatWeLack(sender, root: own, at: now) {
+        if !wanted.isEmpty, !hasOurListing(sender, root: own, at: now) {
             reply(.wantOwners(Array(wanted)), to: sender, at: now, into: &actions)
         }
         answer(pack(entriesOf: difference.surplus), to: sender, at: now, into: &actions)
@@ -312,14 +312,14 @@ extension LedgerState {
         into actions: inout [LedgerAction]
     ) {
         var batch: [DigestItem] = []
-        var size = LedgerMessage.digestHead
+        var size = LedgerMessage.digestHeaderSize
         var covered: UInt64?
         for item in details {
             if size + item.encodedCount > LedgerLimits.messageBytes {
                 let message = LedgerMessage.digest(root: root, items: batch)
                 guard reply(message, to: node, at: now, into: &actions) else { return }
                 batch = []
-                size = LedgerMessage.digestHead
+                size = LedgerMessage.digestHeaderSize
                 if let covered {
                     batch.append(DigestItem(upperBound: covered, content: .skip))
                     size += 9
@@ -335,8 +335,8 @@ extension LedgerState {
 
     /// Whether `node` just received our complete listing and will push the missing entries
     /// unprompted.
-    private func knowsWhatWeLack(_ node: NodeID, root: UInt64, at now: BootInstant) -> Bool {
+    private func hasOurListing(_ node: NodeID, root: UInt64, at now: BootInstant) -> Bool {
         guard let peer = peers[node], let listedAt = peer.listedAt else { return false }
-        return peer.listedRoot == root && now - listedAt < LedgerTiming.listingMemory
+        return peer.listedRoot == root && now - listedAt < LedgerTiming.listingValidity
     }
 }

@@ -6,7 +6,7 @@ import MeshBase
 /// A rumor goes to three peers and reaches most of the mesh within a few hops. Offers reach the
 /// peers that it missed. An offer costs 66 bytes instead of the whole entry, and is not sent to
 /// peers that offered the write to us.
-struct News: Sendable {
+struct PendingOffer: Sendable {
     let id: LedgerKey
     let hash: Bytes32
     var offerAt: BootInstant
@@ -45,37 +45,39 @@ extension LedgerState {
         }
         // Peers that connect later catch up through digests.
         guard !peers.isEmpty else { return }
-        if news.count == LedgerLimits.news { news.removeFirst() }
+        if pendingOffers.count == LedgerLimits.pendingOffers { pendingOffers.removeFirst() }
         // Randomized so that two peers rarely offer the same entry to each other.
         let pause = random.duration(
             in: LedgerTiming.offerDelay...(LedgerTiming.offerDelay * 2))
-        news.append(
-            News(
+        pendingOffers.append(
+            PendingOffer(
                 id: stored.entry.id, hash: stored.hash, offerAt: now + pause, pause: pause,
                 knownBy: excluded))
     }
 
     /// Sends due offers to peers not known to have the entry.
-    mutating func offerNews(
+    mutating func sendDueOffers(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
     ) {
-        guard news.contains(where: { $0.offerAt <= now }) else { return }
+        guard pendingOffers.contains(where: { $0.offerAt <= now }) else { return }
         let targets = randomPeers(LedgerLimits.offerFanout, except: [], random: &random)
-        var offers: [NodeID: [LargeEntry]] = [:]
-        for index in news.indices where news[index].offerAt <= now {
-            news[index].offersLeft -= 1
-            news[index].pause = news[index].pause * 2
-            news[index].offerAt = now + news[index].pause
+        var offers: [NodeID: [EntryReference]] = [:]
+        for index in pendingOffers.indices where pendingOffers[index].offerAt <= now {
+            pendingOffers[index].offersLeft -= 1
+            pendingOffers[index].pause = pendingOffers[index].pause * 2
+            pendingOffers[index].offerAt = now + pendingOffers[index].pause
             // A newer write of the same entry has its own offer.
-            guard let stored = held(news[index].id), stored.hash == news[index].hash else {
-                news[index].offersLeft = 0
+            guard let stored = held(pendingOffers[index].id),
+                stored.hash == pendingOffers[index].hash
+            else {
+                pendingOffers[index].offersLeft = 0
                 continue
             }
-            let uninformed = targets.filter { !news[index].knownBy.contains($0) }
-            if uninformed.isEmpty { news[index].offersLeft = 0 }
-            for target in uninformed { offers[target, default: []].append(LargeEntry(stored)) }
+            let uninformed = targets.filter { !pendingOffers[index].knownBy.contains($0) }
+            if uninformed.isEmpty { pendingOffers[index].offersLeft = 0 }
+            for target in uninformed { offers[target, default: []].append(EntryReference(stored)) }
         }
-        news.removeAll { $0.offersLeft <= 0 }
+        pendingOffers.removeAll { $0.offersLeft <= 0 }
         for target in targets {
             var rest = (offers[target] ?? [])[...]
             while !rest.isEmpty {
@@ -89,8 +91,8 @@ extension LedgerState {
 
     /// Remembers that `node` has what it offered.
     mutating func noteHolder(_ node: NodeID, of hash: Bytes32) {
-        guard let index = news.firstIndex(where: { $0.hash == hash }) else { return }
-        news[index].knownBy.insert(node)
+        guard let index = pendingOffers.firstIndex(where: { $0.hash == hash }) else { return }
+        pendingOffers[index].knownBy.insert(node)
     }
 
     mutating func randomPeers(
@@ -137,13 +139,13 @@ extension LedgerState {
 
     /// Schedules a digest to a few peers. A sync can bring hundreds of entries, so peers request
     /// what they lack instead of receiving a rumor for each.
-    mutating func announceNews(
+    mutating func scheduleDigests(
         except sender: NodeID, at now: BootInstant, random: inout SeededGenerator
     ) {
         for node in randomPeers(
             LedgerLimits.rumorFanout, except: [sender], random: &random)
         {
-            hurrySync(with: node, to: now + LedgerTiming.newsDelay)
+            scheduleSync(with: node, to: now + LedgerTiming.digestDelay)
         }
     }
 }

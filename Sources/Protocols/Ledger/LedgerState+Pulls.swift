@@ -3,7 +3,7 @@ import MeshBase
 
 /// An offered entry that is being fetched.
 struct Pull: Sendable {
-    let entry: LargeEntry
+    let entry: EntryReference
     /// The peer that it is requested from, and whose pull quota it uses.
     var source: NodeID
     let isRumor: Bool
@@ -28,14 +28,14 @@ struct Pull: Sendable {
 extension LedgerState {
     /// Requests all chunks of each offered entry that is missing locally.
     mutating func beginPulls(
-        _ offered: [LargeEntry], isRumor: Bool, from sender: NodeID, at now: BootInstant,
+        _ offered: [EntryReference], isRumor: Bool, from sender: NodeID, at now: BootInstant,
         into actions: inout [LedgerAction]
     ) {
         for entry in offered {
             noteHolder(sender, of: entry.hash)
             guard !holds(entry) else { continue }
             if pulls[entry.hash] != nil {
-                askAlso(sender, for: entry.hash, at: now, into: &actions)
+                requestFromAlternate(sender, for: entry.hash, at: now, into: &actions)
                 continue
             }
             guard pulls.count < LedgerLimits.pulls,
@@ -49,14 +49,14 @@ extension LedgerState {
         }
     }
 
-    private func holds(_ entry: LargeEntry) -> Bool {
+    private func holds(_ entry: EntryReference) -> Bool {
         owners[entry.owner]?.entries.contains { $0.hash == entry.hash } ?? false
     }
 
     /// Requests a pending entry from another peer that offered it. A single chunk is verified by
     /// its hash, so any peer can send it. Multiple chunks must come from one source, so changing
     /// the source restarts the pull.
-    private mutating func askAlso(
+    private mutating func requestFromAlternate(
         _ node: NodeID, for hash: Bytes32, at now: BootInstant, into actions: inout [LedgerAction]
     ) {
         guard var pull = pulls[hash], pull.source != node,
@@ -102,7 +102,7 @@ extension LedgerState {
             return
         }
         let bytes = stored.entry.encode()
-        for index in 0..<LargeEntry(stored).chunkCount where wanted & 1 << UInt8(index) != 0 {
+        for index in 0..<EntryReference(stored).chunkCount where wanted & 1 << UInt8(index) != 0 {
             let start = index * LedgerLimits.chunkBytes
             let end = min(start + LedgerLimits.chunkBytes, bytes.count)
             let chunk = LedgerMessage.chunk(

@@ -75,13 +75,13 @@ extension LedgerState {
         _ message: LedgerMessage, to node: NodeID, at now: BootInstant,
         into actions: inout [LedgerAction]
     ) -> Bool {
-        guard canAnswer(node, at: now) else { return false }
+        guard canRespond(node, at: now) else { return false }
         peers[node]?.answers.charge(at: now, interval: LedgerLimits.answerInterval)
         actions.append(.send(to: node, message.encode()))
         return true
     }
 
-    func canAnswer(_ node: NodeID, at now: BootInstant) -> Bool {
+    func canRespond(_ node: NodeID, at now: BootInstant) -> Bool {
         peers[node]?.answers.allows(
             at: now, interval: LedgerLimits.answerInterval, burst: LedgerLimits.answerBurst)
             ?? false
@@ -97,7 +97,7 @@ extension LedgerState {
             if index == LedgerLimits.answersPerMessage
                 || !reply(message, to: node, at: now, into: &actions)
             {
-                return hurrySync(with: node, to: now + LedgerTiming.continuation)
+                return scheduleSync(with: node, to: now + LedgerTiming.continuation)
             }
         }
     }
@@ -112,7 +112,7 @@ extension LedgerState {
     func pack(_ entries: some Sequence<StoredEntry>, isRumor: Bool) -> [LedgerMessage] {
         var messages: [LedgerMessage] = []
         var batch: [LedgerEntry] = []
-        var offered: [LargeEntry] = []
+        var offered: [EntryReference] = []
         var size = 1
         func flushBatch() {
             if !batch.isEmpty { messages.append(isRumor ? .rumor(batch) : .answer(batch)) }
@@ -126,7 +126,7 @@ extension LedgerState {
         for stored in entries {
             let count = stored.entry.encodedCount + 2
             if count + 1 > LedgerLimits.messageBytes {
-                offered.append(LargeEntry(stored))
+                offered.append(EntryReference(stored))
                 if offered.count == LedgerMessage.offersPerMessage { flushOffers() }
             } else {
                 if size + count > LedgerLimits.messageBytes { flushBatch() }

@@ -5,27 +5,29 @@ import MeshBase
 
 extension LedgerState {
     /// Records that `owner` was seen alive, so its entries can evict those of unseen owners.
-    package mutating func noteHeard(_ owner: NodeID) {
-        if heard.count == LedgerLimits.heardOwners { heard = heard.filter { owners[$0] != nil } }
-        guard heard.count < LedgerLimits.heardOwners else { return }
-        heard.insert(owner)
+    package mutating func markSeenAlive(_ owner: NodeID) {
+        if seenAlive.count == LedgerLimits.seenAliveOwners {
+            seenAlive = seenAlive.filter { owners[$0] != nil }
+        }
+        guard seenAlive.count < LedgerLimits.seenAliveOwners else { return }
+        seenAlive.insert(owner)
     }
 
     /// Records that a peer reported an unknown node as alive.
-    package mutating func noteNamed(_ owner: NodeID) {
-        guard !named.contains(owner) else { return }
-        if named.count == LedgerLimits.namedOwners { named.removeFirst() }
-        named.append(owner)
+    package mutating func markReportedAlive(_ owner: NodeID) {
+        guard !reportedAlive.contains(owner) else { return }
+        if reportedAlive.count == LedgerLimits.reportedAliveOwners { reportedAlive.removeFirst() }
+        reportedAlive.append(owner)
     }
 
     /// Whether `owner` was seen alive, directly or according to a peer.
     package func isHeard(_ owner: NodeID) -> Bool {
-        heard.contains(owner) || named.contains(owner)
+        seenAlive.contains(owner) || reportedAlive.contains(owner)
     }
 
     /// Whether the ledger has room for `entry` in place of its previous version. A write that does
     /// not grow always fits.
-    private func hasRoom(for entry: LedgerEntry, without freed: Room = Room()) -> Bool {
+    private func hasRoom(for entry: LedgerEntry, without freed: Usage = Usage()) -> Bool {
         let former = held(entry.id)?.entry
         let growth = entry.encodedCount - (former?.encodedCount ?? 0)
         guard former != nil || entryCount - freed.entries < LedgerLimits.entries else {
@@ -33,11 +35,11 @@ extension LedgerState {
         }
         guard growth > 0 else { return true }
         return byteCount - freed.bytes + growth <= LedgerLimits.bytes
-            && (!entry.isUsers
+            && (!entry.isInUserBucket
                 || userByteCount - freed.userBytes + growth <= LedgerLimits.userBytes)
     }
 
-    private struct Room {
+    private struct Usage {
         var entries = 0
         var bytes = 0
         var userBytes = 0
@@ -47,23 +49,23 @@ extension LedgerState {
     /// made.
     ///
     /// A node that has not seen any owner cannot identify fake ones.
-    func unheardOwners(inTheWayOf entry: LedgerEntry) -> [NodeID]? {
+    func ownersToEvict(toFit entry: LedgerEntry) -> [NodeID]? {
         guard !hasRoom(for: entry) else { return [] }
         guard
             entry.owner == configuration.root || isHeard(entry.owner)
-                || entry.owner == local && !heard.isEmpty
+                || entry.owner == local && !seenAlive.isEmpty
         else { return nil }
-        let unheard = order.filter {
+        let unseen = order.filter {
             $0 != local && $0 != configuration.root && $0 != entry.owner && !isHeard($0)
         }.sorted { (owners[$0]?.byteCount ?? 0, $1) > (owners[$1]?.byteCount ?? 0, $0) }
-        var freed = Room()
+        var freed = Usage()
         var leaving: [NodeID] = []
-        for owner in unheard {
+        for owner in unseen {
             guard let record = owners[owner] else { continue }
             leaving.append(owner)
             freed.entries += record.entries.count
             freed.bytes += record.byteCount
-            freed.userBytes += record.entries.lazy.filter(\.entry.isUsers)
+            freed.userBytes += record.entries.lazy.filter(\.entry.isInUserBucket)
                 .reduce(0) { $0 + $1.entry.encodedCount }
             if hasRoom(for: entry, without: freed) { return leaving }
         }
@@ -76,7 +78,7 @@ extension LedgerState {
         record.byteCount += bytes
         byteCount += bytes
         entryCount += sign
-        if entry.isUsers { userByteCount += bytes }
+        if entry.isInUserBucket { userByteCount += bytes }
     }
 
     /// Removes all entries of `owner`.

@@ -26,17 +26,17 @@ package struct LedgerState: Sendable {
     /// This node's tombstones up to this version have been evicted.
     var prunedVersion: OwnerVersion = 0
     /// Keys written in this run. They override writes from previous runs.
-    var writtenHere: Set<LedgerKey> = []
+    var writtenThisRun: Set<LedgerKey> = []
 
     /// Owners seen alive since this node started.
-    var heard: Set<NodeID> = []
+    var seenAlive: Set<NodeID> = []
     /// Nodes that peers report as alive but whose certificate has not arrived, oldest first.
-    var named: [NodeID] = []
+    var reportedAlive: [NodeID] = []
 
     var peers: [NodeID: LedgerPeer] = [:]
     var pulls: [Bytes32: Pull] = [:]
     /// Rumors still to be offered to peers that missed them, oldest first.
-    var news: [News] = []
+    var pendingOffers: [PendingOffer] = []
     /// Limits how many of the peers' own entries are gossiped after a sync.
     var introductions = RateLimit()
     var nextAntiEntropy: BootInstant?
@@ -135,10 +135,10 @@ extension LedgerState {
         fingerprint.mix(prunedVersion)
         fingerprint.mix(byteCount)
         fingerprint.mix(userByteCount)
-        fingerprint.mix(heard.count)
-        for node in named { fingerprint.mix(node) }
+        fingerprint.mix(seenAlive.count)
+        for node in reportedAlive { fingerprint.mix(node) }
         for owner in order { owners[owner]?.writes.fingerprint(into: &fingerprint) }
-        for id in writtenHere.sorted() {
+        for id in writtenThisRun.sorted() {
             fingerprint.mix(id.bucket)
             fingerprint.mix(id.key)
         }
@@ -150,7 +150,7 @@ extension LedgerState {
             fingerprint.mix(hash.bytes)
             pulls[hash]?.fingerprint(into: &fingerprint)
         }
-        for item in news { item.fingerprint(into: &fingerprint) }
+        for item in pendingOffers { item.fingerprint(into: &fingerprint) }
         introductions.fingerprint(into: &fingerprint)
         fingerprint.mix(nextAntiEntropy)
         fingerprint.mix(lastChange)
@@ -165,7 +165,7 @@ extension LedgerState {
     package mutating func put(
         bucket: String, key: String, value: [UInt8], at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [LedgerAction]
-    ) throws(LedgerProblem) -> LedgerEntry {
+    ) throws(LedgerWriteError) -> LedgerEntry {
         guard LedgerEntry.isName(bucket, limit: LedgerEntry.bucketLimit) else { throw .bucket }
         guard LedgerEntry.isName(key, limit: LedgerEntry.keyLimit) else { throw .key }
         guard value.count <= LedgerEntry.valueLimit else { throw .value }
@@ -179,7 +179,7 @@ extension LedgerState {
             guard held(.certificate(of: local)) != nil else { throw .certificate }
         }
         if let current = held(id)?.entry, !current.isTombstone, current.value == value {
-            writtenHere.insert(id)
+            writtenThisRun.insert(id)
             return current
         }
         return try write(id, value: value, at: now, random: &random, into: &actions)
@@ -190,7 +190,7 @@ extension LedgerState {
     package mutating func delete(
         bucket: String, key: String, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
-    ) throws(LedgerProblem) {
+    ) throws(LedgerWriteError) {
         let id = LedgerKey(bucket: bucket, key: key, owner: local)
         guard !id.isCertificate else { throw .certificate }
         guard let current = held(id)?.entry, !current.isTombstone else { return }
@@ -201,18 +201,18 @@ extension LedgerState {
     mutating func write(
         _ id: LedgerKey, value: [UInt8]?, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [LedgerAction]
-    ) throws(LedgerProblem) -> LedgerEntry {
+    ) throws(LedgerWriteError) -> LedgerEntry {
         guard counter < .max else { throw .versionsExhausted }
         let stored = StoredEntry(
             LedgerEntry(
                 signing: id, version: counter + 1, value: value, meshID: configuration.meshID,
                 with: configuration.signer))
-        guard unheardOwners(inTheWayOf: stored.entry) != nil else { throw .ledgerFull }
+        guard ownersToEvict(toFit: stored.entry) != nil else { throw .ledgerFull }
         let surplus = surplus(with: stored)
         guard surplus.allSatisfy(\.entry.isTombstone),
             !surplus.contains(where: { $0.hash == stored.hash })
         else { throw .ownerFull }
-        writtenHere.insert(id)
+        writtenThisRun.insert(id)
         for tombstone in surplus {
             prunedVersion = max(prunedVersion, tombstone.entry.version)
         }

@@ -69,7 +69,7 @@ package enum LedgerDropReason: Hashable, Sendable {
 }
 
 /// Why a local write was rejected.
-package enum LedgerProblem: Error, Hashable, Sendable {
+package enum LedgerWriteError: Error, Hashable, Sendable {
     /// 1 to 32 bytes, no control characters.
     case bucket
     /// 1 to 128 bytes, no control characters.
@@ -102,9 +102,9 @@ package enum LedgerLimits {
     /// The share for user buckets, so that user data can never keep a machine from joining.
     package static let userBytes = 3 << 19
     /// Twice the members that a node admits.
-    static let heardOwners = 8_192
+    static let seenAliveOwners = 8_192
     /// More than the number of nodes that can join between a rumor and the certificate's arrival.
-    static let namedOwners = 64
+    static let reportedAliveOwners = 64
     /// The limit on policy entries, whose summary must also fit in one message.
     package static let rootEntries = 128
     package static let rootBytes = 1 << 18
@@ -132,7 +132,7 @@ package enum LedgerLimits {
     /// Peers that get an offer shortly afterward. This covers all peers of a typical node.
     static let offerFanout = 16
     /// The limit on pending offers. Any excess spreads through digests.
-    static let news = 128
+    static let pendingOffers = 128
     /// Entries being assembled: 128 * 4.4 KB.
     static let pulls = 128
     /// The limit per peer, so that a peer that offers entries it lacks stalls only its own pulls.
@@ -155,13 +155,13 @@ enum LedgerTiming {
     /// The delay before a sync resumes after a truncated response.
     static let continuation: Duration = .milliseconds(100)
     /// Batches the entries from one sync before other peers are notified.
-    static let newsDelay: Duration = .milliseconds(200)
+    static let digestDelay: Duration = .milliseconds(200)
     /// The delay from a rumor to its first offer. Most peers have the entry by then.
     static let offerDelay: Duration = .milliseconds(250)
     /// The number of times an entry is offered. The delay doubles each time.
     static let offers = 3
     /// A peer that got our complete listing this recently is sending what we lack.
-    static let listingMemory: Duration = .seconds(2)
+    static let listingValidity: Duration = .seconds(2)
     static let pullRetry: Duration = .milliseconds(500)
     /// The time allowed for the first source to respond before a second one is tried.
     static let pullTimeout: Duration = .milliseconds(150)

@@ -10,14 +10,14 @@ import MeshBase
 /// hops.
 package enum SessionGraph {
     /// Meshes up to this size are fully connected.
-    package static let completeUpTo = 9
+    package static let fullMeshLimit = 9
     /// Neighbors on each side of the ring.
-    package static let ringReach = 2
+    package static let ringNeighborsPerSide = 2
     /// The expected number of hash-selected links: four to eight between two powers of two.
-    private static let chances: UInt64 = 8
+    private static let expectedLinks: UInt64 = 8
 
     /// Whether the hash links two members. `members` is the mesh size, including both.
-    package static func areDrawn(_ first: NodeID, _ second: NodeID, members: Int) -> Bool {
+    package static func areLinkedByHash(_ first: NodeID, _ second: NodeID, members: Int) -> Bool {
         var writer = ByteWriter(capacity: 96)
         writer.write(shortText: "edgevpn-swift session lot")
         writer.write(min(first, second))
@@ -25,28 +25,30 @@ package enum SessionGraph {
         // Round up to a power of two, so that links change only when the mesh doubles.
         var size: UInt64 = 1
         while size < UInt64(max(1, members)) { size *= 2 }
-        guard size > chances else { return true }
-        return sha256(writer.bytes).prefix64 < UInt64.max / size * chances
+        guard size > expectedLinks else { return true }
+        return sha256(writer.bytes).prefix64 < UInt64.max / size * expectedLinks
     }
 
     /// Returns the ring neighbors of `node`. `ring` must be sorted and must not contain `node`.
-    package static func ringNeighbours(of node: NodeID, in ring: [NodeID]) -> Set<NodeID> {
-        guard ring.count > 2 * ringReach else { return Set(ring) }
+    package static func ringNeighbors(of node: NodeID, in ring: [NodeID]) -> Set<NodeID> {
+        guard ring.count > 2 * ringNeighborsPerSide else { return Set(ring) }
         let start = ring.firstIndex { $0 > node } ?? 0
         return Set(
-            (-ringReach..<ringReach).map { ring[(start + $0 + ring.count) % ring.count] })
+            (-ringNeighborsPerSide..<ringNeighborsPerSide).map {
+                ring[(start + $0 + ring.count) % ring.count]
+            })
     }
 
-    /// Whether two members are ring neighbors: fewer than ``ringReach`` of `others` lie between
+    /// Whether two members are ring neighbors: fewer than ``ringNeighborsPerSide`` of `others` lie between
     /// them in one direction.
-    package static func areRingNeighbours(
+    package static func areRingNeighbors(
         _ first: NodeID, _ second: NodeID, among others: some Sequence<NodeID>
     ) -> Bool {
         let (low, high) = (min(first, second), max(first, second))
         var (inside, outside) = (0, 0)
         for other in others where other != first && other != second {
             if low < other && other < high { inside += 1 } else { outside += 1 }
-            if inside >= ringReach, outside >= ringReach { return false }
+            if inside >= ringNeighborsPerSide, outside >= ringNeighborsPerSide { return false }
         }
         return true
     }

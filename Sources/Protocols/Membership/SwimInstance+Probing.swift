@@ -10,7 +10,7 @@ extension SwimInstance {
                 probeFailed(current, at: now, into: &actions)
             } else if let due = current.indirectAt, due <= now {
                 current.indirectAt = nil
-                askHelpers(&current, at: now, random: &random, into: &actions)
+                sendIndirectProbes(&current, at: now, random: &random, into: &actions)
                 probe = current
             }
         }
@@ -28,9 +28,11 @@ extension SwimInstance {
     /// Handles a probe response. Slow responses slow down probing to avoid needless indirect
     /// probes, which would add load to an already slow mesh.
     mutating func probeSucceeded(at now: BootInstant) {
-        if let probe { slowestAnswer = max(now - probe.sentAt, slowestAnswer * 7 / 8) }
+        if let probe {
+            slowestProbeRoundTrip = max(now - probe.sentAt, slowestProbeRoundTrip * 7 / 8)
+        }
         probe = nil
-        let needed = Int(slowestAnswer / timing.probeTimeout)
+        let needed = Int(slowestProbeRoundTrip / timing.probeTimeout)
         localHealth = min(max(localHealth - 1, needed), SwimLimits.localHealth)
     }
 
@@ -40,7 +42,7 @@ extension SwimInstance {
         _ failed: Probe, at now: BootInstant, into actions: inout [SwimAction]
     ) {
         probe = nil
-        let penalty = failed.helpers.isEmpty ? 1 : failed.silentHelpers.count
+        let penalty = failed.helpers.isEmpty ? 1 : failed.unresponsiveHelpers.count
         localHealth = min(SwimLimits.localHealth, localHealth + penalty)
         guard let member = members[failed.target], member.isPresent,
             let incarnation = member.incarnation
@@ -51,7 +53,7 @@ extension SwimInstance {
             at: now, into: &actions)
     }
 
-    private mutating func askHelpers(
+    private mutating func sendIndirectProbes(
         _ current: inout Probe, at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [SwimAction]
     ) {
@@ -60,7 +62,7 @@ extension SwimInstance {
         }
         candidates.shuffle(using: &random)
         current.helpers = Array(candidates.prefix(timing.indirectProbes))
-        current.silentHelpers = current.helpers
+        current.unresponsiveHelpers = current.helpers
         let request = SwimMessage.Kind.pingRequest(
             sequence: current.sequence, target: current.target)
         for helper in current.helpers { send(request, to: helper, at: now, into: &actions) }
@@ -72,7 +74,7 @@ extension SwimInstance {
         at now: BootInstant, random: inout SeededGenerator
     ) -> NodeID? {
         let fresh = now - timing.probeInterval
-        for _ in 0...SwimLimits.sessionTargets + SwimLimits.ringNeighbours {
+        for _ in 0...SwimLimits.sessionTargets + SwimLimits.ringNeighbors {
             if probeRound.isEmpty {
                 probeRound = probeTargets
                 probeRound.shuffle(using: &random)
@@ -112,14 +114,14 @@ extension SwimInstance {
     // MARK: Indirect probes
 
     /// Starts an indirect probe for `origin`. Returns `false` if too many are in progress.
-    mutating func beginRelay(
+    mutating func beginIndirectProbe(
         origin: NodeID, originSequence: UInt32, target: NodeID, at now: BootInstant,
         into actions: inout [SwimAction]
     ) -> Bool {
         guard relays.count < SwimLimits.relays else { return false }
         sequence &+= 1
         relays.append(
-            Relay(
+            IndirectProbe(
                 origin: origin, originSequence: originSequence, target: target,
                 sequence: sequence, nackAt: now + timing.probeTimeout * 3 / 5,
                 endsAt: now + timing.probeInterval))
@@ -127,7 +129,7 @@ extension SwimInstance {
         return true
     }
 
-    mutating func advanceRelays(at now: BootInstant, into actions: inout [SwimAction]) {
+    mutating func advanceIndirectProbes(at now: BootInstant, into actions: inout [SwimAction]) {
         relays.removeAll { $0.endsAt <= now }
         for index in relays.indices {
             guard let due = relays[index].nackAt, due <= now else { continue }
@@ -138,7 +140,7 @@ extension SwimInstance {
     }
 
     /// Forwards the target's ack to the origin. Returns `false` if no indirect probe matches.
-    mutating func finishRelay(
+    mutating func finishIndirectProbe(
         sequence: UInt32, target: NodeID, at now: BootInstant, into actions: inout [SwimAction]
     ) -> Bool {
         guard

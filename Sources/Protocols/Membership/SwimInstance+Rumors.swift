@@ -9,8 +9,8 @@ extension SwimInstance {
     ) {
         guard !hasLeft, let member = members[node] else { return }
         members[node]?.lastHeard = now
-        if let farewell = reportedDepartures[node], farewell.askedAt < now {
-            reportedDepartures[node] = nil
+        if let departure = pendingDepartures[node], departure.askedAt < now {
+            pendingDepartures[node] = nil
         }
         if probe?.target == node { probeSucceeded(at: now) }
         switch member.state {
@@ -21,7 +21,7 @@ extension SwimInstance {
         }
         // "Alive" at the same incarnation does not override other nodes' state. Only the member can
         // raise its incarnation, so send it the rumor to refute.
-        tellSubject(node, at: now, into: &actions)
+        sendStateToSubject(node, at: now, into: &actions)
         let incarnation = member.incarnation ?? 0
         change(node, to: .alive, incarnation: incarnation, at: now, into: &actions)
         if member.incarnation == nil {
@@ -37,8 +37,8 @@ extension SwimInstance {
         with node: NodeID, at now: BootInstant, into actions: inout [SwimAction]
     ) {
         heard(from: node, at: now, into: &actions)
-        guard !hasLeft, members[node]?.state == .left, let farewell = row(of: node) else { return }
-        ask(about: farewell, into: &actions)
+        guard !hasLeft, members[node]?.state == .left, let departure = row(of: node) else { return }
+        ask(about: departure, into: &actions)
     }
 
     /// Handles a SWIM message from an authenticated sender.
@@ -68,7 +68,7 @@ extension SwimInstance {
             send(.ack(sequence: sequence), to: sender, at: now, into: &actions)
         case .pingRequest(let sequence, let target):
             guard target != local, members[target] != nil,
-                beginRelay(
+                beginIndirectProbe(
                     origin: sender, originSequence: sequence, target: target, at: now,
                     into: &actions)
             else { return actions.append(.dropped(.busy)) }
@@ -76,15 +76,15 @@ extension SwimInstance {
             if let current = probe, answersProbe, current.helpers.contains(sender) {
                 probeSucceeded(at: now)
             } else if !answersProbe,
-                !finishRelay(sequence: sequence, target: sender, at: now, into: &actions)
+                !finishIndirectProbe(sequence: sequence, target: sender, at: now, into: &actions)
             {
                 actions.append(.dropped(.unexpected))
             }
         case .nack(let sequence):
             guard probe?.sequence == sequence,
-                let index = probe?.silentHelpers.firstIndex(of: sender)
+                let index = probe?.unresponsiveHelpers.firstIndex(of: sender)
             else { return actions.append(.dropped(.unexpected)) }
-            probe?.silentHelpers.remove(at: index)
+            probe?.unresponsiveHelpers.remove(at: index)
         }
     }
 
@@ -113,7 +113,7 @@ extension SwimInstance {
     ) {
         guard rumor.subject != local else { return answer(rumor, at: now) }
         guard let member = members[rumor.subject] else {
-            if rumor.state == .alive { noteStranger(rumor.subject) }
+            if rumor.state == .alive { recordUnadmittedAlive(rumor.subject) }
             return
         }
         if member.state == .suspect, rumor.state == .suspect,
@@ -138,11 +138,12 @@ extension SwimInstance {
         case .suspect, .dead:
             // Recent direct contact outweighs a rumor, but the subject needs a chance to refute it.
             if let silence, silence <= timing.probeInterval {
-                return tell(rumor, at: now, into: &actions)
+                return sendToSubject(rumor, at: now, into: &actions)
             }
             if rumor.state == .suspect {
                 accuse(rumor, at: now, into: &actions)
-            } else if let silence, silence <= SwimLimits.silence, !hadItsChance(member, at: now) {
+            } else if let silence, silence <= SwimLimits.silence, !hadTimeToRefute(member, at: now)
+            {
                 var accusation = rumor
                 accusation.state = .suspect
                 accuse(accusation, at: now, into: &actions)
@@ -158,15 +159,15 @@ extension SwimInstance {
     /// Verifies a secondhand departure of a recently seen member. Pings the member and applies the
     /// departure unless the member responds.
     private mutating func verify(
-        _ farewell: Rumor, at now: BootInstant, into actions: inout [SwimAction]
+        _ departure: Rumor, at now: BootInstant, into actions: inout [SwimAction]
     ) {
-        guard reportedDepartures[farewell.subject] == nil else { return }
+        guard pendingDepartures[departure.subject] == nil else { return }
         let timeout = scaledByHealth(timing.probeTimeout)
-        reportedDepartures[farewell.subject] = ReportedDeparture(
-            rumor: farewell, askedAt: now, endsAt: now + timeout)
-        ask(about: farewell, into: &actions)
+        pendingDepartures[departure.subject] = PendingDeparture(
+            rumor: departure, askedAt: now, endsAt: now + timeout)
+        ask(about: departure, into: &actions)
         // Let other nodes verify it in parallel.
-        spread(farewell, at: now)
+        spread(departure, at: now)
     }
 
     /// Pings the subject of a rumor with that rumor, so that it can refute it.
@@ -177,24 +178,24 @@ extension SwimInstance {
         actions.append(.send(to: rumor.subject, message.encode()))
     }
 
-    mutating func endFarewells(at now: BootInstant, into actions: inout [SwimAction]) {
-        for node in reportedDepartures.keys.sorted() {
-            guard let farewell = reportedDepartures[node], farewell.endsAt <= now else { continue }
-            reportedDepartures[node] = nil
-            guard members[node]?.isOutranked(by: farewell.rumor) == true else { continue }
+    mutating func expirePendingDepartures(at now: BootInstant, into actions: inout [SwimAction]) {
+        for node in pendingDepartures.keys.sorted() {
+            guard let departure = pendingDepartures[node], departure.endsAt <= now else { continue }
+            pendingDepartures[node] = nil
+            guard members[node]?.isOutranked(by: departure.rumor) == true else { continue }
             change(
-                node, to: .left, incarnation: farewell.rumor.incarnation, at: now, into: &actions)
+                node, to: .left, incarnation: departure.rumor.incarnation, at: now, into: &actions)
         }
     }
 
-    private mutating func noteStranger(_ node: NodeID) {
-        guard !livingStrangers.contains(node) else { return }
-        if livingStrangers.count == SwimLimits.strangers { livingStrangers.removeFirst() }
-        livingStrangers.append(node)
+    private mutating func recordUnadmittedAlive(_ node: NodeID) {
+        guard !unadmittedAlive.contains(node) else { return }
+        if unadmittedAlive.count == SwimLimits.strangers { unadmittedAlive.removeFirst() }
+        unadmittedAlive.append(node)
     }
 
     /// Whether the member has been suspected long enough to respond to a probe.
-    private func hadItsChance(_ member: SwimMember, at now: BootInstant) -> Bool {
+    private func hadTimeToRefute(_ member: SwimMember, at now: BootInstant) -> Bool {
         member.suspicion.map { now - $0.start >= timing.probeInterval * 2 } ?? !member.isPresent
     }
 
@@ -263,14 +264,14 @@ extension SwimInstance {
     }
 
     /// Sends a member its recorded state, unless that state is "alive".
-    private mutating func tellSubject(
+    private mutating func sendStateToSubject(
         _ node: NodeID, at now: BootInstant, into actions: inout [SwimAction]
     ) {
         guard let rumor = row(of: node), rumor.state != .alive else { return }
-        tell(rumor, at: now, into: &actions)
+        sendToSubject(rumor, at: now, into: &actions)
     }
 
-    private mutating func tell(
+    private mutating func sendToSubject(
         _ rumor: Rumor, at now: BootInstant, into actions: inout [SwimAction]
     ) {
         var message = SwimMessage(kind: .gossip, incarnation: incarnation)
@@ -328,8 +329,8 @@ extension SwimInstance {
     private mutating func nextFillers(at now: BootInstant) -> [Rumor] {
         guard !ring.isEmpty else { return [] }
         var rumors: [Rumor] = []
-        let isCalm = now - lastChange >= SwimLimits.calm
-        let count = isCalm ? SwimLimits.calmFillerRumors : SwimLimits.fillerRumors
+        let isIdle = now - lastChange >= SwimLimits.idlePeriod
+        let count = isIdle ? SwimLimits.idleFillerRumors : SwimLimits.fillerRumors
         for _ in 0..<min(count, ring.count) {
             fillerCursor = (fillerCursor + 1) % ring.count
             if let rumor = row(of: ring[fillerCursor].node) { rumors.append(rumor) }

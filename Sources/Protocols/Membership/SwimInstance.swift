@@ -23,24 +23,24 @@ package struct SwimInstance: Sendable {
     /// Lifeguard's local health multiplier, from 0 (healthy) to 8 (own timing is unreliable).
     package internal(set) var localHealth = 0
     /// A decaying maximum of recent probe round-trip times.
-    var slowestAnswer = Duration.zero
+    var slowestProbeRoundTrip = Duration.zero
     var sequence: UInt32 = 0
 
     var members: [NodeID: SwimMember] = [:]
     /// Admitted members, ordered by ring position.
-    var ring: [RingPlace] = []
+    var ring: [RingEntry] = []
     /// The members of `ring` that are alive or suspect.
-    var present: [RingPlace] = []
+    var present: [RingEntry] = []
     var suspects: Set<NodeID> = []
     /// Secondhand departures that are being verified.
-    var reportedDepartures: [NodeID: ReportedDeparture] = [:]
+    var pendingDepartures: [NodeID: PendingDeparture] = [:]
     /// Peers with live sessions, sorted. They are probed in addition to the ring neighbors.
     var sessions: [NodeID] = []
 
     var probe: Probe?
     var nextProbe: BootInstant
     var probeRound: [NodeID] = []
-    var relays: [Relay] = []
+    var relays: [IndirectProbe] = []
 
     var queue: [NodeID: QueuedRumor] = [:]
     var nextGossip: BootInstant?
@@ -50,7 +50,7 @@ package struct SwimInstance: Sendable {
     /// When a member's state last changed.
     var lastChange: BootInstant
     /// Nodes that are reported alive but not admitted, oldest first.
-    var livingStrangers: [NodeID] = []
+    var unadmittedAlive: [NodeID] = []
 
     /// - Parameter incarnation: any initial value works; the mesh corrects one that is too low.
     package init(
@@ -85,7 +85,7 @@ struct SwimMember: Sendable {
     var leftAt: BootInstant?
 }
 
-struct RingPlace: Sendable {
+struct RingEntry: Sendable {
     let position: Bytes32
     let node: NodeID
 }
@@ -99,11 +99,11 @@ struct Probe: Sendable {
     var indirectAt: BootInstant?
     let failsAt: BootInstant
     var helpers: [NodeID] = []
-    var silentHelpers: [NodeID] = []
+    var unresponsiveHelpers: [NodeID] = []
 }
 
 /// An indirect probe that this node makes for `origin`.
-struct Relay: Sendable {
+struct IndirectProbe: Sendable {
     let origin: NodeID
     let originSequence: UInt32
     let target: NodeID
@@ -114,7 +114,7 @@ struct Relay: Sendable {
 }
 
 /// A secondhand report that a member left.
-struct ReportedDeparture: Sendable {
+struct PendingDeparture: Sendable {
     let rumor: Rumor
     let askedAt: BootInstant
     /// When the report is applied if the member has not responded.
@@ -137,15 +137,15 @@ extension SwimInstance {
         guard node != local, members[node] == nil else { return true }
         guard members.count < SwimLimits.members else { return false }
         members[node] = SwimMember(state: .unknown)
-        let place = RingPlace(position: ringPosition(node), node: node)
+        let place = RingEntry(position: ringPosition(node), node: node)
         ring.insert(place, at: ringIndex(of: place.position, in: ring))
         return true
     }
 
     /// Returns and clears the nodes that were reported alive but are not admitted.
-    package mutating func takeLivingStrangers() -> [NodeID] {
-        defer { livingStrangers = [] }
-        return livingStrangers
+    package mutating func takeUnadmittedAlive() -> [NodeID] {
+        defer { unadmittedAlive = [] }
+        return unadmittedAlive
     }
 
     /// Forgets a node whose membership ended.
@@ -156,7 +156,7 @@ extension SwimInstance {
         suspects.remove(node)
         sessions.removeAll { $0 == node }
         queue[node] = nil
-        reportedDepartures[node] = nil
+        pendingDepartures[node] = nil
         probeRound.removeAll { $0 == node }
         relays.removeAll { $0.origin == node || $0.target == node }
         if probe?.target == node { probe = nil }
@@ -180,16 +180,16 @@ extension SwimInstance {
 
     /// The members to monitor: ring neighbors and session peers that are alive or suspect.
     package var probeTargets: [NodeID] {
-        var targets = Set(ringNeighbours)
+        var targets = Set(ringNeighbors)
         for peer in sessions where members[peer]?.isPresent == true { targets.insert(peer) }
         return targets.sorted()
     }
 
     /// The nearest present members on the ring, half on each side of this node.
-    private var ringNeighbours: [NodeID] {
-        guard present.count > SwimLimits.ringNeighbours else { return present.map(\.node) }
+    private var ringNeighbors: [NodeID] {
+        guard present.count > SwimLimits.ringNeighbors else { return present.map(\.node) }
         let start = ringIndex(of: ringPosition(local), in: present)
-        let half = SwimLimits.ringNeighbours / 2
+        let half = SwimLimits.ringNeighbors / 2
         return (-half..<half).map { present[(start + $0 + present.count) % present.count].node }
     }
 
@@ -198,7 +198,7 @@ extension SwimInstance {
     }
 
     /// Returns the index of the first entry after `position`, by binary search.
-    private func ringIndex(of position: Bytes32, in places: [RingPlace]) -> Int {
+    private func ringIndex(of position: Bytes32, in places: [RingEntry]) -> Int {
         var (low, high) = (0, places.count)
         while low < high {
             let middle = (low + high) / 2
@@ -214,7 +214,7 @@ extension SwimInstance {
         let isPresent = state == .alive || state == .suspect
         guard wasPresent != isPresent else { return }
         if isPresent {
-            let place = RingPlace(position: ringPosition(node), node: node)
+            let place = RingEntry(position: ringPosition(node), node: node)
             present.insert(place, at: ringIndex(of: place.position, in: present))
         } else {
             present.removeAll { $0.node == node }
@@ -236,7 +236,7 @@ extension SwimInstance {
         next = earlier(next, nextRevive)
         if let probe { next = earlier(next, probe.indirectAt ?? probe.failsAt) }
         for relay in relays { next = earlier(next, relay.nackAt ?? relay.endsAt) }
-        next = earlier(next, reportedDepartures.values.map(\.endsAt).min())
+        next = earlier(next, pendingDepartures.values.map(\.endsAt).min())
         for node in suspects { next = earlier(next, members[node]?.suspicion?.deadline) }
         return next
     }
@@ -248,9 +248,9 @@ extension SwimInstance {
         if let due = deadline, now - due > SwimLimits.stall { restartTimers(at: now) }
         gossipIfDue(at: now, random: &random, into: &actions)
         guard !hasLeft else { return }
-        endSuspicions(at: now, into: &actions)
-        endFarewells(at: now, into: &actions)
-        advanceRelays(at: now, into: &actions)
+        expireSuspicions(at: now, into: &actions)
+        expirePendingDepartures(at: now, into: &actions)
+        advanceIndirectProbes(at: now, into: &actions)
         advanceProbe(at: now, random: &random, into: &actions)
         reviveIfDue(at: now, random: &random, into: &actions)
     }
@@ -259,16 +259,16 @@ extension SwimInstance {
     /// every suspect gets a full timeout again.
     private mutating func restartTimers(at now: BootInstant) {
         localHealth = 0
-        slowestAnswer = .zero
+        slowestProbeRoundTrip = .zero
         probe = nil
         relays = []
-        reportedDepartures = [:]
+        pendingDepartures = [:]
         nextProbe = now + timing.probeInterval
         nextRevive = now + timing.reviveInterval
         for node in members.keys { members[node]?.suspicion?.start = now }
     }
 
-    private mutating func endSuspicions(
+    private mutating func expireSuspicions(
         at now: BootInstant, into actions: inout [SwimAction]
     ) {
         let expired = suspects.filter { node in
@@ -325,7 +325,7 @@ extension SwimInstance {
             fingerprint.mix(UInt64(probe.sequence))
             fingerprint.mix(probe.indirectAt)
             fingerprint.mix(probe.failsAt)
-            for helper in probe.silentHelpers { fingerprint.mix(helper) }
+            for helper in probe.unresponsiveHelpers { fingerprint.mix(helper) }
         }
         for relay in relays {
             fingerprint.mix(relay.origin)
@@ -333,9 +333,9 @@ extension SwimInstance {
             fingerprint.mix(UInt64(relay.sequence))
             fingerprint.mix(relay.nackAt)
         }
-        for node in reportedDepartures.keys.sorted() {
+        for node in pendingDepartures.keys.sorted() {
             fingerprint.mix(node)
-            fingerprint.mix(reportedDepartures[node]?.endsAt)
+            fingerprint.mix(pendingDepartures[node]?.endsAt)
         }
         for node in queue.keys.sorted() {
             guard let queued = queue[node] else { continue }

@@ -9,7 +9,7 @@ enum SwimLimits {
     /// Any excess is picked up from later rumors.
     static let strangers = 64
     /// Spreads the load: each node monitors as many nodes as monitor it.
-    static let ringNeighbours = 8
+    static let ringNeighbors = 8
     /// A probe round over this many takes about a minute. Recently seen members are skipped.
     static let sessionTargets = 64
     /// Concurrent indirect probes for other nodes: three helpers, about twenty suspects.
@@ -19,9 +19,9 @@ enum SwimLimits {
     /// Table rows that fill spare room in a message, so that a new member learns the table without
     /// a separate transfer.
     static let fillerRumors = 4
-    /// Filler rows after no change for ``calm``. Keeps an idle mesh under 1 kB/s per node.
-    static let calmFillerRumors = 1
-    static let calm: Duration = .seconds(60)
+    /// Filler rows after no change for ``idlePeriod``. Keeps an idle mesh under 1 kB/s per node.
+    static let idleFillerRumors = 1
+    static let idlePeriod: Duration = .seconds(60)
     /// Longer than a probe round in a small mesh. A member seen within this time is considered
     /// present, regardless of rumors.
     static let silence: Duration = .seconds(10)

@@ -11,7 +11,7 @@ extension Configurator {
         guard case .comparing(let machine) = stage else { return }
         stage = isSame ? .delivering(machine, sent: 0) : .cancelling(machine)
         // Wait for the response to a pending request first.
-        if pending?.isAnswered != false { proceed(at: now, into: &actions) }
+        if pending?.hasResponse != false { proceed(at: now, into: &actions) }
     }
 
     /// Sends or schedules the next request of the current stage.
@@ -27,7 +27,7 @@ extension Configurator {
             request(part, at: now, into: &actions)
         case .cancelling: request(.cancel, at: now, into: &actions)
         case .comparing:
-            pending?.isAnswered = true
+            pending?.hasResponse = true
             pending?.nextAt = now + Configurator.waitInterval
             pending?.giveUpAt = .distantFuture
         case .finding, .sharing, .greeting, .ended: return
@@ -61,8 +61,8 @@ extension Configurator {
         into actions: inout [ConfiguratorAction]
     ) {
         guard let machine, let keys = machine.keys, number == machine.number,
-            pending?.isAnswered == false,
-            let answer = keys.openAnswer(sealed, number: number, session: session)
+            pending?.hasResponse == false,
+            let answer = keys.openResponse(sealed, number: number, session: session)
         else { return }
         if case .taken(let name) = answer.content { return end(.taken(by: name), into: &actions) }
         if answer.rivals > rivals {
@@ -92,7 +92,7 @@ extension Configurator {
         machine.host = host
         guard let key = code.key else {
             stage = .comparing(machine)
-            decisionDue = now + Configurator.decisionLimit
+            confirmationDeadline = now + Configurator.decisionLimit
             actions.append(.compare(words: keys.words, host: host, address: machine.address))
             return proceed(at: now, into: &actions)
         }

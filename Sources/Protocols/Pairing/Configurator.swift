@@ -12,11 +12,11 @@ package enum ConfiguratorAction: Sendable {
     case compare(words: String, host: String, address: SocketAddress)
     /// Other members also presented the correct code, and were rejected.
     case warn(rivals: Int)
-    case end(ConfiguratorEnd)
+    case end(ConfiguratorResult)
 }
 
 /// The result of pairing on the member's side.
-package enum ConfiguratorEnd: Hashable, Sendable {
+package enum ConfiguratorResult: Hashable, Sendable {
     /// The new machine has stored the token and options.
     case delivered(host: String)
     /// No machine responded.
@@ -48,7 +48,7 @@ package struct Configurator: Sendable {
     /// The message to retransmit until a response arrives.
     var pending: Pending?
     /// The deadline for the user to compare the words.
-    var decisionDue = BootInstant.distantFuture
+    var confirmationDeadline = BootInstant.distantFuture
     /// Other machines that responded to the same locator.
     var others: [SocketAddress] = []
     var rivals: UInt8 = 0
@@ -77,7 +77,7 @@ package struct Configurator: Sendable {
         var bytes: [UInt8]
         /// `nil` to send to all machines.
         var address: SocketAddress?
-        var isAnswered = false
+        var hasResponse = false
         /// When to retransmit, or to send the next request.
         var nextAt: BootInstant
         var giveUpAt: BootInstant
@@ -141,7 +141,7 @@ package struct Configurator: Sendable {
             let machine = Machine(address: source, nonce: nonce)
             stage = .sharing(machine, commitment: commitment, exchange: exchange)
             say(.share(exchange.share), to: source, at: now, into: &actions)
-        case (.offer(let nonce, _), _): noteOther(source, nonce)
+        case (.offer(let nonce, _), _): queueOtherMachine(source, nonce)
         case (.reveal(let share), .sharing(var machine, let commitment, let exchange)):
             let name = session + machine.nonce
             guard PairingExchange.commitment(to: share, session: name) == commitment,
@@ -163,7 +163,7 @@ package struct Configurator: Sendable {
 
     /// Queues another machine with the same locator to try next. The nonce identifies a machine
     /// that responds over both IPv4 and IPv6.
-    private mutating func noteOther(_ source: SocketAddress, _ nonce: [UInt8]) {
+    private mutating func queueOtherMachine(_ source: SocketAddress, _ nonce: [UInt8]) {
         guard let machine, machine.nonce != nonce, !others.contains(source),
             others.count < Configurator.otherLimit
         else { return }
@@ -187,8 +187,8 @@ package struct Configurator: Sendable {
         into actions: inout [ConfiguratorAction]
     ) {
         guard var waiting = pending, min(waiting.nextAt, waiting.giveUpAt) <= now else { return }
-        if waiting.isAnswered {
-            if now >= decisionDue {
+        if waiting.hasResponse {
+            if now >= confirmationDeadline {
                 decide(false, at: now, into: &actions)
             } else {
                 request(.wait, at: now, into: &actions)
@@ -240,7 +240,7 @@ package struct Configurator: Sendable {
         }
     }
 
-    mutating func end(_ how: ConfiguratorEnd, into actions: inout [ConfiguratorAction]) {
+    mutating func end(_ how: ConfiguratorResult, into actions: inout [ConfiguratorAction]) {
         stage = .ended
         pending = nil
         actions.append(.end(how))
@@ -253,7 +253,7 @@ extension Configurator {
         hash.mix(machine?.nonce ?? [])
         hash.mix(Int(machine?.number ?? 0))
         hash.mix(pending?.bytes ?? [])
-        hash.mix(pending?.isAnswered ?? false)
+        hash.mix(pending?.hasResponse ?? false)
         hash.mix(deadline)
         hash.mix(others.count)
         hash.mix(Int(rivals))

@@ -25,7 +25,7 @@ extension Enrollee {
             guard case .hello(let member, let mesh) = request, case .open = phase else { return }
             sessions[name]?.member = member
             sessions[name]?.mesh = mesh
-        } else if name != chosen {
+        } else if name != acceptedSession {
             return
         }
         sessions[name]?.heardAt = now
@@ -49,12 +49,12 @@ extension Enrollee {
         sessions[name]?.answer = refusal
         actions.append(.send(refusal, to: source))
         actions.append(.show(.wrongCode(from: source, guessesLeft: guessesLeft)))
-        endIfGuessedOut(into: &actions)
+        endIfOutOfGuesses(into: &actions)
     }
 
     /// A member that has already proved the code may continue.
-    private mutating func endIfGuessedOut(into actions: inout [EnrolleeAction]) {
-        if guessesLeft <= 0, chosen == nil { end(.guessesUsedUp, into: &actions) }
+    private mutating func endIfOutOfGuesses(into actions: inout [EnrolleeAction]) {
+        if guessesLeft <= 0, acceptedSession == nil { end(.guessesUsedUp, into: &actions) }
     }
 
     private mutating func handle(
@@ -88,7 +88,7 @@ extension Enrollee {
         into actions: inout [EnrolleeAction]
     ) {
         guard let session = sessions[name] else { return }
-        if let first = chosen {
+        if let first = acceptedSession {
             guard first != name else {
                 return answer(.received, in: name, to: source, into: &actions)
             }
@@ -97,10 +97,11 @@ extension Enrollee {
             answer(.taken(by: member), in: name, to: source, into: &actions)
             actions.append(
                 .show(
-                    .rivalRefused(name: session.member, mesh: session.mesh, address: source)))
+                    .secondMemberRejected(name: session.member, mesh: session.mesh, address: source)
+                ))
             return
         }
-        chosen = name
+        acceptedSession = name
         // Show the words here before the member prompts its user to compare them.
         actions.append(
             .show(
@@ -119,7 +120,7 @@ extension Enrollee {
         _ bytes: [UInt8], at index: UInt8, of count: UInt8, in name: [UInt8]
     ) -> Addition {
         guard index < count, count <= PairingPackage.partLimit,
-            bytes.count <= PairingPackage.partCount, var parts = sessions[name]?.parts
+            bytes.count <= PairingPackage.partSize, var parts = sessions[name]?.parts
         else { return .refused }
         parts[index] = bytes
         let known = (0..<count).compactMap { parts[$0] }
@@ -130,11 +131,11 @@ extension Enrollee {
     }
 
     private mutating func answer(
-        _ content: PairingAnswer.Content, in name: [UInt8], to source: SocketAddress,
+        _ content: PairingResponse.Content, in name: [UInt8], to source: SocketAddress,
         into actions: inout [EnrolleeAction]
     ) {
         guard let session = sessions[name], let keys = session.keys else { return }
-        let answer = PairingAnswer(rivals: rivals, content)
+        let answer = PairingResponse(rivals: rivals, content)
         let bytes = keys.seal(answer, number: session.number, session: name).encoded(session: name)
         sessions[name]?.answer = bytes
         actions.append(.send(bytes, to: source))
@@ -148,10 +149,11 @@ extension Enrollee {
     package mutating func stored(
         problem: String?, at now: BootInstant, into actions: inout [EnrolleeAction]
     ) {
-        guard case .storing(let member) = phase, let chosen else { return }
+        guard case .storing(let member) = phase, let acceptedSession else { return }
         phase = .done(
             problem.map { .storingFailed($0) } ?? .paired, until: now + Enrollee.silenceLimit)
-        answer(problem.map { .failed($0) } ?? .stored, in: chosen, to: member, into: &actions)
+        answer(
+            problem.map { .failed($0) } ?? .stored, in: acceptedSession, to: member, into: &actions)
     }
 
     /// Handles expiry of the code, the member's idle timeout and the end of the linger period.
@@ -159,10 +161,10 @@ extension Enrollee {
         guard let deadline, deadline <= now else { return }
         switch phase {
         case .open:
-            if chosen == nil {
+            if acceptedSession == nil {
                 end(.expired, into: &actions)
             } else {
-                release(.memberSilent, into: &actions)
+                release(.memberTimedOut, into: &actions)
             }
         case .done(let how, _): end(how, into: &actions)
         case .storing, .ended: return
@@ -170,17 +172,17 @@ extension Enrollee {
     }
 
     private mutating func release(
-        _ news: EnrolleeNews, into actions: inout [EnrolleeAction]
+        _ news: EnrolleeEvent, into actions: inout [EnrolleeAction]
     ) {
         // Discard the received parts, but keep the last response for retransmission.
-        if let chosen { sessions[chosen]?.parts = [:] }
-        chosen = nil
+        if let acceptedSession { sessions[acceptedSession]?.parts = [:] }
+        acceptedSession = nil
         rivals = 0
         actions.append(.show(news))
-        endIfGuessedOut(into: &actions)
+        endIfOutOfGuesses(into: &actions)
     }
 
-    private mutating func end(_ how: EnrolleeEnd, into actions: inout [EnrolleeAction]) {
+    private mutating func end(_ how: EnrolleeResult, into actions: inout [EnrolleeAction]) {
         phase = .ended
         sessions = [:]
         actions.append(.end(how))

@@ -6,27 +6,27 @@ import NetAddress
 package enum EnrolleeAction: Sendable {
     case send([UInt8], to: SocketAddress)
     /// Display on the new machine's screen.
-    case show(EnrolleeNews)
+    case show(EnrolleeEvent)
     /// Store the package atomically, then call ``Enrollee/stored(problem:at:into:)``.
     case store(PairingPackage, from: SocketAddress)
-    case end(EnrolleeEnd)
+    case end(EnrolleeResult)
 }
 
 /// An event to show to the user of the new machine.
-package enum EnrolleeNews: Hashable, Sendable {
+package enum EnrolleeEvent: Hashable, Sendable {
     /// A member proved the code. Its screen must show the same words.
     case member(name: String, mesh: String, address: SocketAddress, words: String)
     /// The member stopped responding. The code stays valid.
-    case memberSilent
+    case memberTimedOut
     /// The user declined on the member. The code stays valid.
     case memberCancelled
     case wrongCode(from: SocketAddress, guessesLeft: Int)
     /// A second machine presented the correct code and was rejected.
-    case rivalRefused(name: String, mesh: String, address: SocketAddress)
+    case secondMemberRejected(name: String, mesh: String, address: SocketAddress)
 }
 
 /// The result of pairing on the new machine.
-package enum EnrolleeEnd: Hashable, Sendable {
+package enum EnrolleeResult: Hashable, Sendable {
     case paired
     case storingFailed(String)
     case expired
@@ -46,7 +46,7 @@ package struct Enrollee: Sendable {
     let expiry: BootInstant
     var sessions: [[UInt8]: Session] = [:]
     /// The session of the accepted member.
-    var chosen: [UInt8]?
+    var acceptedSession: [UInt8]?
     var rivals: UInt8 = 0
     var guessesLeft = Enrollee.guessLimit
     var phase = Phase.open
@@ -56,7 +56,7 @@ package struct Enrollee: Sendable {
         /// The package is being written, and the member at this address awaits the result.
         case storing(member: SocketAddress)
         /// Lingers until the deadline, to retransmit the last response if it was lost.
-        case done(EnrolleeEnd, until: BootInstant)
+        case done(EnrolleeResult, until: BootInstant)
         case ended
     }
 
@@ -98,7 +98,7 @@ package struct Enrollee: Sendable {
     /// When ``timeout(at:into:)`` is due.
     package var deadline: BootInstant? {
         switch phase {
-        case .open: chosen.flatMap { sessions[$0] }.map(silence) ?? expiry
+        case .open: acceptedSession.flatMap { sessions[$0] }.map(silence) ?? expiry
         case .done(_, let until): until
         case .storing, .ended: nil
         }
@@ -145,7 +145,7 @@ package struct Enrollee: Sendable {
             return .offer(nonce: known.nonce, commitment: known.exchange.commitment)
         }
         if sessions.count >= Enrollee.sessionLimit {
-            let oldest = sessions.filter { $0.key != chosen }.min {
+            let oldest = sessions.filter { $0.key != acceptedSession }.min {
                 ($0.value.heardAt, $0.value.nonce.hex) < ($1.value.heardAt, $1.value.nonce.hex)
             }
             if let oldest { sessions[oldest.key] = nil }
@@ -169,7 +169,7 @@ extension Enrollee {
             hash.mix(session.answer ?? [])
             hash.mix(session.parts.count)
         }
-        hash.mix(chosen ?? [])
+        hash.mix(acceptedSession ?? [])
         hash.mix(Int(rivals))
         hash.mix(guessesLeft)
         hash.mix(deadline)

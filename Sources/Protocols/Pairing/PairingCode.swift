@@ -27,10 +27,10 @@ package struct PairingCode: Hashable, Sendable {
     }
 
     /// Parses either form, ignoring case, whitespace and hyphens.
-    package init(parsing text: String) throws(PairingCodeProblem) {
+    package init(parsing text: String) throws(PairingCodeError) {
         var values: [UInt8] = []
         for character in text.utf8.prefix(256) where !" -\n\r\t".utf8.contains(character) {
-            guard let value = PairingCode.value(of: character) else { throw .foreignCharacter }
+            guard let value = PairingCode.value(of: character) else { throw .invalidCharacter }
             values.append(value)
         }
         let short = Array(values.prefix(PairingCode.digitCount))
@@ -110,14 +110,14 @@ package struct PairingCode: Hashable, Sendable {
 }
 
 /// The reason that a string is not a valid pairing code.
-package enum PairingCodeProblem: Error, Hashable, Sendable, CustomStringConvertible {
-    case foreignCharacter
+package enum PairingCodeError: Error, Hashable, Sendable, CustomStringConvertible {
+    case invalidCharacter
     case wrongLength(Int)
     case misspelled
 
     package var description: String {
         switch self {
-        case .foreignCharacter: "a pairing code contains only letters and digits"
+        case .invalidCharacter: "a pairing code contains only letters and digits"
         case .wrongLength(let count): "a pairing code has 8 characters, not \(count)"
         case .misspelled: "the pairing code contains a typo"
         }

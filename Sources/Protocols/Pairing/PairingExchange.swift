@@ -68,7 +68,7 @@ struct PairingKeys: Sendable {
     }
 
     /// Call this once per request number. A retransmitted request gets the cached bytes.
-    func seal(_ answer: PairingAnswer, number: UInt32, session: [UInt8]) -> PairingMessage {
+    func seal(_ answer: PairingResponse, number: UInt32, session: [UInt8]) -> PairingMessage {
         .answer(
             number: number,
             sealed: XChaCha20Poly1305.seal(
@@ -81,10 +81,10 @@ struct PairingKeys: Sendable {
         return bytes.flatMap { try? PairingRequest(decoding: $0) }
     }
 
-    func openAnswer(_ sealed: [UInt8], number: UInt32, session: [UInt8]) -> PairingAnswer? {
+    func openResponse(_ sealed: [UInt8], number: UInt32, session: [UInt8]) -> PairingResponse? {
         let bytes = XChaCha20Poly1305.open(
             sealed, key: answers, nonce: nonce(number), associatedData: session)
-        return bytes.flatMap { try? PairingAnswer(decoding: $0) }
+        return bytes.flatMap { try? PairingResponse(decoding: $0) }
     }
 
     private func nonce(_ number: UInt32) -> [UInt8] {

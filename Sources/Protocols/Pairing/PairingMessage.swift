@@ -21,7 +21,7 @@ enum PairingMessage: Hashable, Sendable {
     static let version: UInt8 = 1
     static let sessionCount = 16
     /// The size of an offer. `find` is padded to it to prevent amplification.
-    private static let findCount = 68
+    private static let findSize = 68
 
     private var kind: UInt8 {
         switch self {
@@ -45,7 +45,7 @@ enum PairingMessage: Hashable, Sendable {
         switch self {
         case .find(let locator):
             writer.write(raw: locator)
-            writer.pad(to: PairingMessage.findCount)
+            writer.pad(to: PairingMessage.findSize)
         case .offer(let nonce, let commitment):
             writer.write(raw: nonce)
             writer.write(commitment)
@@ -69,7 +69,7 @@ enum PairingMessage: Hashable, Sendable {
         let message: PairingMessage
         switch kind {
         case 1:
-            guard bytes.count >= findCount else { throw .truncated }
+            guard bytes.count >= findSize else { throw .truncated }
             message = .find(locator: try reader.readBytes(2))
             _ = reader.readRest()
         case 2:
@@ -138,7 +138,7 @@ package enum PairingRequest: Hashable, Sendable {
 }
 
 /// The plaintext of a response.
-package struct PairingAnswer: Hashable, Sendable {
+package struct PairingResponse: Hashable, Sendable {
     package enum Content: Hashable, Sendable {
         /// The new machine now accepts only this member.
         case welcome(signature: [UInt8], host: String)

@@ -28,7 +28,7 @@ package struct PairingPackage: Hashable, Sendable, CustomStringConvertible, Cust
     /// Fits any token and as many bytes of options.
     static let limit = 40_000
     /// The size of a fragment in bytes. With all headers it fits the IPv6 minimum MTU.
-    static let partCount = 1_024
+    static let partSize = 1_024
     static let partLimit = 40
 
     /// Encodes the package as fragments. Returns `nil` if it exceeds the size limits.
@@ -46,8 +46,8 @@ package struct PairingPackage: Hashable, Sendable, CustomStringConvertible, Cust
             for value in option.values { writer.write(long: Array(value.utf8)) }
         }
         guard writer.count <= PairingPackage.limit else { return nil }
-        return stride(from: 0, to: writer.count, by: PairingPackage.partCount).map {
-            Array(writer.bytes[$0..<min($0 + PairingPackage.partCount, writer.count)])
+        return stride(from: 0, to: writer.count, by: PairingPackage.partSize).map {
+            Array(writer.bytes[$0..<min($0 + PairingPackage.partSize, writer.count)])
         }
     }
 

@@ -66,7 +66,7 @@ extension ProxyHandshake {
             && login.admits(basic: words[1])
     }
 
-    func httpAnswer(_ outcome: ProxyOutcome) -> [UInt8] {
+    func httpResponse(_ outcome: ProxyOutcome) -> [UInt8] {
         if let rejection = outcome.rejection { return rejection.bytes }
         // A successful response to CONNECT has no fields about content (RFC 9110 section 9.3.6).
         return exchange == nil ? Array("HTTP/1.1 200 Connection established\r\n\r\n".utf8) : []

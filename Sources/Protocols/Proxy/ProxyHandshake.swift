@@ -65,7 +65,7 @@ package struct ProxyHandshake: Sendable {
     /// Returns the response for the client. Close the connection after any outcome but `connected`.
     package func answer(_ outcome: ProxyOutcome) -> [UInt8] {
         guard case .answering(let isHTTP) = stage else { return [] }
-        return isHTTP ? httpAnswer(outcome) : SOCKS.reply(outcome.socksCode)
+        return isHTTP ? httpResponse(outcome) : SOCKS.reply(outcome.socksCode)
     }
 }
 

@@ -19,7 +19,7 @@ package struct ForwardingPeer: Sendable {
     package var prefixes: [IPPrefix]
     /// An exit node's allowed IPs, used when no prefix matches. They apply to this machine only,
     /// not to its guests.
-    package var exitBlocks: [IPPrefix]
+    package var exitPrefixes: [IPPrefix]
     /// Subnets that are routed to other peers but also accepted from this one.
     package var standbyPrefixes: [IPPrefix]
     /// The session to send with. Packets are queued while there is none.
@@ -30,7 +30,7 @@ package struct ForwardingPeer: Sendable {
     /// The largest UDP payload that the path carries, or `nil` to derive it from the interface MTU.
     package var pathLimit: Int?
     /// Whether the peer reassembles packets that were split into two fragments.
-    package var joinsPieces: Bool
+    package var reassemblesFragments: Bool
     /// Whether to send to the peer with UDP GSO.
     package var usesSegmentation: Bool
     /// Whether the peer is a guest, whose traffic with members is forwarded by this machine.
@@ -38,15 +38,15 @@ package struct ForwardingPeer: Sendable {
     /// The destinations that a guest may send to. Ignored for other peers.
     package var guestDestinations: [IPPrefix]
     /// Whether the peer copies ECN marks from outer datagrams to inner packets.
-    package var propagatesMarks: Bool
+    package var propagatesECN: Bool
 
     package init(
         key: StaticPublicKey, endpoint: SocketAddress? = nil, endpointSerial: UInt32 = 0,
-        prefixes: [IPPrefix] = [], exitBlocks: [IPPrefix] = [], standbyPrefixes: [IPPrefix] = [],
+        prefixes: [IPPrefix] = [], exitPrefixes: [IPPrefix] = [], standbyPrefixes: [IPPrefix] = [],
         sending: TransportSession? = nil,
         receiving: [TransportSession] = [], channel: UInt32 = 0, address: SocketAddress? = nil,
-        pathLimit: Int? = nil, joinsPieces: Bool = false, usesSegmentation: Bool = true,
-        isGuest: Bool = false, guestDestinations: [IPPrefix] = [], propagatesMarks: Bool = false
+        pathLimit: Int? = nil, reassemblesFragments: Bool = false, usesSegmentation: Bool = true,
+        isGuest: Bool = false, guestDestinations: [IPPrefix] = [], propagatesECN: Bool = false
     ) {
         self.key = key
         self.endpoint = endpoint
@@ -54,15 +54,15 @@ package struct ForwardingPeer: Sendable {
         self.address = address ?? endpoint
         self.endpointSerial = endpointSerial
         self.prefixes = prefixes
-        self.exitBlocks = exitBlocks
+        self.exitPrefixes = exitPrefixes
         self.standbyPrefixes = standbyPrefixes
         self.sending = sending
         self.receiving = receiving
         self.pathLimit = pathLimit
-        self.joinsPieces = joinsPieces
+        self.reassemblesFragments = reassemblesFragments
         self.usesSegmentation = usesSegmentation
         self.isGuest = isGuest
         self.guestDestinations = guestDestinations
-        self.propagatesMarks = propagatesMarks
+        self.propagatesECN = propagatesECN
     }
 }

@@ -24,13 +24,13 @@ package struct PathMTUSearch: Sendable {
     static let precision = 16
     /// Consecutive losses after which a size is considered too large (MAX_PROBES, RFC 8899 section
     /// 5.1.2).
-    static let tries = 3
-    static let answerTime = Duration.milliseconds(500)
+    static let maximumProbes = 3
+    static let probeTimeout = Duration.milliseconds(500)
     /// PMTU_RAISE_TIMER, RFC 8899 section 5.1.1.
     static let raiseInterval = Duration.seconds(600)
     static let checkInterval = Duration.seconds(15)
     /// The traffic, in full-size datagrams, that triggers a check. Idle paths are not probed.
-    static let worthChecking: UInt64 = 4
+    static let checkThreshold: UInt64 = 4
 
     /// The largest UDP payload to send unfragmented, in bytes. It starts at the full size, because
     /// the network may still fragment datagrams.
@@ -87,11 +87,11 @@ package struct PathMTUSearch: Sendable {
         case .waiting: return
         case .probing(let size, let low, let high, let first, let sent, let until):
             guard until <= now else { return }
-            if sent < PathMTUSearch.tries {
+            if sent < PathMTUSearch.maximumProbes {
                 send(
                     .probing(
                         size: size, low: low, high: high, first: first, sent: sent + 1,
-                        until: now + PathMTUSearch.answerTime), size, into: &actions)
+                        until: now + PathMTUSearch.probeTimeout), size, into: &actions)
             } else if size <= limit {
                 // The current size no longer works, or never did.
                 use(min(PathMTUSearch.base, size), into: &actions)
@@ -107,7 +107,7 @@ package struct PathMTUSearch: Sendable {
                 let fresh = bytesSent &- sentBefore
                 sentBefore = bytesSent
                 guard limit > PathMTUSearch.base,
-                    fresh > PathMTUSearch.worthChecking * UInt64(full)
+                    fresh > PathMTUSearch.checkThreshold * UInt64(full)
                 else {
                     phase = .resting(checkAt: now + PathMTUSearch.checkInterval)
                     return
@@ -154,7 +154,7 @@ package struct PathMTUSearch: Sendable {
         send(
             .probing(
                 size: size, low: low, high: high, first: nextNumber, sent: 1,
-                until: now + PathMTUSearch.answerTime), size, into: &actions)
+                until: now + PathMTUSearch.probeTimeout), size, into: &actions)
     }
 
     private mutating func send(_ next: Phase, _ size: Int, into actions: inout [PathMTUAction]) {

@@ -4,7 +4,7 @@ import MeshBase
 package enum SegmentationAction: Hashable, Sendable {
     /// Send ``SegmentationCheck/runLength`` equal-size probes numbered from `first`, either as one
     /// GSO batch (UDP_SEGMENT) or individually, and report the peer's acknowledgments.
-    case probe(first: UInt32, isJoined: Bool)
+    case probe(first: UInt32, isBatched: Bool)
     /// ``SegmentationCheck/isUsable`` changed.
     case changed
 }
@@ -43,8 +43,8 @@ package struct SegmentationCheck: Sendable {
     private var round: Round?
     private var roundCount = 0
     /// Rounds that contradicted the current setting, minus those that confirmed it.
-    private var doubts = 0
-    private var restsUntil = BootInstant.zero
+    private var contraryRounds = 0
+    private var idleUntil = BootInstant.zero
     private var nextNumber = numbers
 
     private struct Round: Sendable {
@@ -63,9 +63,9 @@ package struct SegmentationCheck: Sendable {
     package mutating func bulkSent(
         at now: BootInstant, into actions: inout [SegmentationAction]
     ) {
-        guard round == nil, restsUntil <= now else { return }
+        guard round == nil, idleUntil <= now else { return }
         roundCount = 0
-        doubts = 0
+        contraryRounds = 0
         beginRound(at: now, into: &actions)
     }
 
@@ -73,7 +73,7 @@ package struct SegmentationCheck: Sendable {
     /// triggers a check.
     package mutating func pathChanged() {
         round = nil
-        restsUntil = .zero
+        idleUntil = .zero
     }
 
     /// Handles a probe acknowledgment. Unknown probe numbers are ignored.
@@ -108,9 +108,9 @@ package struct SegmentationCheck: Sendable {
         hash.mix(UInt64(nextNumber))
         hash.mix(UInt64(round?.answers ?? 0))
         hash.mix(deadline)
-        hash.mix(restsUntil)
+        hash.mix(idleUntil)
         hash.mix(roundCount)
-        hash.mix(doubts)
+        hash.mix(contraryRounds)
     }
 
     /// Returns whether GSO probes arrived as reliably as single ones in a round, or `nil` if too
@@ -131,8 +131,8 @@ package struct SegmentationCheck: Sendable {
         let length = UInt32(SegmentationCheck.runLength)
         round = Round(first: first, until: now + SegmentationCheck.roundTime)
         nextNumber = (first &+ 2 * length) | SegmentationCheck.numbers
-        let joined = SegmentationAction.probe(first: first, isJoined: true)
-        let single = SegmentationAction.probe(first: first &+ length, isJoined: false)
+        let joined = SegmentationAction.probe(first: first, isBatched: true)
+        let single = SegmentationAction.probe(first: first &+ length, isBatched: false)
         actions += roundCount.isMultiple(of: 2) ? [joined, single] : [single, joined]
         roundCount += 1
     }
@@ -142,16 +142,16 @@ package struct SegmentationCheck: Sendable {
     ) {
         round = nil
         if let arrives = SegmentationCheck.judge(joined: ended.joined, single: ended.single) {
-            doubts += arrives == isUsable ? -1 : 1
+            contraryRounds += arrives == isUsable ? -1 : 1
         }
-        if doubts >= SegmentationCheck.majority {
+        if contraryRounds >= SegmentationCheck.majority {
             isUsable.toggle()
             actions.append(.changed)
-            restsUntil = now + SegmentationCheck.interval
-        } else if doubts < 0 {
-            restsUntil = now + SegmentationCheck.interval
+            idleUntil = now + SegmentationCheck.interval
+        } else if contraryRounds < 0 {
+            idleUntil = now + SegmentationCheck.interval
         } else if roundCount >= SegmentationCheck.roundLimit {
-            restsUntil = now + SegmentationCheck.undecidedInterval
+            idleUntil = now + SegmentationCheck.undecidedInterval
         } else {
             beginRound(at: now, into: &actions)
         }

@@ -26,7 +26,7 @@ package enum HandshakePolicy {
     /// Fast retransmission intervals for a path that was just verified, used before REKEY_TIMEOUT
     /// applies. They cost two extra 148-byte messages per tunnel, and responders accept one every
     /// 20 ms.
-    static let hurriedPauses: [Duration] = [.seconds(1), .seconds(2)]
+    static let fastRetransmitDelays: [Duration] = [.seconds(1), .seconds(2)]
 
     /// Initiations from one peer at shorter intervals are rejected, as in wireguard-go.
     static let minimumInitiationInterval = Duration.milliseconds(20)

@@ -50,7 +50,7 @@ extension TunnelDevice {
             return .malformed
         }
         guard authenticator.hasValidMAC1(datagram) else { return .wrongMAC1 }
-        if let refusal = refuseUnderLoad(
+        if let refusal = rejectUnderLoad(
             datagram, sender: message.sender, from: source, at: now, random: &random,
             into: &actions)
         {
@@ -115,7 +115,7 @@ extension TunnelDevice {
             let pending = peer.pending, pending.localIndex == message.receiver
         else { return .unknownIndex }
         guard pending.suite == suite else { return .wrongSuite }
-        if let refusal = refuseUnderLoad(
+        if let refusal = rejectUnderLoad(
             datagram, sender: message.sender, from: source, at: now, random: &random,
             into: &actions)
         {
@@ -166,7 +166,7 @@ extension TunnelDevice {
     }
 
     /// Counts the message and, under load, requires a cookie and applies the per-source rate limit.
-    private mutating func refuseUnderLoad(
+    private mutating func rejectUnderLoad(
         _ datagram: [UInt8], sender: UInt32, from source: SocketAddress, at now: Now,
         random: inout SeededGenerator, into actions: inout [TunnelAction]
     ) -> HandshakeDropReason? {

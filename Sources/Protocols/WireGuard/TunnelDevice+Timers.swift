@@ -41,7 +41,7 @@ extension TunnelDevice {
         if let current = peer.current, current.wantsRekey {
             beginAttempt(&peer, at: now)
         }
-        keepPersistently(&peer, activity: activity, at: now, into: &actions)
+        runPersistentKeepalive(&peer, activity: activity, at: now, into: &actions)
         continueAttempt(&peer, at: now, random: &random, into: &actions)
     }
 
@@ -62,7 +62,7 @@ extension TunnelDevice {
 
     /// Persistent keepalive: sends a packet after each interval without authenticated traffic, and
     /// starts a handshake if there is no session.
-    private mutating func keepPersistently(
+    private mutating func runPersistentKeepalive(
         _ peer: inout TunnelPeer, activity: PeerActivity, at now: Now,
         into actions: inout [TunnelAction]
     ) {

@@ -107,29 +107,29 @@ package struct TunnelDevice: Sendable {
     /// Starts a handshake for queued traffic, unless one is running or a session is ready. Repeated
     /// calls do not resend or extend the attempt.
     ///
-    /// - Parameter isWayConfirmed: Whether other traffic just verified the path to the endpoint. If
-    ///   so, initiations are retransmitted early (``HandshakePolicy/hurriedPauses``). Otherwise the
+    /// - Parameter isPathVerified: Whether other traffic just verified the path to the endpoint. If
+    ///   so, initiations are retransmitted early (``HandshakePolicy/fastRetransmitDelays``). Otherwise the
     ///   standard WireGuard timers apply.
     package mutating func connect(
-        _ key: StaticPublicKey, isWayConfirmed: Bool = false, at now: Now,
+        _ key: StaticPublicKey, isPathVerified: Bool = false, at now: Now,
         random: inout SeededGenerator, into actions: inout [TunnelAction]
     ) {
         guard var peer = peers[key] else { return }
         guard peer.attempt == nil else {
-            if isWayConfirmed { hurry(&peer) }
+            if isPathVerified { enableFastRetransmit(&peer) }
             return
         }
         if let current = peer.current, now.boot < current.expiresAt, !current.wantsRekey { return }
         beginAttempt(&peer, at: now)
-        peer.attempt?.isHurried = isWayConfirmed
+        peer.attempt?.usesFastRetransmit = isPathVerified
         continueAttempt(&peer, at: now, random: &random, into: &actions)
         store(peer)
     }
 
     /// Switches a running attempt to fast retransmission, because its path was verified.
-    private mutating func hurry(_ peer: inout TunnelPeer) {
-        guard var attempt = peer.attempt, !attempt.isHurried else { return }
-        attempt.isHurried = true
+    private mutating func enableFastRetransmit(_ peer: inout TunnelPeer) {
+        guard var attempt = peer.attempt, !attempt.usesFastRetransmit else { return }
+        attempt.usesFastRetransmit = true
         if let last = peer.lastInitiationSent {
             attempt.nextSend = min(attempt.nextSend, last + attempt.pause)
         }

@@ -65,14 +65,16 @@ struct TunnelPeer: Sendable {
         /// The number of initiations sent.
         var sent = 0
         /// The path is known to work, so a lost message is more likely than a dead peer.
-        var isHurried = false
+        var usesFastRetransmit = false
 
         /// The delay from the latest initiation to the next.
         var pause: Duration {
-            guard isHurried, (1...HandshakePolicy.hurriedPauses.count).contains(sent) else {
+            guard usesFastRetransmit,
+                (1...HandshakePolicy.fastRetransmitDelays.count).contains(sent)
+            else {
                 return WireGuardSpecification.rekeyTimeout
             }
-            return HandshakePolicy.hurriedPauses[sent - 1]
+            return HandshakePolicy.fastRetransmitDelays[sent - 1]
         }
     }
 
@@ -99,7 +101,7 @@ struct TunnelPeer: Sendable {
         hash.mix(attempt?.startedAt)
         hash.mix(attempt?.nextSend)
         hash.mix(attempt?.sent ?? 0)
-        hash.mix(attempt?.isHurried == true)
+        hash.mix(attempt?.usesFastRetransmit == true)
         hash.mix(lastInitiationSent)
         hash.mix(lastHandshake)
         for slot in [current, next] + retired {

@@ -11,7 +11,7 @@ final class BridgedStream {
     let loopback: DatagramSocket
     let remote: SocketAddress
     /// `nil` for an inbound connection.
-    let dialled: StreamKind?
+    let outboundKind: StreamKind?
     var tokens: (socket: UInt64, loopback: UInt64) = (0, 0)
     var watched: ReadinessPoller.Interest
     private let tls: TLSSession?
@@ -38,18 +38,19 @@ final class BridgedStream {
 
     init(
         _ socket: StreamSocket, loopback: DatagramSocket, remote: SocketAddress,
-        dialled: StreamKind?, tls: TLSSession?, at now: BootInstant
+        outboundKind: StreamKind?, tls: TLSSession?, at now: BootInstant
     ) {
         self.socket = socket
         self.loopback = loopback
         self.remote = remote
-        self.dialled = dialled
+        self.outboundKind = outboundKind
         self.tls = tls
-        isConnected = dialled == nil
-        isProven = dialled != nil
+        isConnected = outboundKind == nil
+        isProven = outboundKind != nil
         framing = StreamFraming(
-            limit: dialled == nil ? StreamFraming.strangerLimit : StreamFraming.memberLimit)
-        watched = dialled == nil ? .input : [.input, .output]
+            limit: outboundKind == nil
+                ? StreamFraming.unauthenticatedLimit : StreamFraming.memberLimit)
+        watched = outboundKind == nil ? .input : [.input, .output]
         openedAt = now
         lastUse = now
     }
@@ -82,9 +83,9 @@ final class BridgedStream {
 
     /// Forwards datagrams from the network to the node.
     ///
-    /// - Parameter admitsStranger: rate-limits envelopes from a remote end that the node has not
+    /// - Parameter allowsUnauthenticated: rate-limits envelopes from a remote end that the node has not
     ///   responded to yet.
-    func receive(at now: BootInstant, admitsStranger: (SocketAddress) -> Bool) {
+    func receive(at now: BootInstant, allowsUnauthenticated: (SocketAddress) -> Bool) {
         var plain: [UInt8] = []
         var wire: [UInt8] = []
         switch socket.receive(into: &wire, limit: Self.chunk) {
@@ -110,7 +111,7 @@ final class BridgedStream {
                     hasFailed = true
                     return
                 }
-                if isProven || admitsStranger(remote) { loopback.send(datagram, to: nil) }
+                if isProven || allowsUnauthenticated(remote) { loopback.send(datagram, to: nil) }
             }
         }
     }

@@ -24,7 +24,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
     private var extraSockets: [UInt32: ExtraSocket] = [:]
     private var nextToken: UInt64 = 1
     private var pausedListeners = PausedListeners()
-    private var strangers = StrangerRateLimiter()
+    private var strangers = UnauthenticatedRateLimiter()
     private var random = SeededGenerator(seed: .random(in: 0...UInt64.max))
     private lazy var clientContext = TLSAnonymousContext(isServer: false)
     private lazy var serverContext = TLSAnonymousContext(isServer: true)
@@ -34,8 +34,8 @@ package final class SocketBridgeLoop: @unchecked Sendable {
     private static let streamLimit = 256
     /// Limits on unauthenticated connections: in total, and per address, which may be a whole
     /// site's NAT.
-    private static let strangerLimit = 64
-    private static let strangersPerAddress = 8
+    private static let unauthenticatedLimit = 64
+    private static let unauthenticatedPerAddress = 8
     /// Connections accepted before the other sockets are served.
     private static let acceptBurst = 64
 
@@ -63,7 +63,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
                     handle(event)
                 }
             }
-            endOverdue()
+            handleTimeouts()
         }
     }
 
@@ -149,7 +149,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
     private func connect(to remote: SocketAddress, _ kind: StreamKind) {
         do throws(SystemCallError) {
             guard streams.count < SocketBridgeLoop.streamLimit,
-                !streams.values.contains(where: { $0.remote == remote && $0.dialled == kind })
+                !streams.values.contains(where: { $0.remote == remote && $0.outboundKind == kind })
             else { return bridge.report(.failed(remote, kind)) }
             let socket = try StreamSocket(
                 connectingTo: remote, firewallMark: settings.firewallMark)
@@ -157,7 +157,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
             guard kind == .plain || session != nil else {
                 return bridge.report(.failed(remote, kind))
             }
-            try add(socket, remote: remote, dialled: kind, tls: session)
+            try add(socket, remote: remote, outboundKind: kind, tls: session)
         } catch {
             bridge.report(.failed(remote, kind))
         }
@@ -168,23 +168,23 @@ package final class SocketBridgeLoop: @unchecked Sendable {
     ) {
         let strangers = streams.values.filter { !$0.isProven }
         guard bridge.hasRoom, streams.count < SocketBridgeLoop.streamLimit,
-            strangers.count < SocketBridgeLoop.strangerLimit,
+            strangers.count < SocketBridgeLoop.unauthenticatedLimit,
             strangers.count(where: { $0.remote.ip == remote.ip })
-                < SocketBridgeLoop.strangersPerAddress
+                < SocketBridgeLoop.unauthenticatedPerAddress
         else { return }
         let session = isTLS ? serverContext.flatMap { TLSSession($0) } : nil
         guard !isTLS || session != nil else { return }
-        try? add(socket, remote: remote, dialled: nil, tls: session)
+        try? add(socket, remote: remote, outboundKind: nil, tls: session)
     }
 
     private func add(
-        _ socket: StreamSocket, remote: SocketAddress, dialled: StreamKind?, tls: TLSSession?
+        _ socket: StreamSocket, remote: SocketAddress, outboundKind: StreamKind?, tls: TLSSession?
     ) throws(SystemCallError) {
         let loopback = try DatagramSocket(
             boundTo: SocketAddress(ip: .streamHost, port: 0))
         try loopback.connect(to: packetThreads)
         let stream = BridgedStream(
-            socket, loopback: loopback, remote: remote, dialled: dialled, tls: tls,
+            socket, loopback: loopback, remote: remote, outboundKind: outboundKind, tls: tls,
             at: SystemClock.boot())
         guard
             let outside = watch(socket.descriptor, .stream(stream), stream.watched),
@@ -192,7 +192,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         else { throw SystemCallError("watch a stream", code: 0) }
         stream.tokens = (outside, inside)
         streams[stream.virtualAddress] = stream
-        if dialled == nil { bridge.report(.accepted(stream.virtualAddress, from: remote)) }
+        if outboundKind == nil { bridge.report(.accepted(stream.virtualAddress, from: remote)) }
     }
 
     private var packetThreads: SocketAddress {
@@ -200,7 +200,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
     }
 
     private func finishConnecting(_ stream: BridgedStream, at now: BootInstant) {
-        guard !stream.isConnected, let kind = stream.dialled else { return }
+        guard !stream.isConnected, let kind = stream.outboundKind else { return }
         stream.connected(at: now)
         if stream.isConnected {
             bridge.report(.connected(stream.virtualAddress, to: stream.remote, kind))
@@ -225,14 +225,14 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         guard streams.removeValue(forKey: stream.virtualAddress) != nil else { return }
         endpoints[stream.tokens.socket] = nil
         endpoints[stream.tokens.loopback] = nil
-        if let kind = stream.dialled, !stream.isConnected {
+        if let kind = stream.outboundKind, !stream.isConnected {
             bridge.report(.failed(stream.remote, kind))
         } else {
             bridge.report(.ended(stream.virtualAddress))
         }
     }
 
-    private func endOverdue() {
+    private func handleTimeouts() {
         let now = SystemClock.boot()
         for stream in streams.values where stream.isOver(at: now) { close(stream) }
         pausedListeners.resume(with: poller, at: now)

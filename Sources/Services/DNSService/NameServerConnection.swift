@@ -6,7 +6,7 @@ import Transport
 
 /// A TCP connection that carries DNS messages with a two-byte length prefix (RFC 1035 section
 /// 4.2.2). Queries can be pipelined, and replies can be sent in any order (RFC 7766).
-final class NameConnection {
+final class DNSConnection {
     let socket: StreamSocket
     let peer: SocketAddress
     var token: UInt64 = 0
@@ -42,7 +42,7 @@ final class NameConnection {
         lastActivity = now
     }
 
-    var idleDeadline: BootInstant { lastActivity + NameConnection.idleLimit }
+    var idleDeadline: BootInstant { lastActivity + DNSConnection.idleLimit }
 
     /// Whether the connection can be closed.
     var isFinished: Bool {
@@ -52,17 +52,17 @@ final class NameConnection {
     var interest: ReadinessPoller.Interest {
         takeSealed()
         var result: ReadinessPoller.Interest = []
-        if !hasEnded, output.count < NameConnection.outputLimit { result.insert(.input) }
+        if !hasEnded, output.count < DNSConnection.outputLimit { result.insert(.input) }
         if !output.isEmpty { result.insert(.output) }
         return result
     }
 
     /// Reads the available data, up to the input limit.
     func fill() {
-        guard output.count < NameConnection.outputLimit else { return }
-        while input.unreadCount < NameConnection.inputLimit {
+        guard output.count < DNSConnection.outputLimit else { return }
+        while input.unreadCount < DNSConnection.inputLimit {
             switch receiveSome() {
-            case .moved(let count) where count == NameConnection.chunk: continue
+            case .moved(let count) where count == DNSConnection.chunk: continue
             case .moved, .wouldBlock: return
             case .ended:
                 hasEnded = true
@@ -76,10 +76,10 @@ final class NameConnection {
 
     private func receiveSome() -> StreamSocket.Outcome {
         guard let tls else {
-            return input.fill { socket.receive(into: &$0, limit: NameConnection.chunk) }
+            return input.fill { socket.receive(into: &$0, limit: DNSConnection.chunk) }
         }
         var sealed: [UInt8] = []
-        let outcome = socket.receive(into: &sealed, limit: NameConnection.chunk)
+        let outcome = socket.receive(into: &sealed, limit: DNSConnection.chunk)
         input.fill { tls.receive(sealed, into: &$0) }
         if tls.failure != nil { hasFailed = true }
         if tls.hasEnded { hasEnded = true }
@@ -90,7 +90,7 @@ final class NameConnection {
     func nextMessage() -> [UInt8]? { input.next() }
 
     func enqueue(_ message: [UInt8]) {
-        guard output.count < NameConnection.backlogLimit else {
+        guard output.count < DNSConnection.backlogLimit else {
             hasFailed = true
             return
         }

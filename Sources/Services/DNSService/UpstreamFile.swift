@@ -12,7 +12,7 @@ package struct UpstreamFile {
     /// The first file that lists a server is used.
     private let paths: [String]
     private var stamps: [FileStamp?] = []
-    private var nextLook = BootInstant.zero
+    private var nextPoll = BootInstant.zero
     package private(set) var servers: [SocketAddress] = []
 
     private static let interval: Duration = .seconds(2)
@@ -24,7 +24,7 @@ package struct UpstreamFile {
     /// The files to search, including fallbacks for when resolv.conf points to this node.
     /// NetworkManager's list follows network changes, whereas the integration's backup dates from
     /// the node's start.
-    package static let usualPaths = [
+    package static let defaultPaths = [
         ResolvConf.path, "/run/NetworkManager/no-stub-resolv.conf",
         ResolvConfMount.originalFile, "/run/systemd/resolve/resolv.conf",
     ]
@@ -36,8 +36,8 @@ package struct UpstreamFile {
     package mutating func look(at now: BootInstant, isOwn: (SocketAddress) -> Bool)
         -> [SocketAddress]?
     {
-        guard nextLook <= now else { return nil }
-        nextLook = now + UpstreamFile.interval
+        guard nextPoll <= now else { return nil }
+        nextPoll = now + UpstreamFile.interval
         let present = paths.map { FileStamp($0) }
         guard present != stamps else { return nil }
         stamps = present
@@ -51,7 +51,7 @@ package struct UpstreamFile {
     /// be usable.
     mutating func forget() {
         stamps = []
-        nextLook = .zero
+        nextPoll = .zero
     }
 
     private func read(_ isOwn: (SocketAddress) -> Bool) -> [SocketAddress] {

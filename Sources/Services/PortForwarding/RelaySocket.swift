@@ -20,7 +20,7 @@ final class RelaySocket {
 
     init(_ socket: StreamSocket) {
         self.socket = socket
-        socket.breakWhenClosed()
+        socket.resetOnClose()
     }
 
     /// Starts to connect to the first usable address, and removes the addresses that it tried.
@@ -101,10 +101,10 @@ final class RelaySocket {
         queue = count == queue.count ? [] : queue.dropFirst(count)
     }
 
-    func endSending() { socket.endSending() }
+    func shutdownWrite() { socket.shutdownWrite() }
 
     func keepAlive(every seconds: Int32) { socket.keepAlive(every: seconds) }
 
     /// Marks the transfer as complete, so that closing delivers the remaining bytes and a FIN.
-    func finish() { socket.finishWhenClosed() }
+    func finish() { socket.finishOnClose() }
 }

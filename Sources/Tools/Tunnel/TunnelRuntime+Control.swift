@@ -20,7 +20,7 @@ struct TunnelControl {
     private var names: [StaticPublicKey: TunnelEndpoint] = [:]
     private var device: TunnelDevice
     private var random = SystemRandom.generator()
-    private var nextStir = BootInstant.zero
+    private var nextReseed = BootInstant.zero
     /// In the order of the configuration.
     private var peers: [ForwardingPeer] = []
     private var positions: [StaticPublicKey: Int] = [:]
@@ -31,9 +31,9 @@ struct TunnelControl {
     init(
         _ configuration: TunnelConfiguration, interfaceName: String, shards: Int,
         _ report: (TunnelReport) -> Void
-    ) throws(TunnelProblem) {
+    ) throws(TunnelError) {
         self.configuration = configuration
-        lookup = try TunnelProblem.wrapping { () throws(SystemCallError) in try EndpointLookup() }
+        lookup = try TunnelError.wrapping { () throws(SystemCallError) in try EndpointLookup() }
         device = TunnelDevice(privateKey: configuration.privateKey, lastTimestamp: nil)
         for settings in configuration.peers {
             let endpoint = settings.endpoint.flatMap {
@@ -63,7 +63,7 @@ struct TunnelControl {
         let mtu = configuration.mtu ?? TunnelControl.mtu(to: endpoints)
         interface = try TunnelInterface(mtu: mtu, name: interfaceName, queueCount: shards)
         let queues = interface.queues
-        plane = try TunnelProblem.wrapping { () throws(SystemCallError) in
+        plane = try TunnelError.wrapping { () throws(SystemCallError) in
             let plane = try PacketPlane(
                 DataPlaneConfiguration(
                     devices: queues, sockets: sockets, mtu: mtu,
@@ -75,7 +75,7 @@ struct TunnelControl {
             socket = try TunnelSocket(interface: interface.name)
         } catch {
             socket = nil
-            report(.unseenByTools(error))
+            report(.controlSocketUnavailable(error))
         }
         refreshPathLimits()
         if !configuration.hasPrivateKey { resetDevice() }
@@ -92,9 +92,9 @@ struct TunnelControl {
     /// Runs hook commands while serving the tunnel.
     mutating func run(
         _ lines: [String], report: (TunnelReport) -> Void
-    ) throws(TunnelProblem) {
+    ) throws(TunnelError) {
         guard !lines.isEmpty else { return }
-        let commands = try TunnelCommands(lines, interface: interface.name)
+        let commands = try TunnelHookRunner(lines, interface: interface.name)
         try run(until: commands.bell.descriptor, report: report)
         try commands.check()
     }
@@ -102,10 +102,10 @@ struct TunnelControl {
     /// - Parameter stop: a descriptor that becomes readable when the loop should return.
     mutating func run(
         until stop: Int32, report: (TunnelReport) -> Void
-    ) throws(TunnelProblem) {
+    ) throws(TunnelError) {
         let events = plane.doorbell.descriptor
         let found = lookup.bell.descriptor
-        let poller = try TunnelProblem.wrapping { () throws(SystemCallError) in
+        let poller = try TunnelError.wrapping { () throws(SystemCallError) in
             let poller = try Poller()
             try poller.add(events, token: 0)
             try poller.add(stop, token: 1)
@@ -181,7 +181,7 @@ struct TunnelControl {
     ) {
         guard device.status(of: peer)?.endpoint != address else { return }
         if routes.main.contains(where: { $0.contains(address.ip) }) {
-            report(.endpointInside(peer, address))
+            report(.endpointRoutedIntoTunnel(peer, address))
         }
         device.endpointMoved(peer, to: address)
         change(peer) {
@@ -228,8 +228,8 @@ struct TunnelControl {
         _ body: (inout TunnelDevice, Now, inout SeededGenerator, inout [TunnelAction]) -> Void
     ) {
         let now = SystemClock.now()
-        if nextStir <= now.boot {
-            nextStir = now.boot + .seconds(60)
+        if nextReseed <= now.boot {
+            nextReseed = now.boot + .seconds(60)
             random.stir(SystemRandom.bytes32())
             refreshPathLimits()
         }
@@ -301,12 +301,12 @@ struct TunnelControl {
     private static func mtu(to endpoints: [SocketAddress]) -> Int {
         let links = endpoints.compactMap { UDPSocket.routeMTU(to: $0) }
         // IPv6 requires an MTU of at least 1,280 bytes.
-        return links.min().map { min(max($0 - 80, 1280), 65_535) } ?? TunnelConfiguration.usualMTU
+        return links.min().map { min(max($0 - 80, 1280), 65_535) } ?? TunnelConfiguration.defaultMTU
     }
 
     private static func openSockets(
         _ configuration: TunnelConfiguration, _ count: Int, mark: UInt32
-    ) throws(TunnelProblem) -> [UDPSocket] {
+    ) throws(TunnelError) -> [UDPSocket] {
         do throws(SystemCallError) {
             return try UDPSocket.group(
                 of: count, port: configuration.listenPort,

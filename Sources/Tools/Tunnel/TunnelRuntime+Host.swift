@@ -7,7 +7,7 @@ extension TunnelRuntime {
     static func configureHost(
         _ configuration: TunnelConfiguration, _ routes: TunnelRoutes, interface: String,
         _ report: (TunnelReport) -> Void
-    ) throws(TunnelProblem) -> HostReconciler {
+    ) throws(TunnelError) -> HostReconciler {
         let hasDNS = !configuration.nameServers.isEmpty || !configuration.searchDomains.isEmpty
         var intent = HostIntent(interface: interface)
         intent.isRunning = true
@@ -17,11 +17,11 @@ extension TunnelRuntime {
         intent.routes = routes.main
         intent.tunnel = TunnelIntent(
             routes: routes.others, table: routes.number, hasRules: routes.hasRules, hasDNS: hasDNS)
-        let host = try TunnelProblem.wrapping { () throws(SystemCallError) in
+        let host = try TunnelError.wrapping { () throws(SystemCallError) in
             try HostReconciler(intent)
         }
-        do throws(TunnelProblem) {
-            let status = try TunnelProblem.wrapping { () throws(SystemCallError) in
+        do throws(TunnelError) {
+            let status = try TunnelError.wrapping { () throws(SystemCallError) in
                 try host.start(cleansUpAfterCrash: routes.hasRules || hasDNS)
             }
             // As in wg-quick(8), the tunnel works without its firewall rules.
@@ -32,7 +32,7 @@ extension TunnelRuntime {
             if hasDNS { try registerDNS(configuration, interface: interface, report) }
             // A PostUp command may change routes and addresses on purpose.
             if configuration.hooks.postUp.isEmpty {
-                try TunnelProblem.wrapping { () throws(SystemCallError) in try host.watch() }
+                try TunnelError.wrapping { () throws(SystemCallError) in try host.watch() }
             }
         } catch {
             host.stop()
@@ -43,7 +43,7 @@ extension TunnelRuntime {
 
     private static func registerDNS(
         _ configuration: TunnelConfiguration, interface: String, _ report: (TunnelReport) -> Void
-    ) throws(TunnelProblem) {
+    ) throws(TunnelError) {
         let servers = configuration.nameServers
         let isRegistered: Bool
         do throws(ChangeFailure) {
@@ -52,6 +52,6 @@ extension TunnelRuntime {
         } catch {
             throw .resolver("\(error)")
         }
-        if !isRegistered, !servers.isEmpty { report(.resolverUntouched(servers)) }
+        if !isRegistered, !servers.isEmpty { report(.dnsNotRegistered(servers)) }
     }
 }

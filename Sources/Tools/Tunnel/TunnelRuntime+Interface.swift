@@ -10,7 +10,7 @@ struct TunnelInterface {
     var name: String { queues[0].name }
     private let index: UInt32
 
-    init(mtu: Int, name: String, queueCount: Int) throws(TunnelProblem) {
+    init(mtu: Int, name: String, queueCount: Int) throws(TunnelError) {
         let allowed = name.utf8.allSatisfy { byte in
             (48...57).contains(byte) || (65...90).contains(byte) || (97...122).contains(byte)
                 || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_")
@@ -35,7 +35,7 @@ struct TunnelInterface {
 
     private static func openTun(
         _ name: String, _ count: Int
-    ) throws(TunnelProblem) -> [TunDevice] {
+    ) throws(TunnelError) -> [TunDevice] {
         do throws(SystemCallError) {
             return try TunDevice.queues(of: name, count: count)
         } catch {
@@ -47,7 +47,7 @@ struct TunnelInterface {
     }
 
     private static func wrapping<Result>(_ body: () throws(NetlinkError) -> Result)
-        throws(TunnelProblem) -> Result
+        throws(TunnelError) -> Result
     {
         do {
             return try body()

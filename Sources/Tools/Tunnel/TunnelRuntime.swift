@@ -19,7 +19,7 @@ import WireGuard
 /// after a restart with the clock set back, peers wait until it has caught up.
 package enum TunnelRuntime {
     /// The default interface name.
-    package static let usualInterfaceName = "edgevpn-wg0"
+    package static let defaultInterfaceName = "edgevpn-wg0"
 
     /// Creates the interface, runs the tunnel until SIGTERM or SIGINT, and cleans up. The
     /// interface, addresses and routes disappear with the process, even if it is killed.
@@ -28,23 +28,23 @@ package enum TunnelRuntime {
     /// - Parameter shards: the number of packet threads; 0 selects it automatically.
     /// - Parameter report: receives status messages on the calling thread.
     package static func run(
-        configuration: TunnelConfiguration, interfaceName: String = usualInterfaceName,
+        configuration: TunnelConfiguration, interfaceName: String = defaultInterfaceName,
         shards: Int = 0, report: (TunnelReport) -> Void = { _ in }
-    ) throws(TunnelProblem) {
-        let signals = try TunnelProblem.wrapping { () throws(SystemCallError) in
+    ) throws(TunnelError) {
+        let signals = try TunnelError.wrapping { () throws(SystemCallError) in
             try StopSignals()
         }
         let hooks = configuration.hooks
-        try TunnelCommands.run(hooks.preUp, interface: interfaceName)
+        try TunnelHookRunner.run(hooks.preUp, interface: interfaceName)
         try hold(configuration, interfaceName, shards, until: signals, report)
-        try TunnelCommands.run(hooks.postDown, interface: interfaceName)
+        try TunnelHookRunner.run(hooks.postDown, interface: interfaceName)
         report(.stopped)
     }
 
     private static func hold(
         _ configuration: TunnelConfiguration, _ interfaceName: String, _ shards: Int,
         until signals: borrowing StopSignals, _ report: (TunnelReport) -> Void
-    ) throws(TunnelProblem) {
+    ) throws(TunnelError) {
         var control = try TunnelControl(
             configuration, interfaceName: interfaceName, shards: ShardCount.resolve(shards),
             report)
@@ -74,11 +74,11 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
     /// The peer's hostname does not resolve yet; the lookup is retried.
     case unresolved(String)
     /// The route to the peer's endpoint goes into the tunnel itself.
-    case endpointInside(StaticPublicKey, SocketAddress)
+    case endpointRoutedIntoTunnel(StaticPublicKey, SocketAddress)
     /// The machine has no service that can register DNS servers.
-    case resolverUntouched([IPAddress])
+    case dnsNotRegistered([IPAddress])
     /// `wg show` cannot query this tunnel.
-    case unseenByTools(SystemCallError)
+    case controlSocketUnavailable(SystemCallError)
     /// The tunnel runs, but a change to the host failed.
     case hostWarning(HostFinding)
     case stopped
@@ -91,13 +91,13 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
         case .handshakeCompleted(let peer, nil): "handshake with \(peer)"
         case .unreachable(let peer): "\(peer) does not respond"
         case .unresolved(let host): "cannot resolve \(host) yet; retrying"
-        case .endpointInside(let peer, let endpoint):
+        case .endpointRoutedIntoTunnel(let peer, let endpoint):
             "AllowedIPs routes \(endpoint), the endpoint of \(peer), into the tunnel: "
                 + "restart the tunnel"
-        case .resolverUntouched(let servers):
+        case .dnsNotRegistered(let servers):
             "cannot set the DNS servers \(servers.map { "\($0)" }.joined(separator: ", ")): "
                 + "neither resolvconf nor systemd-resolved is available"
-        case .unseenByTools(let error): "`wg show` will not list this tunnel: \(error)"
+        case .controlSocketUnavailable(let error): "`wg show` will not list this tunnel: \(error)"
         case .hostWarning(let finding): "\(finding.text); \(finding.fix)"
         case .stopped: "stopped"
         }
@@ -105,7 +105,7 @@ package enum TunnelReport: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// Why a tunnel cannot start or continue. Everything that was created has been removed.
-package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
+package enum TunnelError: Error, Hashable, Sendable, CustomStringConvertible {
     case notRoot
     case missingCapability
     case noTunDevice
@@ -128,7 +128,7 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .notRoot: "creating a network interface requires root"
-        case .missingCapability: ServiceProblem.missingCapability.description
+        case .missingCapability: NodeServiceError.missingCapability.description
         case .host(let finding): finding.text
         case .resolver(let message): "cannot register the tunnel's DNS servers: \(message)"
         case .noTunDevice: "/dev/net/tun is missing"
@@ -164,7 +164,7 @@ package enum TunnelProblem: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     static func wrapping<Result: ~Copyable>(_ body: () throws(SystemCallError) -> Result)
-        throws(TunnelProblem) -> Result
+        throws(TunnelError) -> Result
     {
         do {
             return try body()

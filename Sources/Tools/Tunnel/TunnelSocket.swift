@@ -15,14 +15,14 @@ final class TunnelSocket: Sendable {
 
     /// Signaled when key changes are pending.
     let bell: Doorbell
-    private let listener: LocalListener
+    private let listener: UnixListener
     private let connections = Mutex(0)
     private let changes = Mutex<[TunnelKeyChange]>([])
 
     init(interface: String) throws(SystemCallError) {
         bell = try Doorbell()
         try SystemFile.makeDirectory(TunnelSocket.directory)
-        listener = try LocalListener(path: "\(TunnelSocket.directory)/\(interface).sock")
+        listener = try UnixListener(path: "\(TunnelSocket.directory)/\(interface).sock")
     }
 
     /// Readable when a client connects.
@@ -58,8 +58,8 @@ final class TunnelSocket: Sendable {
         }
     }
 
-    private func serve(_ connection: LocalConnection, _ description: TunnelDescription) {
-        guard let request = connection.readParagraph(limit: 4096) else { return }
+    private func serve(_ connection: UnixConnection, _ description: TunnelDescription) {
+        guard let request = connection.readUntilBlankLine(limit: 4096) else { return }
         guard request == "get=1\n\n" else {
             let peers = description.peers.map(\.settings.publicKey)
             let change =

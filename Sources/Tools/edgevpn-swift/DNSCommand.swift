@@ -28,7 +28,7 @@ struct DNSCommand: AsyncParsableCommand {
             commandName: "list",
             abstract: "List the nodes' DNS names and all published records.")
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         private struct Listing: Encodable {
@@ -75,7 +75,7 @@ struct DNSCommand: AsyncParsableCommand {
         var data: [String] = []
         @Option(name: .long, help: "Set the record's TTL in seconds. (default: 20)") var ttl:
             UInt32?
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func validate() throws {
@@ -111,12 +111,12 @@ struct DNSCommand: AsyncParsableCommand {
         @Argument(help: "Delete only records of this type.") var type: String?
         @Argument(parsing: .remaining, help: "Delete only the record with this data.")
         var data: [String] = []
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             let wanted = type.flatMap { self.data.isEmpty ? nil : recordText($0, self.data) }
-            let records = try await node.ask(WithdrawRecord(name, type: type, data: wanted))
+            let records = try await node.ask(DeleteRecords(name, type: type, data: wanted))
             try output.show(records) {
                 "deleted: " + counted(records.count, "record")
             }
@@ -128,11 +128,11 @@ struct DNSCommand: AsyncParsableCommand {
             commandName: "counters",
             abstract: "Show the DNS server's query statistics since it started.")
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let counters = try await node.ask(ShowNameCounters())
+            let counters = try await node.ask(ShowDNSCounters())
             try output.show(counters) {
                 table(
                     ["WHAT", "NUMBER"],

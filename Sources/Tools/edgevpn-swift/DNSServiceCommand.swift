@@ -19,7 +19,7 @@ struct DNSServiceCommand: AsyncParsableCommand {
             []
         @Option(name: .long, help: "Set the host that runs the service. (default: this machine)")
         var host: String?
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -44,15 +44,15 @@ struct DNSServiceCommand: AsyncParsableCommand {
             commandName: "rm", abstract: "Delete a DNS-SD service that this node published.")
 
         @OptionGroup var service: ServiceOptions
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             let client = try node.client()
             let instance = service.instance(try await client.ask(ShowStatus()).node.hostname)
             let records =
-                try await client.ask(WithdrawRecord(service.type, type: "PTR", data: instance))
-                + client.ask(WithdrawRecord(instance))
+                try await client.ask(DeleteRecords(service.type, type: "PTR", data: instance))
+                + client.ask(DeleteRecords(instance))
             try output.show(records) { "deleted: " + counted(records.count, "record") }
         }
     }

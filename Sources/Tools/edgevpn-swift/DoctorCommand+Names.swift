@@ -6,7 +6,7 @@ import Operations
 import Runtime
 
 /// Checks what manages the system resolver, and whether it resolves mesh names.
-struct NamesSection: DoctorSection {
+struct DNSSection: DoctorSection {
     func examine(_ client: APIClient?) async -> [DoctorFinding] {
         var findings = [machine(ResolverReport())]
         guard let client else { return findings }
@@ -15,7 +15,7 @@ struct NamesSection: DoctorSection {
             findings.append(finding(.good, "the proxy resolves mesh hostnames"))
             return findings
         }
-        guard let counters = try? await client.ask(ShowNameCounters()),
+        guard let counters = try? await client.ask(ShowDNSCounters()),
             let own = (try? await client.ask(ListNames()))?.first(where: {
                 $0.id == status?.node.id
             })
@@ -27,7 +27,7 @@ struct NamesSection: DoctorSection {
             return findings
         }
         findings.append(upstreams(counters.upstreams))
-        findings.append(getsThrough(own))
+        findings.append(checkSystemResolver(own))
         return findings
     }
 
@@ -37,7 +37,7 @@ struct NamesSection: DoctorSection {
                 .problem, "no upstream DNS server is configured",
                 fix: "set --dns-upstream ADDRESS, or add a nameserver line to /etc/resolv.conf")
         }
-        let silent = NameServerProbe.silent(servers)
+        let silent = DNSServerProbe.silent(servers)
         guard !silent.isEmpty else {
             return finding(.good, "upstream DNS: \(servers.joined(separator: ", "))")
         }
@@ -88,7 +88,7 @@ struct NamesSection: DoctorSection {
     }
 
     /// Resolves this node's name through the system resolver, as an application would.
-    private func getsThrough(_ own: NameModel) -> DoctorFinding {
+    private func checkSystemResolver(_ own: NameModel) -> DoctorFinding {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?

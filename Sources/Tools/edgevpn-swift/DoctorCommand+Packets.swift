@@ -9,7 +9,7 @@ struct PacketsSection: DoctorSection {
         if let client {
             ciphers = try? await client.ask(ShowStatus()).packetCiphers
         } else {
-            ciphers = try? CipherChoice.make().map(PacketCipherModel.init)
+            ciphers = try? CipherSelection.make().map(PacketCipherModel.init)
         }
         return (ciphers ?? []).map { cipher in
             DoctorFinding(

@@ -13,13 +13,13 @@ struct DoctorCommand: AsyncParsableCommand {
             + "paste. Exits with status 1 if there is a problem, for example if the node is "
             + "not running.")
 
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
 
     /// In display order.
     private static let sections: [any DoctorSection] = [
         PathsSection(), RoutesSection(), ExitSection(), PodsSection(), GuestsSection(),
-        ProxySection(), ExposedSection(), PacketsSection(), NamesSection(), DHTSection(),
+        ProxySection(), ExposedSection(), PacketsSection(), DNSSection(), DHTSection(),
         ClusterSection(), EtcdSection(),
     ]
 
@@ -30,7 +30,7 @@ struct DoctorCommand: AsyncParsableCommand {
         var isThere = false
         // Sections in which the host contradicts what the node intends.
         var broken: Set<String> = []
-        do throws(APIClientFailure) {
+        do throws(APIClientError) {
             let status = try await client.ask(ShowStatus())
             let host = status.host ?? []
             isThere = true

@@ -44,7 +44,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 name: "Network",
                 subcommands: [
                     DNSCommand.self, ExposeCommand.self, ExitCommand.self, GuestCommand.self,
-                    WithdrawCommand.self,
+                    RevokeCommand.self,
                 ]),
             CommandGroup(
                 name: "Cluster",
@@ -73,7 +73,7 @@ enum Program {
         if CommandLine.arguments.dropFirst().first == HostCleanup.guardArgument {
             exit(HostCleanup.runGuard(Array(CommandLine.arguments.dropFirst(2))))
         }
-        CoreFiles.forbid()
+        CoreDumps.forbid()
         if KairosProvider.isCalled(CommandLine.arguments.first ?? "") {
             exitProgram(KairosProvider.run(Array(CommandLine.arguments.dropFirst())))
         }
@@ -94,13 +94,13 @@ enum Program {
             }
         } catch let failure as CommandFailure {
             exitProgram(failure)
-        } catch let failure as APIClientFailure {
+        } catch let failure as APIClientError {
             exitProgram(CommandFailure(failure))
         } catch {
             let isHelp = EdgeVPNCommand.exitCode(for: error).isSuccess
             let message = EdgeVPNCommand.fullMessage(for: error)
             if isHelp { print(message) } else { printError(message) }
-            exitProgram(isHelp ? .done : .userMistake)
+            exitProgram(isHelp ? .done : .invalidUsage)
         }
     }
 }

@@ -18,12 +18,12 @@ struct ExitCommand: ParsableCommand {
 
         @Option(help: "End the bypass after this many seconds, at most 3600.")
         var seconds: Int = 300
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             guard BypassExit.durations.contains(seconds) else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "--seconds", "\(seconds) is out of range", fix: "pass a number from 1 to 3600")
             }
             let exit = try await node.ask(BypassExit(seconds: seconds))

@@ -38,20 +38,20 @@ struct ExposeCommand: AsyncParsableCommand {
                 Without it, all connections appear to come from 127.0.0.1.
                 """)
         var proxyProtocol = false
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             let wanted = try ports.map { text in
                 guard var port = ExposedPort(text) else {
-                    throw CommandFailure.mistake(
+                    throw CommandFailure.usageError(
                         "PORT", "\(quoted(text)) is not a valid port",
                         fix:
                             "use a value such as tcp/8080, or tcp/80=8080 to forward port "
                             + "80 to 8080"
                     )
                 }
-                port.announcesClients = proxyProtocol
+                port.usesProxyProtocol = proxyProtocol
                 return port
             }
             let client = try node.client()
@@ -74,7 +74,7 @@ struct ExposeCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the exposed ports.")
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -97,12 +97,12 @@ struct ExposeCommand: AsyncParsableCommand {
             commandName: "rm", abstract: "Stop exposing a port and close its connections.")
 
         @Argument(help: "The exposed port, for example tcp/80.") var port: String
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             guard let exposed = ExposedPort(port) else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "PORT", "\(quoted(port)) is not a valid port",
                     fix: "use a value such as tcp/8080")
             }

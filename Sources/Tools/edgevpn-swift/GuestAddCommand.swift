@@ -30,7 +30,7 @@ struct GuestAddCommand: AsyncParsableCommand {
         help: "Let the guest reach the Internet through this machine, which must be an exit node.")
     var allowExit = false
     @OptionGroup var endpoint: GuestEndpointOption
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
 
     func run() async throws {
         // Validate the options before changing anything.
@@ -83,7 +83,7 @@ struct GuestAddCommand: AsyncParsableCommand {
     }
 
     private func showPicture(_ configuration: GuestConfiguration, _ secret: String) {
-        if let picture = QRPicture(configuration.shortText(privateKey: secret), .large) {
+        if let picture = TerminalQRCode(configuration.shortText(privateKey: secret), .large) {
             write(bytes: Array("\n\(picture.text)".utf8), to: STDOUT_FILENO)
             printError(
                 "scan the QR code with the WireGuard app; the private key is shown only once")

@@ -26,7 +26,7 @@ struct GuestCommand: AsyncParsableCommand {
             discussion: "Handshake times and byte counts appear only on the node that the guest "
                 + "connects to.")
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -49,7 +49,7 @@ struct GuestCommand: AsyncParsableCommand {
             help: "Connect the guest through this node. (default: the node that you query)")
         var via: String?
         @OptionGroup var endpoint: GuestEndpointOption
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -68,7 +68,7 @@ struct GuestCommand: AsyncParsableCommand {
             aliases: ["rm"])
 
         @Argument(help: "The guest's name, or its public key.") var name: String
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {

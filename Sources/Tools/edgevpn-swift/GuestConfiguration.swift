@@ -32,7 +32,7 @@ struct GuestEndpointOption: ParsableArguments {
 
     private func place(_ text: String, port: UInt16) throws(CommandFailure) -> TunnelEndpoint {
         guard let place = TunnelEndpoint(text, port: port) else {
-            throw .mistake(
+            throw .usageError(
                 "--endpoint", "\(text.prefix(80)) is not a valid endpoint",
                 fix: "use HOST:PORT, for example home.example.org:41641")
         }

@@ -12,7 +12,7 @@ struct IdentityCommand: AsyncParsableCommand {
     @Option(name: .long, help: ArgumentHelp("Use this state directory.", valueName: "dir"))
     var stateDir: String?
 
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
 
     private struct Answer: Codable {

@@ -23,7 +23,7 @@ struct LedgerCommand: AsyncParsableCommand {
 
         @Argument(help: "The bucket.") var bucket: String?
         @Argument(help: "The key.") var key: String?
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -49,7 +49,7 @@ struct LedgerCommand: AsyncParsableCommand {
         @Argument(help: "The key.") var key: String
         @Argument(help: "The value, at most 4 KiB. Use - to read it from standard input.")
         var value: String
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -77,7 +77,7 @@ struct LedgerCommand: AsyncParsableCommand {
 
         @Argument(help: "The bucket.") var bucket: String
         @Argument(help: "The key.") var key: String
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         private struct Answer: Codable {
@@ -105,7 +105,7 @@ struct LedgerCommand: AsyncParsableCommand {
         @Argument(help: "The bucket.") var bucket: String?
         @Argument(help: "The key.") var key: String?
         @Option(name: .long, help: "Exit after printing this many lines.") var count: Int?
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func validate() throws {
@@ -134,7 +134,7 @@ struct LedgerCommand: AsyncParsableCommand {
             -> LedgerWatchModel
         {
             while true {
-                do throws(APIClientFailure) {
+                do throws(APIClientError) {
                     return try await client.ask(
                         WatchEntries(
                             bucket: bucket, key: key, after: held.revision,
@@ -142,7 +142,7 @@ struct LedgerCommand: AsyncParsableCommand {
                 } catch {
                     switch error {
                     case .unreachable, .timedOut: break
-                    case .forbidden, .unintelligible, .answered: throw error
+                    case .forbidden, .invalidResponse, .answered: throw error
                     }
                 }
                 try await Task.sleep(for: .seconds(1))

@@ -18,14 +18,14 @@ struct OutputOptions: ParsableArguments {
         if json {
             write(bytes: try encodeJSON(value, pretty: true) + [10], to: STDOUT_FILENO)
         } else {
-            let shown = isProse ? forReader(text(), on: STDOUT_FILENO) : text()
+            let shown = isProse ? wrappedForTerminal(text(), on: STDOUT_FILENO) : text()
             if !shown.isEmpty { write(bytes: Array("\(shown)\n".utf8), to: STDOUT_FILENO) }
         }
     }
 }
 
 /// `--api`, on every command that talks to a running node.
-struct NodeOptions: ParsableArguments {
+struct APIOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
@@ -37,9 +37,10 @@ struct NodeOptions: ParsableArguments {
     func client(timeout: Duration = .seconds(10)) throws -> APIClient {
         let fromEnvironment = getenv("EDGEVPN_API").map { String(cString: $0) } ?? ""
         let path = api == nil ? "EDGEVPN_API" : "--api"
-        let text = api ?? (fromEnvironment.isEmpty ? "\(UsualAPI.ofClient)" : fromEnvironment)
+        let text =
+            api ?? (fromEnvironment.isEmpty ? "\(DefaultAPIAddress.forCommands)" : fromEnvironment)
         guard let address = APIAddress(text) else {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 path, "this is not a valid API address", fix: "use unix:/PATH or ADDRESS:PORT")
         }
         return APIClient(address, timeout: timeout, bearer: try APIToken.forClient(of: address))

@@ -15,7 +15,7 @@ struct PeersWatch {
         let isScreen = isatty(STDOUT_FILENO) == 1 && !json
         while true {
             let shown: String
-            do throws(APIClientFailure) {
+            do throws(APIClientError) {
                 let peers = try await client.ask(ListPeers())
                 shown =
                     json
@@ -32,11 +32,11 @@ struct PeersWatch {
         }
     }
 
-    private func line(_ peers: [PeerModel]) throws(APIClientFailure) -> [UInt8] {
+    private func line(_ peers: [PeerModel]) throws(APIClientError) -> [UInt8] {
         do {
             return try encodeJSON(peers)
         } catch {
-            throw .unintelligible("\(error)")
+            throw .invalidResponse("\(error)")
         }
     }
 

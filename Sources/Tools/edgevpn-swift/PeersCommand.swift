@@ -14,7 +14,7 @@ struct PeersCommand: AsyncParsableCommand {
               edgevpn-swift peers --watch
             """)
 
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
     @Flag(name: .long, help: "Refresh the list every second until interrupted.")
     var watch = false
@@ -93,7 +93,7 @@ enum PeerTable {
             traffic.compactMap { $0 }.joined(separator: ", "),
         ]
         return lines.filter { !$0.isEmpty }.flatMap { line in
-            "    \(line.printable)".folded(to: readerWidth, indent: 4)
+            "    \(line.printable)".folded(to: wrapWidth, indent: 4)
         }
     }
 

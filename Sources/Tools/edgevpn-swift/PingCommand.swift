@@ -26,7 +26,7 @@ struct PingCommand: AsyncParsableCommand {
     @Option(name: .long, help: "Wait this many milliseconds for each response.")
     var timeout = 1_000
 
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
 
     func validate() throws {

@@ -42,7 +42,7 @@ struct SimulateCommand: AsyncParsableCommand {
             "Select the kind of scenario: founding (cluster bootstrap), crowds (bootstrap with "
                 + "more machines than the policy allows), leases, or nodes (complete nodes).",
             valueName: "kind"))
-    var world = WorldKind.founding
+    var world = SimulationKind.founding
 
     @Option(
         name: .long, help: ArgumentHelp("Write every event to this file.", valueName: "file"))
@@ -99,7 +99,7 @@ struct SimulateCommand: AsyncParsableCommand {
 
     func run() async throws {
         if let replay {
-            try playAgain(replay)
+            try replayLog(replay)
         } else if let seeds {
             try await campaign(seeds)
         } else if let seed {
@@ -110,26 +110,26 @@ struct SimulateCommand: AsyncParsableCommand {
     // MARK: - One run
 
     private func play(_ seed: UInt64) throws {
-        let told: SimulatedStory
+        let told: SimulationReport
         switch world {
         case .founding:
-            let world = FoundingWorld(seed: seed, keeping: log == nil ? .story : .everything)
+            let world = FoundingSimulation(seed: seed, keeping: log == nil ? .story : .everything)
             world.run(steps: steps ?? .max)
             if let log { try save(FoundingLog.lines(of: world), to: log) }
-            told = SimulatedStory(world)
+            told = SimulationReport(world)
         case .crowds:
-            let world = FoundingWorld(course: .crowded(seed), seed: seed, keeping: .story)
+            let world = FoundingSimulation(scenario: .crowded(seed), seed: seed, keeping: .story)
             world.run(steps: steps ?? .max)
-            told = SimulatedStory(world)
+            told = SimulationReport(world)
         case .leases:
-            var world = LeaseWorld(seed: seed, tellsStory: true)
+            var world = LeaseSimulation(seed: seed, recordsTrace: true)
             world.run(steps: steps ?? .max)
-            told = SimulatedStory(
+            told = SimulationReport(
                 headline: "seed \(seed): six machines and one lease", lines: world.story,
                 events: world.events, violation: world.violation)
         case .nodes:
             let trial = Trial(.hostile(seed: seed))
-            told = SimulatedStory(
+            told = SimulationReport(
                 headline: "seed \(seed): \(trial.simulation.options.machines) complete nodes",
                 lines: trial.simulation.story, events: trial.simulation.steps,
                 violation: trial.problems.isEmpty ? nil : trial.problems.joined(separator: "; "))
@@ -137,38 +137,38 @@ struct SimulateCommand: AsyncParsableCommand {
         try show(told)
     }
 
-    private func playAgain(_ file: String) throws {
+    private func replayLog(_ file: String) throws {
         let text = String(decoding: try contents(of: file, option: "--replay"), as: UTF8.self)
-        if NodeLogReplay.recognises(text) { return try playNodeLog(text, file) }
+        if NodeLogReplay.recognizes(text) { return try replayNodeLog(text, file) }
         let log: FoundingLog
         do throws(FoundingLogProblem) {
             log = try FoundingLog(text)
         } catch {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "--replay", "\(file): \(error)",
                 fix: "create a log with `simulate --seed N --log FILE` or `up --bootstrap-log "
                     + "FILE`")
         }
         let (world, isSame) = log.replay(steps: steps ?? .max)
-        var told = SimulatedStory(world)
+        var told = SimulationReport(world)
         told.replaysExactly = isSame
         try show(told)
     }
 
-    private func playNodeLog(_ text: String, _ file: String) throws {
+    private func replayNodeLog(_ text: String, _ file: String) throws {
         let replay: NodeLogReplay
         do throws(FoundingLogProblem) {
             replay = try NodeLogReplay(
                 text, steps: steps ?? .max, datastores: Datastore.kinds)
         } catch {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "--replay", "\(file): \(error)",
                 fix: "use the log as the node wrote it, or edit only values")
         }
-        try show(SimulatedStory(replay))
+        try show(SimulationReport(replay))
     }
 
-    private func show(_ story: SimulatedStory) throws {
+    private func show(_ story: SimulationReport) throws {
         try output.show(story) { story.text }
         if story.violation != nil || story.difference != nil { exitProgram(.operatingFailure) }
     }
@@ -185,13 +185,13 @@ struct SimulateCommand: AsyncParsableCommand {
             // The log of a long run is several megabytes.
             return try readFile(file, limit: 1 << 28)
         } catch {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 option, "cannot read \(file)", fix: "specify a readable file")
         }
     }
 
     private func unwritable(_ file: String, option: String) -> CommandFailure {
-        .mistake(option, "cannot write \(file)", fix: "specify a file in a writable directory")
+        .usageError(option, "cannot write \(file)", fix: "specify a file in a writable directory")
     }
 
     // MARK: - Many runs
@@ -208,7 +208,7 @@ struct SimulateCommand: AsyncParsableCommand {
             let text = String(
                 decoding: try contents(of: progress, option: "--progress"), as: UTF8.self)
             guard let found = SeedProgress(kind: world, first: first, text: text) else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "--progress", "\(progress) belongs to a different run",
                     fix: "specify another file")
             }
@@ -223,8 +223,8 @@ struct SimulateCommand: AsyncParsableCommand {
         let kind = world
         while done.next < end {
             let part = done.next..<min(done.next + Self.partSize, end)
-            let outcomes = await SeedCampaign.run(part, lanes: threads) {
-                SeedCampaign.outcome(of: kind, seed: $0)
+            let outcomes = await SeedRunner.run(part, lanes: threads) {
+                SeedRunner.outcome(of: kind, seed: $0)
             }
             for outcome in outcomes {
                 if let violation = outcome.violation {
@@ -243,14 +243,14 @@ struct SimulateCommand: AsyncParsableCommand {
     }
 }
 
-extension WorldKind: ExpressibleByArgument {
+extension SimulationKind: ExpressibleByArgument {
     package init?(argument: String) {
         self.init(rawValue: argument.lowercased())
     }
 }
 
 /// The report of one run.
-private struct SimulatedStory: Encodable {
+private struct SimulationReport: Encodable {
     var headline: String
     var lines: [String]
     var standing: [String] = []
@@ -269,8 +269,8 @@ private struct SimulatedStory: Encodable {
     }
 }
 
-extension SimulatedStory {
-    init(_ world: FoundingWorld) {
+extension SimulationReport {
+    init(_ world: FoundingSimulation) {
         headline = world.headline
         lines = world.story
         standing = world.standing
@@ -331,11 +331,11 @@ private struct CampaignSummary: Encodable {
     var text: String {
         let mean = seeds == 0 ? 0 : events / seeds
         var text = "\(seeds) scenarios, \(events) events, \(mean) each"
-        if world == WorldKind.founding.rawValue {
+        if world == SimulationKind.founding.rawValue {
             text +=
                 "; \(decided) decided after the faults ended, \(whole) with all servers and "
                 + "agents"
-        } else if world == WorldKind.crowds.rawValue {
+        } else if world == SimulationKind.crowds.rawValue {
             text +=
                 "; \(decided) decided after the faults ended, \(whole) with two isolated groups "
                 + "that each bootstrapped a cluster"

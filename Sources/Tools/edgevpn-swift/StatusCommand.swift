@@ -12,7 +12,7 @@ struct StatusCommand: AsyncParsableCommand {
               edgevpn-swift status --json
             """)
 
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {

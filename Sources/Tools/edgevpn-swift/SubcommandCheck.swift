@@ -21,7 +21,7 @@ func checkSubcommands(in arguments: [String]) throws(CommandFailure) {
         guard !isRoot || word != "help" else { return }
         let names = subcommands.flatMap { $0.names } + (isRoot ? ["help"] : [])
         let parent = path.joined(separator: " ")
-        throw .mistake(
+        throw .usageError(
             parent, "unknown subcommand \(quoted(word))",
             fix: suggestion(
                 for: word.lowercased(), among: names,

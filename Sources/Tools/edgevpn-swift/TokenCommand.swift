@@ -78,13 +78,13 @@ extension TokenCommand {
 
         func run() throws {
             guard let bytes = [UInt8](hex: id), let key = Bytes32(bytes) else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "ID", "a node ID must have 64 hexadecimal digits",
                     fix: "run `edgevpn-swift id` on that machine")
             }
             let token = try token.read()
             guard token.policy?.mode == .voters else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "--token-file", "this token does not use a list of voters",
                     fix: "create one with `edgevpn-swift token new --genesis voters --nodes "
                         + "COUNT --admin-key FILE`")
@@ -98,7 +98,7 @@ extension TokenCommand {
                     "the token already lists the maximum number of voters",
                     fix: "start again from the token that `edgevpn-swift token new` printed")
             } catch {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "--admin-key", "this admin key belongs to a different mesh",
                     fix: "use the admin key that was created with this mesh's token")
             }
@@ -151,7 +151,7 @@ struct TokenSummary: Codable {
         name = token.name
         meshID = token.meshID.hex
         root = "\(token.root)"
-        ipv4Plan = "\(token.ipv4Plan)"
+        ipv4Plan = "\(token.ipv4Range)"
         mtu = Int(token.mtu)
         dht = "\(token.dht)"
         epoch = Int(token.epoch)

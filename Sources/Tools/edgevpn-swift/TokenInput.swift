@@ -30,7 +30,7 @@ struct TokenOptions: ParsableArguments {
         var path = "--token"
         if let tokenFile {
             guard text == nil else {
-                throw .mistake(
+                throw .usageError(
                     "--token-file", "both a token and a token file are specified",
                     fix: "use only one of them")
             }
@@ -42,7 +42,7 @@ struct TokenOptions: ParsableArguments {
             path = name
         }
         guard let text else {
-            throw .mistake(
+            throw .usageError(
                 "--token-file", "no token is specified",
                 fix: "pass --token-file FILE or set EDGEVPN_TOKEN; to create a token, run "
                     + "`edgevpn-swift token new --nodes 3 > token`")

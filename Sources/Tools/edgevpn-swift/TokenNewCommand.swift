@@ -127,13 +127,13 @@ struct TokenNewCommand: ParsableCommand {
     }
 
     func run() throws {
-        var problems: [ConfigProblem] = []
+        var problems: [ConfigError] = []
         // Create nothing on this machine until all options are valid.
         let namesFounder = nodes == nil && genesis == nil && edgevpnToken == nil && !noFound
         let request = request(&problems, isFounder: namesFounder && geteuid() == 0)
         if edgevpnToken != nil, adminKey != nil {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: "--admin-key",
                     message: "a mesh derived from an edgevpn token has no admin key",
                     fix: "remove either --admin-key or --edgevpn-token"))
@@ -153,7 +153,7 @@ struct TokenNewCommand: ParsableCommand {
                     try NetworkToken.make(request, random: &random)
                 }
         } catch {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "token new", "\(error)", fix: "see `edgevpn-swift token new --help`")
         }
         try keep(made.rootKey, of: made.token)
@@ -166,14 +166,14 @@ struct TokenNewCommand: ParsableCommand {
         do throws(ReadFailure) {
             bytes = try readFile(file, limit: 65_536)
         } catch {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "--edgevpn-token", "\(file) cannot be read: \(error.reason)",
                 fix: "specify a readable file")
         }
         defer { zeroize(&bytes) }
         let text = String(decoding: bytes, as: UTF8.self)
-        guard let token = try PredecessorToken.token(from: text, request: request) else {
-            throw CommandFailure.mistake(
+        guard let token = try EdgevpnToken.token(from: text, request: request) else {
+            throw CommandFailure.usageError(
                 "--edgevpn-token", "\(file) does not contain an edgevpn or Kairos token",
                 fix: "specify a file with the output of `edgevpn -g -b` or `kairosctl "
                     + "generate-token`")
@@ -191,7 +191,7 @@ struct TokenNewCommand: ParsableCommand {
                 "add --nodes COUNT, or create the token as root on a machine that will "
                 + "join the mesh"
             guard servers == nil else {
-                throw CommandFailure.mistake("--servers", problem, fix: fix)
+                throw CommandFailure.usageError("--servers", problem, fix: fix)
             }
             printError("note: \(problem); if you need a cluster, \(fix)")
             return nil
@@ -200,7 +200,7 @@ struct TokenNewCommand: ParsableCommand {
 
     /// Stores the server count, which the token cannot hold, and explains the founder role.
     private func announce(_ founder: LocalFounder, of token: NetworkToken) throws {
-        let count = servers.flatMap { Int($0) } ?? NetworkToken.usualServers
+        let count = servers.flatMap { Int($0) } ?? NetworkToken.defaultServerCount
         do throws(StorageError) {
             try ServerCountFile.store(count, meshID: token.meshID, in: founder.directory)
         } catch {
@@ -216,10 +216,10 @@ struct TokenNewCommand: ParsableCommand {
                 + "image, create the token with --nodes COUNT")
     }
 
-    private func request(_ problems: inout [ConfigProblem], isFounder: Bool) -> TokenRequest {
+    private func request(_ problems: inout [ConfigError], isFounder: Bool) -> TokenRequest {
         var request = TokenRequest()
         func refuse(_ option: String, _ message: String, _ fix: String) {
-            problems.append(ConfigProblem(path: option, message: message, fix: fix))
+            problems.append(ConfigError(path: option, message: message, fix: fix))
         }
         request.name = name
         if !NetworkToken.isValidName(name) {
@@ -228,8 +228,10 @@ struct TokenNewCommand: ParsableCommand {
                 "use lowercase letters, digits and hyphens, with no hyphen at either end")
         }
         if let cidr {
-            request.ipv4Plan = IPPrefix(cidr).flatMap { NetworkToken.isValidPlan($0) ? $0 : nil }
-            if request.ipv4Plan == nil {
+            request.ipv4Range = IPPrefix(cidr).flatMap {
+                NetworkToken.isValidAddressRange($0) ? $0 : nil
+            }
+            if request.ipv4Range == nil {
                 refuse(
                     "--cidr", "this is not an IPv4 range from /8 to /28",
                     "use a range such as 10.1.0.0/16")
@@ -237,7 +239,7 @@ struct TokenNewCommand: ParsableCommand {
         } else if edgevpnToken == nil {
             // A mesh derived from an edgevpn token must be deterministic.
             var random = SystemRandomNumberGenerator()
-            request.ipv4Plan = AddressPlans.draw(
+            request.ipv4Range = MeshAddressRanges.draw(
                 besides: (try? OutsideNetwork.current()) ?? [], random: &random)
         }
         if let number = UInt16(mtu), (1_280...9_000).contains(number) {
@@ -265,10 +267,10 @@ struct TokenNewCommand: ParsableCommand {
     }
 
     /// Rejects the election options, which do not apply to a sole founder.
-    private func checkFounderOptions(_ problems: inout [ConfigProblem]) {
+    private func checkFounderOptions(_ problems: inout [ConfigError]) {
         if let servers, Int(servers).map({ [1, 3, 5, 7].contains($0) }) != true {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: "--servers", message: "this is not an odd number up to 7",
                     fix: "use 1, 3 or 5"))
         }
@@ -276,19 +278,19 @@ struct TokenNewCommand: ParsableCommand {
             ("--disk-losses", diskLosses != nil), ("--takeover", takeover != "manual"),
         ] where isGiven {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: option,
                     message: "this option applies only when the machines elect the founder",
                     fix: "add --nodes COUNT, or remove the option"))
         }
     }
 
-    private func policy(_ problems: inout [ConfigProblem]) -> GenesisPolicy? {
+    private func policy(_ problems: inout [ConfigError]) -> GenesisPolicy? {
         func number(_ option: String, _ text: String?) -> Int? {
             guard let text else { return nil }
             if let value = Int(text) { return value }
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: option, message: "this is not a number", fix: "use a number such as 3"))
             return nil
         }
@@ -304,7 +306,7 @@ struct TokenNewCommand: ParsableCommand {
                 giveUp = .minutes(minutes)
             } else {
                 problems.append(
-                    ConfigProblem(
+                    ConfigError(
                         path: "--takeover",
                         message: "this is neither manual nor a number of minutes up to "
                             + "\(GenesisPolicy.takeoverMaximum)",
@@ -319,7 +321,7 @@ struct TokenNewCommand: ParsableCommand {
             ].filter { $0.1 != nil }
             for (option, _) in given {
                 problems.append(
-                    ConfigProblem(
+                    ConfigError(
                         path: option, message: "a bootstrap policy needs the number of machines",
                         fix: "add --nodes COUNT"))
             }
@@ -330,7 +332,7 @@ struct TokenNewCommand: ParsableCommand {
             takeover: giveUp)
         if giveUp != .manual, policy.problems.isEmpty, policy.quorum >= policy.voterLimit {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: "--takeover",
                     message: "a takeover would need all \(limit) voters, including the "
                         + "unresponsive founder",
@@ -338,21 +340,21 @@ struct TokenNewCommand: ParsableCommand {
         }
         if mode == .voters, adminKey == nil {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: "--admin-key",
                     message: "--genesis voters needs an admin key to authorize each voter",
                     fix: "add --admin-key FILE"))
         }
         for problem in policy.problems {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: problem.option, message: problem.text,
                     fix: "see `edgevpn-swift token new --help`"))
         }
         return policy
     }
 
-    private func mode(_ problems: inout [ConfigProblem]) -> GenesisPolicy.Mode {
+    private func mode(_ problems: inout [ConfigError]) -> GenesisPolicy.Mode {
         guard let genesis, genesis != "count" else { return .count }
         if genesis.hasPrefix("designated:") {
             let digits = genesis.dropFirst("designated:".count)
@@ -360,7 +362,7 @@ struct TokenNewCommand: ParsableCommand {
                 return .designated(NodeID(id))
             }
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: "--genesis", message: "a node ID must have 64 hexadecimal digits",
                     fix: "run `edgevpn-swift id` on that machine"))
             return .count
@@ -371,7 +373,7 @@ struct TokenNewCommand: ParsableCommand {
         case "external": return .external
         default:
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: "--genesis", message: "this is not a valid mode",
                     fix: "use count, voters, designated:ID, single or external"))
             return .count
@@ -417,7 +419,7 @@ enum AdminKeyFile {
         do throws(ReadFailure) {
             bytes = try readFile(path, limit: 1_024)
         } catch {
-            throw .mistake(
+            throw .usageError(
                 option, "\(path) cannot be read: \(error.reason)", fix: "specify a readable file")
         }
         defer { zeroize(&bytes) }
@@ -425,13 +427,13 @@ enum AdminKeyFile {
         guard words.count == 1, words[0].hasPrefix(prefix),
             var layout = [UInt8](base64URL: words[0].dropFirst(prefix.count)), layout.count == 53
         else {
-            throw .mistake(
+            throw .usageError(
                 option, "\(path) does not contain an admin key",
                 fix: "specify the file that `token new --admin-key` created")
         }
         defer { zeroize(&layout) }
         guard layout[0] == 1, sha256(Array(layout[..<49])).bytes.prefix(4) == layout[49...] else {
-            throw .mistake(
+            throw .usageError(
                 option, "\(path) is corrupt or truncated", fix: "restore it from a backup")
         }
         let key = SigningKey(seed: SecretBytes(copying: Array(layout[17..<49])))

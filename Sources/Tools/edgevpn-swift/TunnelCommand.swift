@@ -28,7 +28,7 @@ struct TunnelCommand: ParsableCommand {
 
     @Option(
         name: .long, help: ArgumentHelp("Create an interface with this name.", valueName: "name"))
-    var interface = TunnelRuntime.usualInterfaceName
+    var interface = TunnelRuntime.defaultInterfaceName
 
     @Option(
         name: .long,
@@ -39,31 +39,31 @@ struct TunnelCommand: ParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Select the packet encryption library: \(cipherLibraryWords). With auto, the "
+            "Select the packet encryption library: \(cipherLibraryChoices). With auto, the "
                 + "fastest available library is used.", valueName: "library"))
     var packetCipher = "auto"
 
     func run() throws {
         guard let shards = shardCount(shards) else {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "--shards", "\(self.shards) is not a valid number of packet threads",
                 fix: "use a number from 0 (automatic) to \(shardLimit)")
         }
         guard let library = cipherLibrary(packetCipher.lowercased()) else {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "--packet-cipher", "\(packetCipher) is not a supported encryption library",
-                fix: "use \(cipherLibraryWords)")
+                fix: "use \(cipherLibraryChoices)")
         }
         let bytes: [UInt8]
         do throws(ReadFailure) {
             bytes = try readFile(config, limit: TunnelConfiguration.sizeLimit + 1)
         } catch {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "--config", "\(config) cannot be read: \(error.reason)",
                 fix: "specify a readable file")
         }
         let configuration: TunnelConfiguration
-        do throws(ConfigProblems) {
+        do throws(ConfigErrors) {
             configuration = try TunnelConfiguration(parsing: bytes, path: config)
         } catch {
             throw CommandFailure.mistakes(error.problems)
@@ -71,7 +71,7 @@ struct TunnelCommand: ParsableCommand {
         try choosePacketCiphers(library)
         let manager = ServiceNotification(
             socket: ProcessInput.current.environment["NOTIFY_SOCKET"])
-        do throws(TunnelProblem) {
+        do throws(TunnelError) {
             try TunnelRuntime.run(
                 configuration: configuration, interfaceName: interface, shards: shards
             ) {
@@ -81,9 +81,9 @@ struct TunnelCommand: ParsableCommand {
         } catch {
             switch error {
             case .badInterfaceName:
-                throw CommandFailure.mistake("--interface", "\(error)", fix: error.fix)
+                throw CommandFailure.usageError("--interface", "\(error)", fix: error.fix)
             case .badPeerKey, .noPrivateKey:
-                throw CommandFailure.mistake(config, "\(error)", fix: error.fix)
+                throw CommandFailure.usageError(config, "\(error)", fix: error.fix)
             case .notRoot, .noTunDevice, .interfaceTaken, .portTaken, .noProgram, .commandFailed,
                 .system, .netlink, .missingCapability, .host, .resolver:
                 throw CommandFailure.operating("\(error)", fix: error.fix)

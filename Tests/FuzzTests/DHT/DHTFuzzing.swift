@@ -12,8 +12,8 @@ package func fuzzDHT(_ input: [UInt8]) {
     let bytes = Array(input.dropFirst())
     switch choice % 6 {
     case 0: fuzzBencode(bytes)
-    case 1: fuzzQuestion(bytes)
-    case 2: fuzzAnswer(bytes)
+    case 1: fuzzKRPCQuery(bytes)
+    case 2: fuzzKRPCResponse(bytes)
     case 3: fuzzSlot(bytes)
     case 4: fuzzEnvelope(bytes)
     default: fuzzContact(bytes)
@@ -48,7 +48,7 @@ private func fuzzBencode(_ bytes: [UInt8]) {
 }
 
 /// Checks that a datagram gets at most one bounded response, and changes no state if dropped.
-private func fuzzQuestion(_ bytes: [UInt8]) {
+private func fuzzKRPCQuery(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 1)
     var node = DHTNode(configuration: DHTConfiguration(rules: .plain), at: start, random: &random)
     if let message = try? KRPCMessage(decoding: bytes) { checkStability(of: message) }
@@ -84,7 +84,7 @@ private func checkStability(of message: KRPCMessage) {
 }
 
 /// Fuzzes the fields of a forged response whose transaction ID and source are correct.
-private func fuzzAnswer(_ bytes: [UInt8]) {
+private func fuzzKRPCResponse(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 2)
     var node = DHTNode(configuration: DHTConfiguration(rules: .plain), at: start, random: &random)
     node.addBootstrap([stranger], at: start)
@@ -101,10 +101,10 @@ private func fuzzAnswer(_ bytes: [UInt8]) {
         + Array("1:y1:re".utf8)
     actions = []
     node.receive(answer, from: stranger, at: start, random: &random, into: &actions)
-    for case .walked(_, let walk) in actions {
+    for case .lookupFinished(_, let walk) in actions {
         precondition(walk.item?.isAuthentic ?? true)
     }
-    for case .foundEarly(_, let item) in actions { precondition(item.isAuthentic) }
+    for case .earlyResult(_, let item) in actions { precondition(item.isAuthentic) }
     precondition(node.nodeCount <= 1)
 }
 
@@ -128,8 +128,8 @@ private func fuzzSlot(_ bytes: [UInt8]) {
         let item = MutableItem(signing: content, with: keys.signer, salt: keys.salt, sequence: 1)
         var copy = rendezvous
         actions = []
-        copy.foundEarly(slot, item: item, at: now, into: &actions)
-        copy.read(slot, item: item, storers: 1, at: now, random: &random, into: &actions)
+        copy.earlyResult(slot, item: item, at: now, into: &actions)
+        copy.read(slot, item: item, storageNodes: 1, at: now, random: &random, into: &actions)
         for case .found(let records) in actions {
             precondition(records.count <= 6 && !records.isEmpty)
         }

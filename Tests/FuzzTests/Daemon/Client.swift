@@ -38,7 +38,7 @@ struct Client {
 
     /// Half-closes the connection and waits until the daemon has read everything.
     func finish() {
-        socket.endSending()
+        socket.shutdownWrite()
         while !ask([]).isEmpty {}
     }
 

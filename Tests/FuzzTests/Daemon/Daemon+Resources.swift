@@ -9,7 +9,7 @@ extension Daemon {
         close(filler)
     }
 
-    func makeRoom() { unlink("\(disk)/filler") }
+    func freeDisk() { unlink("\(disk)/filler") }
 
     /// The number of times the ledger file was rewritten, from the generation in its header.
     var ledgerRewrites: Int {
@@ -38,7 +38,7 @@ extension Daemon {
     /// Exhausts the process's file descriptors and connects, so that the listener cannot accept.
     ///
     /// - Returns: whether all of the daemon's threads still go to sleep within 10 s.
-    func restsWithoutDescriptors(at listener: Listener) -> Bool {
+    func idlesWithoutDescriptors(at listener: Listener) -> Bool {
         let states = otherThreads.map { open("/proc/self/task/\($0)/stat", O_RDONLY) }
         let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0)
         var taken = [client]

@@ -39,7 +39,7 @@ struct Daemon {
         let logger = Logger(label: "fuzz") { _ in SwiftLogNoOpLogHandler() }
         let config = Self.config(on: disk)
         let service = try Self.keepingTrapHandlers {
-            try NodeService(config, token: token, logger: logger) { _, _, _ in NoExecutor() }
+            try NodeService(config, token: token, logger: logger) { _, _, _ in NoOpExecutor() }
         }
         runtime = service.runtime
         let node = RunningNode(runtime, zone: "mesh.internal", version: "0")
@@ -51,8 +51,8 @@ struct Daemon {
         _ = await runtime.status()
     }
 
-    private static func config(on disk: String) -> NodeConfig {
-        var config = NodeConfig(hostname: "a")
+    private static func config(on disk: String) -> DaemonOptions {
+        var config = DaemonOptions(hostname: "a")
         config.stateDirectory = disk
         config.listenPort = Listener.streams.rawValue
         config.dns = .address(Listener.names.address)

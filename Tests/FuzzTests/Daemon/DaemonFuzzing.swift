@@ -29,7 +29,7 @@ private struct DaemonHistory {
     private let rewritesBefore = Daemon.shared.ledgerRewrites
     private var clients: [Client] = []
     /// The slow steps that have already run. Repeating one finds nothing new.
-    private var strains: Set<UInt8> = []
+    private var slowStepsRun: Set<UInt8> = []
 
     /// A length-prefixed A query for `a.`.
     private static let query: [UInt8] = [
@@ -47,14 +47,14 @@ private struct DaemonHistory {
         case ..<216: _ = clients.popLast()
         case ..<240: write(step.bytes, count: Int(step.number) * 32)
         case ..<252: daemon.fillDisk()
-        case _ where !strains.insert(step.kind).inserted: break
+        case _ where !slowStepsRun.insert(step.kind).inserted: break
         case 252: churn()
         case 253: floodStream()
         case 254: clients += (0..<70).map { _ in Client(listener) }
         default:
             // Keep this step rare: the listener pauses for a second after it.
             guard step.number < 16, step.bytes.isEmpty else { break }
-            precondition(daemon.restsWithoutDescriptors(at: listener), "a thread spins")
+            precondition(daemon.idlesWithoutDescriptors(at: listener), "a thread spins")
         }
     }
 
@@ -65,11 +65,11 @@ private struct DaemonHistory {
         precondition(!Client(.names).ask(Self.query).isEmpty, "a query gets no answer")
         // One input writes too little to trigger repeated compaction.
         precondition(daemon.ledgerRewrites <= rewritesBefore + 1, "the ledger is written anew")
-        daemon.makeRoom()
+        daemon.freeDisk()
         let runtime = daemon.runtime
-        precondition(wait { await runtime.saveWaiting() } == nil, "the disk has room in vain")
+        precondition(wait { await runtime.savePending() } == nil, "the disk has room in vain")
         // Free up the ledger for the next input.
-        perform { node, now, actions throws(LedgerProblem) in
+        perform { node, now, actions throws(LedgerWriteError) in
             for entry in node.ledgerEntries(bucket: nil)
             where entry.bucket == "guest" || BucketPolicy.of(entry.bucket).writer == .user {
                 try node.delete(bucket: entry.bucket, key: entry.key, at: now, into: &actions)
@@ -90,13 +90,13 @@ private struct DaemonHistory {
     /// Writes two entries in one request, of which the second may be rejected. Like replicated
     /// entries, they skip the disk space check.
     private func write(_ value: [UInt8], count: Int) {
-        perform { node, now, actions throws(LedgerProblem) in
+        perform { node, now, actions throws(LedgerWriteError) in
             try node.put(bucket: "first", key: "a", value: value, at: now, into: &actions)
             let filler = [UInt8](repeating: 0, count: count)
             try node.put(bucket: "second", key: "a", value: filler, at: now, into: &actions)
         }
         let runtime = daemon.runtime
-        guard wait(for: { await runtime.saveWaiting() }) == nil else { return }
+        guard wait(for: { await runtime.savePending() }) == nil else { return }
         for entry in wait(for: { await runtime.ledgerEntries(bucket: "first") }) {
             precondition(daemon.ledgerFileHolds(entry.encode()), "an entry is not on the disk")
         }
@@ -104,7 +104,7 @@ private struct DaemonHistory {
 
     /// Forces evictions from the ledger: an owner keeps 64 entries, including deleted ones.
     private func churn() {
-        perform { node, now, actions throws(LedgerProblem) in
+        perform { node, now, actions throws(LedgerWriteError) in
             for key in (0..<70).map(String.init) {
                 try node.put(bucket: "users", key: key, value: [], at: now, into: &actions)
                 try node.delete(bucket: "users", key: key, at: now, into: &actions)
@@ -124,7 +124,8 @@ private struct DaemonHistory {
 
     private func perform(
         _ request:
-            @escaping @Sendable (inout Node, Now, inout [NodeAction]) throws(LedgerProblem) -> Void
+            @escaping @Sendable (inout Node, Now, inout [NodeAction]) throws(LedgerWriteError) ->
+            Void
     ) {
         let runtime = daemon.runtime
         wait { _ = try? await runtime.perform(request) }

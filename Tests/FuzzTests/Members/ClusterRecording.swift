@@ -34,7 +34,7 @@ struct ClusterRecording {
         let world = Simulation(options: options)
         var recording = ClusterRecording()
         world.observer = { [unowned world] in recording.record($1, at: $0, of: world) }
-        let isWell = world.run(until: world.now + .seconds(60)) { $0.complaints.isEmpty }
+        let isWell = world.run(until: world.now + .seconds(60)) { $0.outstandingProblems.isEmpty }
         precondition(isWell, "the world did not become well")
         for second in 0..<70 {
             for machine in [0, 3] {

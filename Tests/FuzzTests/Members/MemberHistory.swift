@@ -14,7 +14,7 @@ import PathDiscovery
 /// restart from its stored state, stay within its limits, and preserve the addresses and tunnel
 /// keys of live members.
 package func fuzzHistory(_ input: [UInt8]) {
-    var history = MemberHistory(Scene.shared)
+    var history = MemberHistory(FuzzFixture.shared)
     var rest = input[...]
     var steps = 0
     while let step = rest.popFirst(), let member = rest.popFirst(), let count = rest.popFirst(),
@@ -22,7 +22,7 @@ package func fuzzHistory(_ input: [UInt8]) {
     {
         let text = Array(rest.prefix(Int(count)))
         rest = rest.dropFirst(Int(count))
-        history.play(step, by: Int(member) % Scene.crowd, text)
+        history.play(step, by: Int(member) % FuzzFixture.crowd, text)
         steps += 1
     }
     history.report()
@@ -49,7 +49,7 @@ struct MemberHistory {
     private var node: Node { machine.node }
     private var now: Now { machine.now }
 
-    init(_ scene: Scene) {
+    init(_ scene: FuzzFixture) {
         (carrier, members, ledgers) = (scene.carrier, scene.members, scene.ledgers)
         let disk = RestoredState(ledgerEntries: Array(scene.node.durableLedgerEntries))
         machine = Machine(scene.node, disk: disk, at: scene.now)
@@ -85,35 +85,37 @@ struct MemberHistory {
         case 5:
             machine.restart()
         case 6:
-            takeName(of: Int(text.first ?? 0) % Scene.crowd, by: member)
+            takeName(of: Int(text.first ?? 0) % FuzzFixture.crowd, by: member)
         case 8:
             write(
-                MachineFacts.bucket, MachineFacts.key, text, by: member < 8 ? Scene.crowd : member)
+                MachineFacts.bucket, MachineFacts.key, text,
+                by: member < 8 ? FuzzFixture.crowd : member)
         case 9:
             // Four guest entries and their location; see docs/development/protocols/ledger.md.
             let number = (text.first ?? 0) % 5
             let key = number == 0 ? "served" : String(repeating: "0\(number)", count: 32)
-            write("guest", key, Array(text.dropFirst()), by: member < 8 ? Scene.crowd : member)
+            write(
+                "guest", key, Array(text.dropFirst()), by: member < 8 ? FuzzFixture.crowd : member)
         case 10:
             claimTunnelKey(as: member)
         case 11:
             report()
         case 12:
-            for taker in 0..<Scene.crowd where taker != member {
+            for taker in 0..<FuzzFixture.crowd where taker != member {
                 takeName(of: member, by: taker)
                 machine.pass(.milliseconds(200))
             }
         case 13:
-            arrive(Scene.shared.impostor)
+            arrive(FuzzFixture.shared.impostor)
         case 14:
-            let latecomer = Scene.shared.latecomer
+            let latecomer = FuzzFixture.shared.latecomer
             arrive(latecomer)
             precondition(node.members[latecomer.node] != nil, "a tunnel key is kept from its owner")
         default:
             let source = SocketAddress(ip: .v4(0xC0A8_0002), port: UInt16(member) + 1_024)
             machine.hear(.datagram(text, from: source))
         }
-        precondition(node.members.count <= 3 + Scene.crowd, "a member named members")
+        precondition(node.members.count <= 3 + FuzzFixture.crowd, "a member named members")
     }
 
     /// Reads the node as the runtime and the API do, and checks members' keys and addresses.
@@ -121,7 +123,7 @@ struct MemberHistory {
         machine.report()
         let forwarding = node.forwarding
         precondition(Set(forwarding.map(\.key)).count == forwarding.count, "a key has two holders")
-        let before = Scene.shared.node
+        let before = FuzzFixture.shared.node
         precondition(node.ipv4 == before.ipv4, "a server lost its address")
         for (id, member) in node.members where member.state == .alive {
             precondition(member.ipv4 == before.members[id]?.ipv4, "a member lost its address")
@@ -130,7 +132,7 @@ struct MemberHistory {
 
     /// Returns an address of one of the three nodes, or another one in the address range.
     private func address(_ choice: UInt8) -> IPAddress {
-        let before = Scene.shared.node
+        let before = FuzzFixture.shared.node
         let taken = ([before.ipv4] + before.members.values.map(\.ipv4)).compactMap { $0 }.sorted()
         return choice < 128 ? taken[Int(choice) % taken.count] : .v4(0x0A01_0000 + UInt32(choice))
     }
@@ -170,7 +172,7 @@ struct MemberHistory {
 
     /// Publishes a newer certificate that claims another node's tunnel key.
     private mutating func claimTunnelKey(as member: Int) {
-        let certificate = Scene.certificate(
+        let certificate = FuzzFixture.certificate(
             of: members[member], tunnelKey: carrier, isRenewed: true, node.configuration.token)
         write(LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode(), by: member)
     }

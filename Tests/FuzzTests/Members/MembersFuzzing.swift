@@ -16,7 +16,7 @@ package func fuzzMembers(_ input: [UInt8]) {
     let bytes = Array(input.dropFirst())
     switch choice % 5 {
     case 0: fuzzFrame(bytes)
-    case 1: fuzzStranger(bytes)
+    case 1: fuzzNonMember(bytes)
     case 2: fuzzLiveness(bytes)
     case 3: fuzzFacts(bytes)
     default: fuzzDecisions(bytes)
@@ -44,7 +44,8 @@ private struct Stage {
         let world = Simulation(
             options: SimulationOptions(
                 seed: 11, machines: 3, policy: GenesisPolicy(voterLimit: 3)))
-        guard world.run(until: world.now + .seconds(60), isDone: { $0.complaints.isEmpty }),
+        guard
+            world.run(until: world.now + .seconds(60), isDone: { $0.outstandingProblems.isEmpty }),
             var node = world.node(of: 0), let member = node.forwarding.first?.key
         else { preconditionFailure("the world did not become well") }
         now = world.clock(of: 0)
@@ -95,7 +96,7 @@ private func fuzzFrame(_ bytes: [UInt8]) {
 
 /// Checks that a non-member's datagram changes no state and gets no response. A handshake requires
 /// a member's key.
-private func fuzzStranger(_ bytes: [UInt8]) {
+private func fuzzNonMember(_ bytes: [UInt8]) {
     let source = SocketAddress(ip: .v4(0xC633_6401), port: 9)
     var datagrams = [bytes]
     // Pad to the valid sizes of initiations, responses, cookies and our second suite's messages.
@@ -166,14 +167,14 @@ private func fuzzFacts(_ bytes: [UInt8]) {
     if let list = try? RevocationList(decoding: bytes) {
         precondition((try? RevocationList(decoding: list.encode())) == list)
     }
-    if let order = try? RestoreOrder(decoding: bytes) {
-        precondition((try? RestoreOrder(decoding: order.encoded)) == order)
+    if let order = try? ClusterRestoreRequest(decoding: bytes) {
+        precondition((try? ClusterRestoreRequest(decoding: order.encoded)) == order)
     }
-    if let order = try? UpgradeOrder(decoding: bytes) {
-        precondition((try? UpgradeOrder(decoding: order.encoded)) == order)
+    if let order = try? ClusterUpgradeRequest(decoding: bytes) {
+        precondition((try? ClusterUpgradeRequest(decoding: order.encoded)) == order)
     }
-    _ = (try? RestoreAnswer(decoding: bytes), try? UpgradeAnswer(decoding: bytes))
-    _ = try? UpkeepReport(decoding: bytes).findings(at: 1_800_000_000, host: "a")
+    _ = (try? ClusterRestoreResponse(decoding: bytes), try? ClusterUpgradeResponse(decoding: bytes))
+    _ = try? MaintenanceReport(decoding: bytes).findings(at: 1_800_000_000, host: "a")
     if let entry = try? LedgerEntry(decoding: bytes) { precondition(entry.encode() == bytes) }
     if let certificate = try? MembershipCertificate(decoding: bytes) {
         precondition(certificate.encode() == bytes)

@@ -59,7 +59,7 @@ private func fuzzMessage(_ bytes: [UInt8]) {
 
 /// Checks that a query gets at most one response, which matches it and fits the size limit.
 private func fuzzQuery(_ bytes: [UInt8]) {
-    var bench = FuzzBench()
+    var bench = ResolverFixture()
     bench.resolver.receive(
         query: bytes, from: bench.client, at: bench.now, random: &bench.random,
         into: &bench.actions)
@@ -76,7 +76,7 @@ private func fuzzQuery(_ bytes: [UInt8]) {
 
 /// Checks that after any upstream reply, the client gets a valid response or the lookup continues.
 private func fuzzReply(_ bytes: [UInt8]) {
-    var bench = FuzzBench()
+    var bench = ResolverFixture()
     var query = DNSMessage(id: 7, flags: .recursionDesired)
     query.questions = [DNSQuestion(bench.foreign, .a)]
     query.edns = EDNS(dnssecOK: true)
@@ -125,7 +125,7 @@ private func fuzzPattern(_ bytes: [UInt8]) {
     _ = pattern.matches(Array((parts.count > 1 ? parts[1] : []).prefix(255)))
 }
 
-private struct FuzzBench {
+private struct ResolverFixture {
     var resolver: Resolver
     var random = SeededGenerator(seed: Bytes32.zero)
     var actions: [ResolverAction] = []
@@ -140,7 +140,7 @@ private struct FuzzBench {
         resolver = Resolver(
             table: NameTable(
                 zone: zone, nameServer: "a", serial: 1, prefixes: [],
-                hosts: [HostNames(name: "a", addresses: [address])],
+                hosts: [HostEntry(name: "a", addresses: [address])],
                 records: [
                     ResourceRecord(zone.prepending([42]) ?? zone, .address(address), ttl: 20)
                 ]),

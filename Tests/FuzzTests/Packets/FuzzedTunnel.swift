@@ -53,7 +53,7 @@ final class FuzzedTunnel {
                 sending: local, receiving: [local], isGuest: host == 3,
                 guestDestinations: ["10.0.0.0/8", "fd00::/16"].compactMap { IPPrefix($0) })
             peer.pathLimit = 1_200
-            peer.joinsPieces = host == 2
+            peer.reassemblesFragments = host == 2
             return peer
         }
         let channels = ForwardingChannels(

@@ -29,18 +29,19 @@ package func fuzzOnePairing(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> Int
 
 /// Checks that an attacker without the code cannot store anything or get an amplified response.
 private func fuzzMachine(_ bytes: [UInt8]) {
-    var machine = Scene.machine
+    var machine = FuzzFixture.machine
     var random = SeededGenerator(seed: 8)
-    for datagram in datagrams(of: bytes, session: Scene.strangersSession) {
+    for datagram in datagrams(of: bytes, session: FuzzFixture.strangersSession) {
         let before = fingerprint(machine)
         var actions: [EnrolleeAction] = []
         machine.receive(
-            datagram, from: Scene.stranger, at: Scene.now, random: &random, into: &actions)
+            datagram, from: FuzzFixture.stranger, at: FuzzFixture.now, random: &random,
+            into: &actions)
         precondition(!actions.isEmpty || fingerprint(machine) == before, "it was changed silently")
         for action in actions {
             switch action {
             case .send(let answer, let address):
-                precondition(address == Scene.stranger && answer.count <= datagram.count)
+                precondition(address == FuzzFixture.stranger && answer.count <= datagram.count)
             case .show(.wrongCode), .end(.guessesUsedUp): break
             case .show, .store, .end: preconditionFailure("a stranger caused \(action)")
             }
@@ -51,15 +52,16 @@ private func fuzzMachine(_ bytes: [UInt8]) {
 /// Checks that a member neither prompts for the words nor sends the token before the code is
 /// proven.
 private func fuzzMember(_ bytes: [UInt8]) {
-    guard var member = Scene.member else { preconditionFailure("the package is too large") }
+    guard var member = FuzzFixture.member else { preconditionFailure("the package is too large") }
     var random = SeededGenerator(seed: 9)
     var actions: [ConfiguratorAction] = []
-    member.start(at: Scene.now, random: &random, into: &actions)
+    member.start(at: FuzzFixture.now, random: &random, into: &actions)
     guard case .find(let question) = actions.first else { preconditionFailure("it asks nobody") }
     for datagram in datagrams(of: bytes, session: Array(question[4..<20])) {
         actions = []
         member.receive(
-            datagram, from: Scene.stranger, at: Scene.now, random: &random, into: &actions)
+            datagram, from: FuzzFixture.stranger, at: FuzzFixture.now, random: &random,
+            into: &actions)
         precondition(actions.count <= 1)
         for action in actions {
             switch action {
@@ -90,8 +92,8 @@ private func fuzzTexts(_ bytes: [UInt8]) {
         let again = try? PairingRequest(decoding: request.encoded)
         precondition(again?.encoded == request.encoded)
     }
-    if let answer = try? PairingAnswer(decoding: bytes) {
-        let again = try? PairingAnswer(decoding: answer.encoded)
+    if let answer = try? PairingResponse(decoding: bytes) {
+        let again = try? PairingResponse(decoding: answer.encoded)
         precondition(again?.encoded == answer.encoded)
     }
 }
@@ -117,10 +119,10 @@ private func fuzzCode(_ bytes: [UInt8]) {
 /// words correctly. The machine must store everything or nothing, and the member must never report
 /// a false success.
 private func fuzzWire(_ bytes: [UInt8]) {
-    guard var member = Scene.member else { preconditionFailure("the package is too large") }
-    var machine = Scene.machine
+    guard var member = FuzzFixture.member else { preconditionFailure("the package is too large") }
+    var machine = FuzzFixture.machine
     var random = SeededGenerator(seed: 10)
-    var now = Scene.now
+    var now = FuzzFixture.now
     var fates = bytes[...]
     var toMachine: [[UInt8]] = []
     var toMember: [[UInt8]] = []
@@ -153,7 +155,7 @@ private func fuzzWire(_ bytes: [UInt8]) {
                 for case .send(let bytes, _) in more { toMachine += carry(bytes) }
             case .warn: break
             case .end(let end):
-                if case .delivered = end { precondition(stored == [Scene.package]) }
+                if case .delivered = end { precondition(stored == [FuzzFixture.package]) }
                 return
             }
         }
@@ -161,11 +163,11 @@ private func fuzzWire(_ bytes: [UInt8]) {
         var answers: [EnrolleeAction] = []
         if !toMachine.isEmpty {
             machine.receive(
-                toMachine.removeFirst(), from: Scene.stranger, at: now, random: &random,
+                toMachine.removeFirst(), from: FuzzFixture.stranger, at: now, random: &random,
                 into: &answers)
         } else if !toMember.isEmpty {
             member.receive(
-                toMember.removeFirst(), from: Scene.machineAddress, at: now, random: &random,
+                toMember.removeFirst(), from: FuzzFixture.machineAddress, at: now, random: &random,
                 into: &actions)
         } else {
             let due = [machine.deadline, member.deadline].compactMap { $0 }.min()
@@ -179,7 +181,7 @@ private func fuzzWire(_ bytes: [UInt8]) {
             case .show(.member(_, _, _, let shown)): words = shown
             case .store(let package, _):
                 stored.append(package)
-                precondition(stored == [Scene.package], "something else is stored")
+                precondition(stored == [FuzzFixture.package], "something else is stored")
                 machine.stored(problem: nil, at: now, into: &answers)
             case .show, .end: break
             }
@@ -195,7 +197,7 @@ private func fingerprint(_ machine: Enrollee) -> UInt64 {
 }
 
 /// One new machine and one member, the same for every input.
-private enum Scene {
+private enum FuzzFixture {
     static let now = BootInstant(nanoseconds: 1_000_000_000)
     static let stranger = SocketAddress(ip: .v4(0xC0A8_3C09), port: 40_000)
     static let machineAddress = SocketAddress(ip: .v4(0xC0A8_3C01), port: 61_271)

@@ -35,12 +35,13 @@ private struct ContactHistory {
     mutating func play(_ step: UInt8, _ number: UInt8, _ text: [UInt8]) {
         let member = ContactNetwork.members[Int(number) % ContactNetwork.members.count]
         switch step % 16 {
-        case 0, 1: network.lie([0x80 + number % 8] + text)
-        case 2: network.lie(PathMessage.openRelay(to: member.node).encode())
+        case 0, 1: network.sendAsAttacker([0x80 + number % 8] + text)
+        case 2: network.sendAsAttacker(PathMessage.openRelay(to: member.node).encode())
         case 3:
             let channel = text.prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
-            network.lie(PathMessage.relayOpened(to: member.node, channel: channel).encode())
-        case 4: network.moveLiar(to: number, seeingNodeAt: text.first ?? 0)
+            network.sendAsAttacker(
+                PathMessage.relayOpened(to: member.node, channel: channel).encode())
+        case 4: network.moveAttacker(to: number, seeingNodeAt: text.first ?? 0)
         case 5, 6: replay(number)
         case 7: network.restartPeer()
         case 8: network.restartNode()
@@ -48,9 +49,9 @@ private struct ContactHistory {
         case 10:
             network.node.keepAlive(
                 member.node, candidates: [ContactNetwork.address(200)], at: network.now)
-        case 11: network.isLiarDeaf.toggle()
+        case 11: network.isAttackerUnreachable.toggle()
         case 12 where number < 3: if floods.insert(number).inserted { flood(number) }
-        default: precondition(network.hearsPeer(), "the honest peer is not heard")
+        default: precondition(network.receivesFromPeer(), "the honest peer is not heard")
         }
     }
 
@@ -86,7 +87,7 @@ private struct ContactHistory {
                 let request = PathMessage.PunchRequest(
                     isAnswer: false, hasOpened: true, portStep: 1,
                     candidates: (0..<16).map { ContactNetwork.address(2_000 + round * 16 + $0) })
-                network.lie(PathMessage.punchRequest(request).encode())
+                network.sendAsAttacker(PathMessage.punchRequest(request).encode())
                 network.pass(.milliseconds(100))
             }
             let probes = (2_000..<4_400).compactMap { network.sent[ContactNetwork.address($0)] }
@@ -95,7 +96,7 @@ private struct ContactHistory {
     }
 
     mutating func finish() {
-        precondition(network.hearsPeer(), "the honest peer is not heard")
+        precondition(network.receivesFromPeer(), "the honest peer is not heard")
         var forgetful = network
         forgetful.forgetMembers()
         precondition(forgetful.sockets.isEmpty, "a socket outlives its member")

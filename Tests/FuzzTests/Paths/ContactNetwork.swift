@@ -12,7 +12,7 @@ struct ContactNetwork {
     }
 
     var node = finder(0, boot: 1)
-    var isLiarDeaf = false
+    var isAttackerUnreachable = false
     private(set) var now = BootInstant(nanoseconds: 1_000_000_000)
     /// The peer's first datagrams, across all of its restarts.
     private(set) var recordings: [[UInt8]] = []
@@ -22,11 +22,11 @@ struct ContactNetwork {
     private(set) var sockets: Set<UInt32> = []
 
     private var peer = finder(1, boot: 1)
-    private var liar = finder(2, boot: 1)
+    private var attacker = finder(2, boot: 1)
     private let nodeAddress = address(1)
     private let peerAddress = address(2)
-    private var liarAddress = address(3)
-    private var nodeAsLiarSeesIt = address(1)
+    private var attackerAddress = address(3)
+    private var nodeAddressSeenByAttacker = address(1)
     private var random = SeededGenerator(seed: 8)
 
     init() { meet() }
@@ -75,9 +75,9 @@ struct ContactNetwork {
 
     private mutating func meet() {
         peer.addCandidate(nodeAddress, source: .lan, at: now)
-        liar.addCandidate(nodeAddress, source: .lan, at: now)
+        attacker.addCandidate(nodeAddress, source: .lan, at: now)
         pass(.seconds(1))
-        precondition(hearsPeer(), "the honest peer is not heard after a start")
+        precondition(receivesFromPeer(), "the honest peer is not heard after a start")
     }
 
     mutating func restartPeer() {
@@ -91,9 +91,9 @@ struct ContactNetwork {
         meet()
     }
 
-    mutating func moveLiar(to port: UInt8, seeingNodeAt seen: UInt8) {
-        liarAddress = Self.address(3, port: port)
-        nodeAsLiarSeesIt = Self.address(1, port: seen)
+    mutating func moveAttacker(to port: UInt8, seeingNodeAt seen: UInt8) {
+        attackerAddress = Self.address(3, port: port)
+        nodeAddressSeenByAttacker = Self.address(1, port: seen)
     }
 
     mutating func forgetMembers() {
@@ -107,14 +107,14 @@ struct ContactNetwork {
     mutating func pass(_ span: Duration) {
         let end = now + span
         while now < end {
-            var (ofNode, ofPeer, ofLiar) = ([PathAction](), [PathAction](), [PathAction]())
+            var (ofNode, ofPeer, ofAttacker) = ([PathAction](), [PathAction](), [PathAction]())
             node.timeout(at: now, random: &random, into: &ofNode)
             peer.timeout(at: now, random: &random, into: &ofPeer)
-            liar.timeout(at: now, random: &random, into: &ofLiar)
+            attacker.timeout(at: now, random: &random, into: &ofAttacker)
             carryOut(ofNode)
             deliver(ofPeer, from: peerAddress)
-            deliver(ofLiar, from: liarAddress)
-            let next = earlier(node.deadline, earlier(peer.deadline, liar.deadline)) ?? end
+            deliver(ofAttacker, from: attackerAddress)
+            let next = earlier(node.deadline, earlier(peer.deadline, attacker.deadline)) ?? end
             now = min(max(next, now + .milliseconds(100)), end)
         }
     }
@@ -129,14 +129,14 @@ struct ContactNetwork {
 
     // MARK: - Datagrams
 
-    mutating func lie(_ body: [UInt8]) {
+    mutating func sendAsAttacker(_ body: [UInt8]) {
         var actions: [PathAction] = []
-        liar.send(body, to: node.localNode, random: &random, into: &actions)
-        deliver(actions, from: liarAddress)
+        attacker.send(body, to: node.localNode, random: &random, into: &actions)
+        deliver(actions, from: attackerAddress)
     }
 
     /// Whether the peer's next message reaches the node.
-    mutating func hearsPeer() -> Bool {
+    mutating func receivesFromPeer() -> Bool {
         var actions: [PathAction] = []
         peer.send([1], to: node.localNode, random: &random, into: &actions)
         return deliver(actions, from: peerAddress).contains {
@@ -170,7 +170,7 @@ struct ContactNetwork {
         for action in actions {
             switch action {
             case .send(let datagram, let target): send(datagram, to: target)
-            case .sendShort(_, let target, _), .socket(.send(_, _, let target, _)):
+            case .sendWithTTL(_, let target, _), .socket(.send(_, _, let target, _)):
                 sent[target, default: 0] += 1
             case .socket(.openSocket(let id)):
                 sockets.insert(id)
@@ -188,8 +188,9 @@ struct ContactNetwork {
         var answers: [PathAction] = []
         if target == peerAddress {
             peer.receive(datagram, from: nodeAddress, at: now, random: &random, into: &answers)
-        } else if target == liarAddress, !isLiarDeaf {
-            liar.receive(datagram, from: nodeAsLiarSeesIt, at: now, random: &random, into: &answers)
+        } else if target == attackerAddress, !isAttackerUnreachable {
+            attacker.receive(
+                datagram, from: nodeAddressSeenByAttacker, at: now, random: &random, into: &answers)
         }
         deliver(answers, from: target)
     }

@@ -12,7 +12,7 @@ package func fuzzPaths(_ input: [UInt8]) {
     case 0: fuzzProbe(bytes)
     case 1: fuzzEnvelope(bytes)
     case 2: fuzzGateway(bytes)
-    case 3: fuzzPages(bytes)
+    case 3: fuzzUPnPResponses(bytes)
     default: fuzzStream(bytes)
     }
 }
@@ -53,7 +53,7 @@ private func fuzzEnvelope(_ bytes: [UInt8]) {
 
 /// Checks that framing is independent of read boundaries and yields only bytes from the input.
 private func fuzzStream(_ bytes: [UInt8]) {
-    for limit in [StreamFraming.strangerLimit, StreamFraming.memberLimit] {
+    for limit in [StreamFraming.unauthenticatedLimit, StreamFraming.memberLimit] {
         let whole = frames(of: [bytes], limit: limit)
         let pieces = bytes.map { [$0] }
         let parts = frames(of: pieces, limit: limit)
@@ -105,7 +105,7 @@ private func fuzzGateway(_ bytes: [UInt8]) {
 }
 
 /// Fuzzes UPnP by returning the input as the response to each HTTP request.
-private func fuzzPages(_ bytes: [UInt8]) {
+private func fuzzUPnPResponses(_ bytes: [UInt8]) {
     var random = SeededGenerator(seed: 7)
     var mapper = PortMapper(internalPort: 41_641, random: &random)
     var actions: [PortMappingAction] = []

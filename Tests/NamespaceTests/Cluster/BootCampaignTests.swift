@@ -19,7 +19,7 @@ import Testing
             try await withClusterLab(
                 count: 5, policy: ["--nodes", "5", "--servers", "3"], kind: .k3s
             ) { cluster in
-                var boot = try await SiteBoot(cluster: cluster, seed: UInt64(seed))
+                var boot = try await FaultyFirstBoot(cluster: cluster, seed: UInt64(seed))
                 do {
                     try await boot.play()
                     durations.append(try await boot.settle())
@@ -36,17 +36,17 @@ import Testing
 }
 
 /// One first boot with random faults.
-struct SiteBoot {
+struct FaultyFirstBoot {
     let cluster: ClusterLab
     private(set) var story: [String] = []
-    private var random: SeededDice
+    private var random: SplitMixGenerator
     /// The wall clock of each machine's daemon; K3s itself has the right time.
     private let clocks: [WrongClock?]
 
     init(cluster: ClusterLab, seed: UInt64) async throws {
         let library = try await cluster.wrongClockLibrary()
         self.cluster = cluster
-        var random = SeededDice(state: seed)
+        var random = SplitMixGenerator(state: seed)
         // Today, 2 January 1970, 20 January 2038.
         let years = cluster.nodes.map { _ in
             [0, 0, 86_400, 2_147_558_400].randomElement(using: &random) ?? 0
@@ -109,7 +109,7 @@ struct SiteBoot {
     private mutating func killMachine() async throws {
         guard let node = cluster.nodes.randomElement(using: &random) else { return }
         story.append("kill \(node.name)")
-        node.killEverything()
+        node.killAllProcesses()
         try await node.daemon?.end(within: .seconds(5))
         try await pause(upTo: 3_000)
         try start(node)

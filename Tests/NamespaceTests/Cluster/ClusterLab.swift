@@ -83,7 +83,7 @@ final class ClusterLab {
 
     /// Kills all processes in the namespaces and removes the nodes' directories.
     func clear() async throws {
-        for node in nodes { node.killEverything() }
+        for node in nodes { node.killAllProcesses() }
         for node in nodes {
             try await eventually("the processes of \(node.name) end", within: .seconds(10)) {
                 node.processes().isEmpty
@@ -346,7 +346,7 @@ final class ClusterNode {
     }
 
     /// Simulates a power cut, except that the disk cache survives.
-    func killEverything() {
+    func killAllProcesses() {
         for process in processes() { kill(process, SIGKILL) }
     }
 

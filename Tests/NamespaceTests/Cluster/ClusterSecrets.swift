@@ -164,7 +164,7 @@ struct ClusterSecrets {
                     supervisors += 1
                     #expect(found == [], "\(place)")
                 } else {
-                    #expect(found.filter { isOfTheMesh($0) } == [], "\(place)")
+                    #expect(found.filter { isMeshSecret($0) } == [], "\(place)")
                 }
                 let foreign = found.filter { name in
                     name.hasPrefix("the mesh's root key")
@@ -182,14 +182,14 @@ struct ClusterSecrets {
     }
 
     /// Whether this is a mesh secret, which a datastore never needs.
-    private func isOfTheMesh(_ name: String) -> Bool {
+    private func isMeshSecret(_ name: String) -> Bool {
         ["the token", "the discovery", "the admission", "the voter", "the member", "the mesh's"]
             .contains { name.hasPrefix($0) }
             || name.hasSuffix("'s signing seed") || name.hasSuffix("'s tunnel secret")
     }
 
     /// Expects no secret anywhere that another user or machine could read.
-    func expectNowhere(in cluster: ClusterLab) async throws {
+    func expectNoLeaks(in cluster: ClusterLab) async throws {
         var places = 0
         func look(_ place: String, _ content: Data) {
             places += 1

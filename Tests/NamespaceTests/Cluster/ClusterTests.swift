@@ -14,14 +14,14 @@ import Testing
         try await withClusterLab(
             count: 5, policy: ["--nodes", "5", "--servers", "3"]
         ) { cluster in
-            let story = try await ClusterStory(founding: cluster)
-            try await story.whatTheNodesWroteReplays()
+            let story = try await ClusterScenario(founding: cluster)
+            try await story.expectLogsReplay()
             try await story.agentsUseTheDatastore()
-            try await story.secretsStayWhereTheyBelong()
+            try await story.expectNoSecretLeaks()
             try await story.theDatastoreOutlivesTheDaemon()
-            try await story.theLeadersMachineDies()
-            try await story.everyMachineDies()
-            try await story.theFounderLosesItsDisk()
+            try await story.killLeaderMachine()
+            try await story.killAllMachines()
+            try await story.wipeFounder()
         }
     }
 
@@ -108,7 +108,7 @@ import Testing
 }
 
 /// The lifecycle of a cluster with three servers and two agents, one step per method.
-struct ClusterStory {
+struct ClusterScenario {
     let cluster: ClusterLab
     private var nodes: [ClusterNode] { cluster.nodes }
     /// Each node's status right after the bootstrap.
@@ -169,7 +169,7 @@ struct ClusterStory {
 
     /// Expects each bootstrap log to replay identically in the simulator, and a modified line to be
     /// reported.
-    func whatTheNodesWroteReplays() async throws {
+    func expectLogsReplay() async throws {
         let replay = [try Lab.binary(), "simulate", "--replay"]
         for node in nodes {
             let told = try await node.host.attempt(replay + [node.foundingLog])
@@ -211,15 +211,15 @@ struct ClusterStory {
         try await cluster.settle([node], servers: 3, agents: 2, within: .seconds(60))
         measured("a restarted daemon is back in its cluster", since: begin)
         #expect(node.datastore() == process, "the datastore was started anew")
-        try await nothingChanged()
+        try await expectClusterUnchanged()
     }
 
     /// Kills the datastore leader's machine. Another server takes over, and the machine rejoins
     /// with its identity.
-    func theLeadersMachineDies() async throws {
+    func killLeaderMachine() async throws {
         let leader = try await leader()
         let survivor = try #require(servers.first { $0 !== leader })
-        leader.killEverything()
+        leader.killAllProcesses()
         let begin = ContinuousClock.now
         try await eventually("the datastore is writable again", within: .seconds(60)) {
             try await survivor.etcdctl(
@@ -231,27 +231,27 @@ struct ClusterStory {
         let back = ContinuousClock.now
         try await cluster.settle(nodes, servers: 3, agents: 2, within: .seconds(90))
         measured("the leader's machine is back", since: back)
-        try await nothingChanged()
+        try await expectClusterUnchanged()
     }
 
-    func everyMachineDies() async throws {
-        for node in nodes { node.killEverything() }
+    func killAllMachines() async throws {
+        for node in nodes { node.killAllProcesses() }
         for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
         let begin = ContinuousClock.now
         for node in nodes.shuffled() { try node.start() }
         try await cluster.settle(nodes, servers: 3, agents: 2, within: .seconds(120))
         measured("five nodes back after all were killed", since: begin)
-        try await nothingChanged()
+        try await expectClusterUnchanged()
         let read = try await servers[0].etcdctl(
             ["get", "after", "--print-value-only"], at: [address(servers[0])])
         #expect(read.output.contains("the leader"))
     }
 
     /// The wiped founder returns with a new identity and its old hostname, and rejoins as a server.
-    func theFounderLosesItsDisk() async throws {
+    func wipeFounder() async throws {
         let founder = try #require(nodes.first { statuses[index($0)].cluster.phase == "ready" })
         let old = statuses[index(founder)]
-        founder.killEverything()
+        founder.killAllProcesses()
         try await founder.daemon?.end(within: .seconds(5))
         try FileManager.default.removeItem(atPath: founder.state)
         let begin = ContinuousClock.now
@@ -268,7 +268,7 @@ struct ClusterStory {
     }
 
     /// Expects the same nodes, addresses, founder and members as after the bootstrap.
-    private func nothingChanged() async throws {
+    private func expectClusterUnchanged() async throws {
         let now = try await cluster.settle(nodes, servers: 3, agents: 2, within: .seconds(60))
         #expect(now.map(\.node.id) == statuses.map(\.node.id))
         #expect(now.map(\.node.ipv4) == statuses.map(\.node.ipv4))
@@ -291,12 +291,12 @@ struct ClusterStory {
         throw LabFailure("no leader")
     }
 
-    func secretsStayWhereTheyBelong() async throws {
+    func expectNoSecretLeaks() async throws {
         // The CLI signs with the admin key even if the node then rejects the request.
         let reset = try await nodes[0].ask(["cluster", "reset", "--admin-key", cluster.adminKey])
         #expect(reset.status == 3, "\(reset.output)")
         let secrets = try ClusterSecrets(cluster)
-        try await secrets.expectNowhere(in: cluster)
+        try await secrets.expectNoLeaks(in: cluster)
         try secrets.expectOwnersOnlyInMemory(of: cluster, agents: agents)
     }
 }

@@ -22,8 +22,8 @@ import Testing
 
             try await cluster.supervisorDies(on: founder)
             try await cluster.daemonAndDatastoreDieInTurn(on: joiner)
-            try await cluster.daemonLeaves(joiner)
-            try await cluster.cableOfTheLeaderIsPulled()
+            try await cluster.stopDaemonGracefully(joiner)
+            try await cluster.disconnectLeader()
             try await cluster.majorityDies(leaving: joiner)
 
             let last = try await cluster.settle(
@@ -45,7 +45,7 @@ extension ClusterLab {
         try await eventually("READY is certified", within: .seconds(60), every: .milliseconds(50)) {
             try await founder.status()?.cluster.phase == "ready"
         }
-        founder.killEverything()
+        founder.killAllProcesses()
         try await founder.daemon?.end(within: .seconds(5))
         for node in nodes where node !== founder {
             #expect(try await node.status()?.cluster.phase != "refused")
@@ -63,7 +63,7 @@ extension ClusterLab {
             return joiner != nil
         }
         let found = try #require(joiner)
-        found.killEverything()
+        found.killAllProcesses()
         try await found.daemon?.end(within: .seconds(5))
         try found.start()
         return found
@@ -99,7 +99,7 @@ extension ClusterLab {
     }
 
     /// A graceful shutdown also leaves the datastore running.
-    fileprivate func daemonLeaves(_ node: ClusterNode) async throws {
+    fileprivate func stopDaemonGracefully(_ node: ClusterNode) async throws {
         let process = try #require(node.datastore())
         node.daemon?.send(SIGTERM)
         #expect(try await node.daemon?.end(within: waitLimit) == 0)
@@ -109,7 +109,7 @@ extension ClusterLab {
         #expect(node.datastore() == process)
     }
 
-    fileprivate func cableOfTheLeaderIsPulled() async throws {
+    fileprivate func disconnectLeader() async throws {
         var leader: ClusterNode?
         for node in nodes {
             let answer = try await node.etcdctl(
@@ -137,7 +137,8 @@ extension ClusterLab {
     }
 
     /// Expects each command to report what is broken, on which machines, and how to fix it.
-    private func expectWords(on last: ClusterNode, about dead: [ClusterNode]) async throws {
+    private func expectOutageReported(on last: ClusterNode, about dead: [ClusterNode]) async throws
+    {
         let begin = ContinuousClock.now
         try await eventually("the doctor sees it", within: .seconds(60)) {
             let words = try await last.ask(["doctor"]).output
@@ -162,9 +163,9 @@ extension ClusterLab {
     /// return.
     fileprivate func majorityDies(leaving last: ClusterNode) async throws {
         let dead = nodes.filter { $0 !== last }
-        for node in dead { node.killEverything() }
+        for node in dead { node.killAllProcesses() }
         for node in dead { try await node.daemon?.end(within: .seconds(5)) }
-        try await expectWords(on: last, about: dead)
+        try await expectOutageReported(on: last, about: dead)
         try await eventually("the last one says so", within: .seconds(90)) {
             let cluster = try #require(try await last.status()).cluster
             #expect(["ready", "joined"].contains(cluster.phase))

@@ -47,7 +47,7 @@ func datastoreStandIn(_ name: String) -> String {
             if kind == .k0s { try await expectUsableK0s(nodes, server: nodes[servers[0]]) }
 
             // Simulate a site-wide power cut.
-            for node in nodes { node.killEverything() }
+            for node in nodes { node.killAllProcesses() }
             for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
             for node in nodes.shuffled() { try node.start(wrapper: machine) }
             let after = try await cluster.settle(
@@ -58,7 +58,7 @@ func datastoreStandIn(_ name: String) -> String {
             // The founder loses its datastore data. It must rejoin without bootstrapping again.
             let founder = try #require(
                 nodes.indices.first { before[$0].node.id == before[0].cluster.founder })
-            nodes[founder].killEverything()
+            nodes[founder].killAllProcesses()
             try await nodes[founder].daemon?.end(within: .seconds(5))
             try FileManager.default.removeItem(atPath: "\(nodes[founder].directory)/\(data)")
             try nodes[founder].start(wrapper: machine)

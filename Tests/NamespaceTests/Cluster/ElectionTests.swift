@@ -15,7 +15,7 @@ import Testing
     @Test("Fencing numbers never decrease when holders are killed or partitioned")
     func numbersNeverGoBackHoweverHoldersDie() async throws {
         try await withClusterLab(count: 5, policy: ["--nodes", "5", "--servers", "3"]) { cluster in
-            var campaign = try ElectionCampaign(
+            var campaign = try ElectionFaultRun(
                 cluster: cluster, seed: UInt64(setting("ELECTION_SEED", default: 1)))
             try await campaign.begin()
             do {
@@ -24,7 +24,7 @@ import Testing
                 }
             } catch {
                 throw LabFailure(
-                    "\(error)\n\(try campaign.lastWords())\n\(await cluster.story())")
+                    "\(error)\n\(try campaign.recentLogs())\n\(await cluster.story())")
             }
             let entries = try campaign.entries()
             for (earlier, later) in zip(entries, entries.dropFirst()) {
@@ -45,7 +45,7 @@ import Testing
             _ = try await anna.up(["--interface", "none"])
             let lock = try anna.host.start(
                 [try Lab.binary(), "lock", "site", "--api", anna.api, "--", "true"])
-            try await lock.prints("site is waiting: ")
+            try await lock.waitForOutput("site is waiting: ")
             lock.send(SIGTERM)
             #expect(try await lock.end(within: waitLimit) == 128 + SIGTERM)
             #expect(lock.output.split(separator: "\n").count == 1, "\(lock.output)")
@@ -126,7 +126,7 @@ import Testing
 }
 
 /// Runs five candidates and injects faults into the lease holder.
-private struct ElectionCampaign {
+private struct ElectionFaultRun {
     struct Entry: Equatable {
         var number: UInt64
         var name: String
@@ -139,12 +139,12 @@ private struct ElectionCampaign {
     /// The number of kills that forced a new election.
     private(set) var changes = 0
     private(set) var story: [String] = []
-    private var random: SeededDice
+    private var random: SplitMixGenerator
     private var candidates: [String: LabProcess] = [:]
 
     init(cluster: ClusterLab, seed: UInt64) throws {
         self.cluster = cluster
-        random = SeededDice(state: seed)
+        random = SplitMixGenerator(state: seed)
         journal = try cluster.lab.file("journal", "")
         script = try cluster.lab.file(
             "job",
@@ -207,7 +207,7 @@ private struct ElectionCampaign {
             try await node.daemon?.end(within: .seconds(5))
         default:
             story.append("kill \(node.name)")
-            node.killEverything()
+            node.killAllProcesses()
             try await node.daemon?.end(within: .seconds(5))
             try await candidates[node.name]?.end(within: .seconds(5))
         }
@@ -239,7 +239,7 @@ private struct ElectionCampaign {
     }
 
     /// Returns diagnostics for a failure message.
-    func lastWords() throws -> String {
+    func recentLogs() throws -> String {
         let commands = candidates.sorted { $0.key < $1.key }.map { name, process in
             let end = process.exitCode.map { "ended with \($0)" } ?? "runs"
             return "\(name): elect \(end): \(process.output.suffix(300))"

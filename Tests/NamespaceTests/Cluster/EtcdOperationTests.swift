@@ -36,12 +36,12 @@ import Testing
             }
 
             // Clients survive the loss of one server. Then the quorum is lost.
-            servers[0].killEverything()
+            servers[0].killAllProcesses()
             try await eventually("the agent writes", within: .seconds(60)) {
                 try await agent.shell("etcdctl put /app/new 1").status == 0
             }
             try await servers[2].expectKeys(["early", "new"], onlyLocally: true)
-            servers[1].killEverything()
+            servers[1].killAllProcesses()
             let alone = try await servers[2].restoreEtcd(["--without", "n1", "--without", "n2"])
             try #require(alone.status == 0, "\(alone.output)")
             try await agent.expectKeys(["early", "new"])

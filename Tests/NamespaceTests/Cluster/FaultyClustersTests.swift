@@ -9,20 +9,21 @@ extension FaultyWorldsTests {
 
     /// Runs `body` with a healthy cluster of three servers.
     private func withServers(
-        kind: ClusterLab.Kind = .etcd, _ body: (ClusterLab, [Operator]) async throws -> Void
+        kind: ClusterLab.Kind = .etcd,
+        _ body: (ClusterLab, [SimulatedOperator]) async throws -> Void
     ) async throws {
         try await withClusterLab(count: 3, policy: ["--nodes", "3"], kind: kind) { cluster in
             for node in cluster.nodes { try node.start(Self.options) }
             try await cluster.settle(
                 cluster.nodes, servers: 3, agents: 0, within: .seconds(240))
-            let operators = cluster.nodes.map { Operator($0) }
-            for one in operators { try await one.isWell() }
+            let operators = cluster.nodes.map { SimulatedOperator($0) }
+            for one in operators { try await one.waitUntilHealthy() }
             try await body(cluster, operators)
         }
     }
 
     /// Removes a member with the command that doctor suggests on `one`.
-    private func removeLost(_ name: String, by one: Operator) async throws {
+    private func removeLost(_ name: String, by one: SimulatedOperator) async throws {
         let words = try await one.diagnosis("edgevpn-swift cluster remove \(name)")
         try await one.types(one.command("edgevpn-swift cluster remove \(name)", in: words))
     }
@@ -34,29 +35,29 @@ extension FaultyWorldsTests {
             for node in cluster.nodes { try node.start(Self.options) }
             let founder = try await cluster.firstFounder()
             for node in cluster.nodes {
-                let one = Operator(node)
+                let one = SimulatedOperator(node)
                 let words = try await one.diagnosis("the firewall of \(founder.name) drops TCP")
                 if node === founder { try await one.types(one.command("nft ", in: words)) }
             }
             try await cluster.settle(cluster.nodes, servers: 1, agents: 1, within: .seconds(120))
             for node in cluster.nodes {
-                let one = Operator(node)
+                let one = SimulatedOperator(node)
                 // The agent's firewall has not been fixed yet.
                 if node !== founder {
                     let words = try await one.diagnosis("the firewall of \(node.name) drops")
                     try await one.types(one.command("nft ", in: words))
                 }
             }
-            for node in cluster.nodes { try await Operator(node).isWell() }
+            for node in cluster.nodes { try await SimulatedOperator(node).waitUntilHealthy() }
         }
     }
 
     @Test("Doctor's advice removes a permanently dead server")
     func oneServerOfThreeIsDeadForGood() async throws {
         try await withServers { cluster, operators in
-            cluster.nodes[2].killEverything()
+            cluster.nodes[2].killAllProcesses()
             try await removeLost("n3-", by: operators[0])
-            for one in operators[..<2] { try await one.isWell() }
+            for one in operators[..<2] { try await one.waitUntilHealthy() }
             try await cluster.settle(
                 Array(cluster.nodes[..<2]), servers: 2, agents: 0, within: waitLimit)
         }
@@ -66,13 +67,13 @@ extension FaultyWorldsTests {
     func aServerInstalledAnew() async throws {
         try await withServers { cluster, operators in
             let machine = cluster.nodes[2]
-            machine.killEverything()
+            machine.killAllProcesses()
             try await machine.daemon?.end(within: .seconds(5))
             try machine.wipe()
             try machine.start(Self.options)
             try await removeLost("n3-", by: operators[0])
             try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(120))
-            for one in operators { try await one.isWell() }
+            for one in operators { try await one.waitUntilHealthy() }
         }
     }
 
@@ -87,43 +88,43 @@ extension FaultyWorldsTests {
             try machine.start(Self.options)
             try await removeLost("n3-", by: operators[0])
             try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(120))
-            for one in operators { try await one.isWell() }
+            for one in operators { try await one.waitUntilHealthy() }
         }
     }
 
     @Test("Doctor's advice restores the cluster after two of three servers are lost")
     func twoServersOfThreeAreDeadForGood() async throws {
         try await withServers(kind: .k3s) { cluster, operators in
-            for node in cluster.nodes[1...] { node.killEverything() }
+            for node in cluster.nodes[1...] { node.killAllProcesses() }
             let words = try await operators[0].diagnosis("--without n2 --without n3")
             try await operators[0].types(
                 operators[0].command("edgevpn-swift cluster restore", in: words))
             for name in ["n2-", "n3-"] { try await removeLost(name, by: operators[0]) }
-            try await cluster.nodes[0].k3sServes()
+            try await cluster.nodes[0].waitForK3sAPI()
             let note = try await operators[0].reads("edgevpn-swift doctor")
             #expect(note.words.contains("add a machine"), "\(note.words)")
             try cluster.nodes[1].wipe()
             try cluster.nodes[1].start(Self.options)
             try await cluster.settle(
                 Array(cluster.nodes[..<2]), servers: 2, agents: 0, within: .seconds(150))
-            for one in operators[..<2] { try await one.isWell() }
+            for one in operators[..<2] { try await one.waitUntilHealthy() }
         }
     }
 
     @Test("The error's advice fixes a K3s binary that is not executable")
     func aProgramThatIsNotExecutable() async throws {
-        try await withLonelyK3s { one, k3s in
+        try await withSingleK3s { one, k3s in
             #expect(chmod(k3s, 0o644) == 0)
             let refused = try await one.reads("edgevpn-swift up")
             #expect(refused.status == 1)
             try await one.types(one.command("chmod ", in: refused.words))
-            try await one.foundsAlone()
+            try await one.bootstrapAlone()
         }
     }
 
     @Test("Doctor's advice fixes a clock that is off by years")
     func aClockThatIsYearsOff() async throws {
-        try await withLonelyK3s { machine, _ in
+        try await withSingleK3s { machine, _ in
             let lab = machine.host.lab
             let source = URL(filePath: standInK3s).deletingLastPathComponent()
                 .deletingLastPathComponent().appending(path: "WrongClock/wrong_clock.c").path
@@ -133,7 +134,7 @@ extension FaultyWorldsTests {
             let isSet = "\(lab.directory)/clock-is-set"
             try lab.program("timedatectl", "[ \"$*\" = 'set-ntp true' ] && touch \(isSet)")
             var one = machine
-            one.entrance = [
+            one.commandPrefix = [
                 "env", "LD_PRELOAD=\(library)", "WRONG_CLOCK_SECONDS=-1700000000",
                 "WRONG_CLOCK_UNTIL=\(isSet)",
             ]
@@ -142,20 +143,22 @@ extension FaultyWorldsTests {
             try await machine.types(machine.command("edgevpn-swift cluster init", in: order))
             let words = try await machine.diagnosis("the system clock shows 197")
             try await machine.types(machine.command("timedatectl", in: words))
-            try await machine.isWell()
+            try await machine.waitUntilHealthy()
         }
     }
 
     /// Runs `body` with one machine that is set up to bootstrap K3s alone, from its own copy of the
     /// binary.
-    private func withLonelyK3s(_ body: (Operator, String) async throws -> Void) async throws {
+    private func withSingleK3s(_ body: (SimulatedOperator, String) async throws -> Void)
+        async throws
+    {
         try await withMesh(.cluster(machines: 2), policy: ["--nodes", "1"]) { mesh in
             let machine = try await mesh.machine("anna")
             let parts = "\(mesh.lab.directory)/state-program"
             try FileManager.default.copyItem(
                 at: URL(filePath: standInK3s).deletingLastPathComponent(),
                 to: URL(filePath: parts))
-            let one = Operator(
+            let one = SimulatedOperator(
                 machine,
                 [
                     "CLUSTER": "k3s", "K3S_BINARY": "\(parts)/k3s",
@@ -167,12 +170,12 @@ extension FaultyWorldsTests {
     }
 }
 
-extension Operator {
+extension SimulatedOperator {
     /// Starts the node and bootstraps a single-node cluster with `cluster init`.
-    fileprivate func foundsAlone() async throws {
+    fileprivate func bootstrapAlone() async throws {
         try await starts()
         let words = try await diagnosis("edgevpn-swift cluster init")
         try await types(command("edgevpn-swift cluster init", in: words))
-        try await isWell()
+        try await waitUntilHealthy()
     }
 }

@@ -10,11 +10,11 @@ struct FaultyWorldsTests {
     /// Runs `body` with machines on a LAN, of which only the first has a running node.
     private func withMachines(
         _ names: [String] = ["anna", "bert"], _ settings: [String: String] = [:],
-        _ body: (MeshLab, [MeshMachine], [Operator]) async throws -> Void
+        _ body: (MeshLab, [MeshMachine], [SimulatedOperator]) async throws -> Void
     ) async throws {
         try await withMesh { mesh in
             let machines = try await mesh.lan(names)
-            let operators = machines.map { Operator($0, settings) }
+            let operators = machines.map { SimulatedOperator($0, settings) }
             try await operators[0].starts()
             try await body(mesh, machines, operators)
         }
@@ -37,7 +37,7 @@ struct FaultyWorldsTests {
             try await operators[1].types(
                 operators[1].command("scp ", in: refused.words, ["MACHINE": "anna"]))
             try await operators[1].starts()
-            try await operators[1].isWell(beside: "anna")
+            try await operators[1].waitUntilHealthy(beside: "anna")
         }
     }
 
@@ -57,7 +57,7 @@ struct FaultyWorldsTests {
             let look = try await bert.types(bert.command("ss ", in: refused.words))
             #expect(look.contains("dnsmasq"), "\(look)")
             try await bert.starts(bert.command("edgevpn-swift up", in: refused.words))
-            try await bert.isWell(beside: "anna")
+            try await bert.waitUntilHealthy(beside: "anna")
         }
     }
 
@@ -69,7 +69,7 @@ struct FaultyWorldsTests {
             #expect(refused.status == 1)
             try await bert.types(bert.command("mkdir ", in: refused.words))
             try await bert.starts()
-            try await bert.isWell(beside: "anna")
+            try await bert.waitUntilHealthy(beside: "anna")
         }
     }
 
@@ -87,7 +87,7 @@ struct FaultyWorldsTests {
             #expect(place.1 == file[...])
             try await bert.types("sed -i '\(place.2)s/\(place.3)/\(place.4)/' \(place.1)")
             try await bert.starts()
-            try await bert.isWell(beside: "anna")
+            try await bert.waitUntilHealthy(beside: "anna")
             try await machines[1].host.ip("link show edgevpn7")
         }
     }
@@ -104,7 +104,7 @@ struct FaultyWorldsTests {
             }
             let answer = try await operators[1].reads("edgevpn-swift status")
             try await operators[1].starts(operators[1].command("edgevpn-swift", in: answer.words))
-            try await operators[1].isWell(beside: "anna")
+            try await operators[1].waitUntilHealthy(beside: "anna")
         }
     }
 
@@ -112,12 +112,12 @@ struct FaultyWorldsTests {
     func anOrdinaryUserAsks() async throws {
         try await withMachines { mesh, machines, operators in
             try await operators[1].starts()
-            try await operators[1].isWell(beside: "anna")
+            try await operators[1].waitUntilHealthy(beside: "anna")
             #expect(chmod(mesh.lab.directory, 0o711) == 0)
             let place = "\(mesh.lab.directory)/edgevpn-swift"
             try await machines[1].host.run(["install", "-m", "755", try Lab.binary(), place])
             var user = operators[1]
-            user.entrance = ["setpriv", "--reuid", "65534", "--clear-groups"]
+            user.commandPrefix = ["setpriv", "--reuid", "65534", "--clear-groups"]
             // The tests' user is root already.
             try mesh.lab.program("sudo", "exec \"$@\"")
             for command in ["peers", "doctor"] {
@@ -146,7 +146,7 @@ struct FaultyWorldsTests {
             #expect(refused.status == 3)
             try await operators[1].types(operators[1].command("mv ", in: refused.words))
             try await operators[1].starts(command)
-            try await operators[1].isWell(beside: "anna")
+            try await operators[1].waitUntilHealthy(beside: "anna")
         }
     }
 
@@ -162,7 +162,7 @@ struct FaultyWorldsTests {
             try await stop(first)
             try await bert.starts(
                 bert.command("edgevpn-swift up", in: words, ["ADDRESS": "192.168.60.1"]))
-            try await bert.isWell(beside: "anna")
+            try await bert.waitUntilHealthy(beside: "anna")
         }
     }
 
@@ -181,7 +181,7 @@ struct FaultyWorldsTests {
             let renamed = status.contains(name) ? 0 : 1
             try await stop(processes[renamed])
             try await pair[renamed].starts(command)
-            for one in pair { try await one.isWell(beside: "anna") }
+            for one in pair { try await one.waitUntilHealthy(beside: "anna") }
         }
     }
 
@@ -192,8 +192,8 @@ struct FaultyWorldsTests {
             try await stop(try await bert.starts())
             try FileManager.default.copyItem(atPath: machines[1].state, toPath: machines[2].state)
             for one in [bert, copy] { try await one.starts() }
-            try await bert.isWell(beside: "copy")
-            try await copy.isWell(beside: "bert")
+            try await bert.waitUntilHealthy(beside: "copy")
+            try await copy.waitUntilHealthy(beside: "bert")
         }
     }
 
@@ -209,7 +209,7 @@ struct FaultyWorldsTests {
             try await operators[1].starts()
             let words = try await operators[1].diagnosis("10.1.0.0/16 on lan9")
             try await operators[1].types(operators[1].command("ip ", in: words))
-            try await operators[1].isWell(beside: "anna")
+            try await operators[1].waitUntilHealthy(beside: "anna")
             try await machines[1].reaches(machines[0])
         }
     }
@@ -231,7 +231,7 @@ struct FaultyWorldsTests {
             try await stop(first)
             try await bert.starts(
                 bert.command("edgevpn-swift up", in: words, ["ADDRESS": "192.168.60.1"]))
-            try await bert.isWell(beside: "anna")
+            try await bert.waitUntilHealthy(beside: "anna")
             let address = try #require(try await machines[1].status().node.ipv4)
             let found = try await machines[1].resolve("example.com", "A", at: address)
             #expect(found.data == ["192.0.2.7"])
@@ -256,7 +256,7 @@ struct FaultyWorldsTests {
                     .last { !disk.hasPrefix($0) })
             #expect(file.hasSuffix("/old-logs"), "\(largest)")
             try await bert.types("rm \(file)")
-            try await bert.isWell(beside: "anna")
+            try await bert.waitUntilHealthy(beside: "anna")
         }
     }
 }

@@ -33,7 +33,7 @@ import Testing
             let stranger = try await nodes[agent].remove(dead.name)
             #expect(stranger.status == 1, "\(stranger.output)")
 
-            dead.killEverything()
+            dead.killAllProcesses()
             try await dead.daemon?.end(within: .seconds(5))
             try await eventually("its death is known", within: .seconds(60)) {
                 let answer = try await asked.remove(dead.name)
@@ -52,7 +52,7 @@ import Testing
             #expect(after[servers[1]].node.id != before[servers[1]].node.id)
             #expect(Set(after.map(\.cluster.founder)) == Set(before.map(\.cluster.founder)))
             if kind == .k3s {
-                try await cluster.agentIsTakenOut(nodes[agent], by: asked)
+                try await cluster.expectAgentRemoval(nodes[agent], by: asked)
             }
         }
     }
@@ -60,10 +60,10 @@ import Testing
 
 extension ClusterLab {
     /// A removed agent's token is revoked, and the agent gets a new one when it returns.
-    fileprivate func agentIsTakenOut(_ agent: ClusterNode, by server: ClusterNode) async throws {
+    fileprivate func expectAgentRemoval(_ agent: ClusterNode, by server: ClusterNode) async throws {
         let copy = agent.agentToken
         #expect(try await server.answer(to: copy) == "200")
-        agent.killEverything()
+        agent.killAllProcesses()
         try await agent.daemon?.end(within: .seconds(5))
         try await eventually("it is taken out", within: .seconds(60)) {
             try await server.remove(agent.name).status == 0

@@ -16,8 +16,8 @@ struct RepairTests {
 
             // Without a quorum of the others, the command changes nothing.
             let other = try #require(cluster.nodes.first { $0 !== server })
-            other.killEverything()
-            _ = try await Operator(server).diagnosis("server \(other.name) is down")
+            other.killAllProcesses()
+            _ = try await SimulatedOperator(server).diagnosis("server \(other.name) is down")
             try await eventually("the mesh has noticed") {
                 server.log.contains("\(other.name) (") && server.log.contains(") is dead")
             }
@@ -56,7 +56,7 @@ extension ClusterLab {
             try Data(repeating: 0x55, count: 65_536)
                 .write(to: URL(filePath: server.files + "/etcd/member/snap/db"))
         }
-        let one = Operator(server)
+        let one = SimulatedOperator(server)
         let words = try await one.diagnosis("edgevpn-swift cluster rejoin")
         #expect(words.contains("etcd exited: panic: ") && words.contains("database"), "\(words)")
         #expect(try await server.ask(["wait-for", "cluster", "--timeout", "1"]).status == 1)
@@ -80,7 +80,7 @@ extension ClusterNode {
     }
 
     fileprivate func whileOff(_ change: () throws -> Void) async throws {
-        killEverything()
+        killAllProcesses()
         try await eventually("\(name) is off") { processes().isEmpty }
         try change()
         try start(["--dns", "off"])

@@ -38,7 +38,7 @@ import Testing
                 nodes[0].text(of: "\(nodes[0].state)/cluster.restore").contains("stage=resetting")
             }
             #expect(nodes.allSatisfy { $0 === nodes[0] || $0.k3s() == nil })
-            nodes[0].killEverything()
+            nodes[0].killAllProcesses()
             try await nodes[0].daemon?.end(within: .seconds(5))
             #expect(try await broken.end(within: waitLimit) != 0)
             try nodes[0].start()
@@ -49,7 +49,7 @@ import Testing
             #expect(after.map(\.cluster.founder) == before.map(\.cluster.founder))
 
             // With two of three servers lost, this machine's own data is enough.
-            for node in nodes[1...] { node.killEverything() }
+            for node in nodes[1...] { node.killAllProcesses() }
             let lost = nodes[1...].map(\.name)
             try await eventually("their death is known", within: .seconds(90)) {
                 let answer = try await nodes[0].restore([])
@@ -57,7 +57,7 @@ import Testing
                 return lost.allSatisfy { answer.output.contains("--without \($0)") }
             }
             let alone = try await nodes[0].restore(lost.flatMap { ["--without", $0] })
-            #expect(alone.status == 0, "\(alone.output)\n\(nodes[0].lastWords)")
+            #expect(alone.status == 0, "\(alone.output)\n\(nodes[0].recentLogs)")
             try await nodes[0].holds(["early"])
             // They return with stale data.
             for node in nodes[1...] { try node.start() }

@@ -14,8 +14,8 @@ import Testing
     func aWipedFounderJoins() async throws {
         for number in 1...setting("SITE_WIPES", default: 1) {
             try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-                let story = try await ClusterStory(founding: cluster)
-                try await story.theFounderLosesItsDisk()
+                let story = try await ClusterScenario(founding: cluster)
+                try await story.wipeFounder()
             }
             print("wipe \(number): the founder joined")
         }
@@ -24,11 +24,11 @@ import Testing
     @Test("The cluster keeps its members, addresses and roles across power cuts")
     func aSiteComesBackAfterPowerCuts() async throws {
         try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-            let story = try await ClusterStory(founding: cluster)
+            let story = try await ClusterScenario(founding: cluster)
             // This also writes the key that must survive each power cut.
-            try await story.theLeadersMachineDies()
+            try await story.killLeaderMachine()
             for number in 1...setting("SITE_POWER_CUTS", default: 2) {
-                try await story.everyMachineDies()
+                try await story.killAllMachines()
                 print("power cut \(number): nothing changed")
             }
         }
@@ -37,9 +37,9 @@ import Testing
     @Test("The cluster survives repeated loss of the etcd leader")
     func leadersDie() async throws {
         try await withClusterLab(count: 5, policy: Self.policy) { cluster in
-            let story = try await ClusterStory(founding: cluster)
+            let story = try await ClusterScenario(founding: cluster)
             for number in 1...setting("SITE_LEADER_KILLS", default: 2) {
-                try await story.theLeadersMachineDies()
+                try await story.killLeaderMachine()
                 print("leader kill \(number): nothing changed")
             }
         }

@@ -15,10 +15,10 @@ import Testing
         // The quorum is 3 of 4, so three nodes can replace the fourth.
         let policy = ["--nodes", "4", "--disk-losses", "0", "--servers", "3"]
         try await withClusterLab(count: 4, policy: policy) { cluster in
-            let site = try await SleepySite(cluster)
+            let site = try await SuspendableSite(cluster)
             try site.start(cluster.nodes)
             let founder = try await cluster.firstFounder()
-            founder.killEverything()
+            founder.killAllProcesses()
             try await founder.daemon?.end(within: .seconds(5))
             let others = cluster.nodes.filter { $0 !== founder }
             #expect(!founder.log.contains("outcome of generation 1"), "it was ready already")
@@ -55,7 +55,7 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: key) }
         try await withClusterLab(count: 3, policy: ["--nodes", "3", "--admin-key", key]) {
             cluster in
-            let site = try await SleepySite(cluster)
+            let site = try await SuspendableSite(cluster)
             try site.start(cluster.nodes)
             try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(120))
             let authority = cluster.nodes[0].text(of: "\(cluster.nodes[0].files)/ca.crt")
@@ -79,7 +79,7 @@ import Testing
 }
 
 /// Machines whose boot clocks can be advanced on demand.
-private struct SleepySite {
+private struct SuspendableSite {
     let clock: WrongClock
     private let file: String
 

@@ -42,9 +42,9 @@ struct ConformanceTests {
 /// A query and each server's response to it.
 private struct Comparison: Sendable {
     var question: DNSQuestion
-    var way: Way
-    var ours: Said
-    var others: [String: Said]
+    var way: QueryTransport
+    var ours: ResponseSummary
+    var others: [String: ResponseSummary]
 
     var differences: [(String, String)] {
         others.sorted { $0.key < $1.key }.compactMap { server, said in
@@ -59,14 +59,14 @@ private struct Comparison: Sendable {
 }
 
 /// The transport and EDNS size of a query.
-private struct Way: Hashable, Sendable {
+private struct QueryTransport: Hashable, Sendable {
     var isStream: Bool
     /// `nil` without EDNS.
     var payload: UInt16?
 }
 
 /// The fields of a response that are compared.
-private struct Said: Hashable, Sendable {
+private struct ResponseSummary: Hashable, Sendable {
     var code: UInt16
     var isAuthoritative: Bool
     var isCut: Bool
@@ -100,7 +100,7 @@ private func explain(_ server: String, _ result: Comparison) -> String? {
 }
 
 private func explainDnsmasq(
-    _ question: DNSQuestion, _ ours: Said, _ theirs: Said, isEmpty: Bool
+    _ question: DNSQuestion, _ ours: ResponseSummary, _ theirs: ResponseSummary, isEmpty: Bool
 ) -> String? {
     let name = question.name.description.lowercased()
     let isApex = name == zone || name.hasSuffix("in-addr.arpa")
@@ -178,7 +178,7 @@ private func ourTable() throws -> NameTable {
     return NameTable(
         zone: apex, nameServer: "node-1", serial: 1,
         prefixes: ["10.1.0.0/16", "fd12:3456:789a::/48"].compactMap { IPPrefix($0) },
-        hosts: hosts.map { HostNames(name: $0.key, addresses: $0.value) },
+        hosts: hosts.map { HostEntry(name: $0.key, addresses: $0.value) },
         records: parsed.filter { !$0.name.description.hasPrefix("node-") })
 }
 
@@ -251,8 +251,8 @@ private func compare(_ count: Int) throws -> [Comparison] {
     let dnsmasq = try startDnsmasq(in: directory)
     defer { dnsmasq.terminate() }
     let own = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)
-    let server = try NameServer(
-        NameServerConfiguration(fixedAddresses: [own]), table: try ourTable()
+    let server = try DNSServer(
+        DNSServerConfiguration(fixedAddresses: [own]), table: try ourTable()
     ) { print($0) }
     defer { server.stop() }
     let others = ["unbound": UInt32(0x7F00_0002), "dnsmasq": 0x7F00_0003]
@@ -290,18 +290,18 @@ private func awaitServer(_ place: SocketAddress) throws {
 }
 
 private func ask(
-    _ bytes: [UInt8], _ question: DNSQuestion, at place: SocketAddress, _ way: Way
-) throws -> Said {
+    _ bytes: [UInt8], _ question: DNSQuestion, at place: SocketAddress, _ way: QueryTransport
+) throws -> ResponseSummary {
     let reply =
         way.isStream
         ? try DNSExchange.tcp(bytes, to: place) : try DNSExchange.udp(bytes, to: place)
     guard let reply, let message = try? DNSMessage(decoding: reply) else {
-        return Said(
+        return ResponseSummary(
             code: 0xFFFF, isAuthoritative: false, isCut: false, answers: [], hasAuthority: false,
             echoesQuestion: false)
     }
     let isCut = message.flags.contains(.truncated)
-    return Said(
+    return ResponseSummary(
         code: message.code.rawValue, isAuthoritative: message.flags.contains(.authoritative),
         isCut: isCut,
         // Ignore the records of a truncated response.
@@ -316,7 +316,7 @@ private func ask(
 
 /// Generates a query for an existing, sibling or child name, with a random type, case, transport
 /// and size.
-private func generated(_ random: inout SeededGenerator) -> (DNSQuestion, Way) {
+private func generated(_ random: inout SeededGenerator) -> (DNSQuestion, QueryTransport) {
     let owners = Set(records.map(\.0)).sorted()
     var name: String
     switch random.next() % 10 {
@@ -344,7 +344,7 @@ private func generated(_ random: inout SeededGenerator) -> (DNSQuestion, Way) {
     ]
     let type = types[Int(random.next() % UInt64(types.count))]
     let payloads: [UInt16?] = [nil, 512, 700, 1_232, 4_096]
-    let way = Way(
+    let way = QueryTransport(
         isStream: random.next() % 8 == 0,
         payload: payloads[Int(random.next() % UInt64(payloads.count))])
     return (DNSQuestion(DNSName(name) ?? .root, type), way)

@@ -14,7 +14,7 @@ extension MeshTests {
             try await withMesh { mesh in
                 let alpha = try await mesh.machine("alpha")
                 let (box, bert) = (try await mesh.machine("box"), try await mesh.machine("bert"))
-                let world = try await ResolverWorld(.file, alpha)
+                let world = try await ResolverLab(.file, alpha)
                 let node = try await world.up("auto")
                 let own = try await alpha.status().node
                 let server = try #require(own.ipv4)

@@ -168,8 +168,8 @@ struct DNSServerTests {
             let taken = try DatagramSocket(boundTo: try address("127.0.0.1:5300"))
             defer { withExtendedLifetime(taken) {} }
             let warnings = Collector()
-            let server = try NameServer(
-                NameServerConfiguration(
+            let server = try DNSServer(
+                DNSServerConfiguration(
                     fixedAddresses: [try address("127.0.0.1:5300"), try address("127.0.0.3:5300")]),
                 table: try meshTable()
             ) { warnings.append($0) }
@@ -204,7 +204,7 @@ struct DNSServerTests {
     @Test("A TCP client that leaves megabytes unread is disconnected")
     func aClientThatLeavesMegabytesUnreadLosesItsConnection() throws {
         let count = try inNewNamespace {
-            let host = HostNames(name: "node-1", addresses: (0..<1_500).map { .v4($0 + 1) })
+            let host = HostEntry(name: "node-1", addresses: (0..<1_500).map { .v4($0 + 1) })
             let zone = DNSName("mesh.internal") ?? .root
             let server = try makeServer(
                 at: "127.0.0.1:5300", upstreams: [],
@@ -260,8 +260,8 @@ private func withServers(
             table: NameTable(
                 zone: zone, nameServer: "ns", serial: 1, prefixes: [],
                 hosts: [
-                    HostNames(name: "host", addresses: [.v4(0xC000_0201)]),
-                    HostNames(name: "large", addresses: (0..<100).map { .v4(0xC000_0300 + $0) }),
+                    HostEntry(name: "host", addresses: [.v4(0xC000_0201)]),
+                    HostEntry(name: "large", addresses: (0..<100).map { .v4(0xC000_0300 + $0) }),
                 ]))
         defer { upstream.stop() }
         let server = try makeServer(
@@ -273,10 +273,10 @@ private func withServers(
 
 private func makeServer(
     at place: String?, upstreams: [String], table: NameTable
-) throws -> NameServer {
+) throws -> DNSServer {
     let fixed = try place.map { [try address($0)] } ?? []
-    return try NameServer(
-        NameServerConfiguration(
+    return try DNSServer(
+        DNSServerConfiguration(
             fixedAddresses: fixed, upstreams: try upstreams.map(address)), table: table
     ) { print($0) }
 }
@@ -289,10 +289,10 @@ private func meshTable(extra: String? = nil) throws -> NameTable {
     let zone = DNSName("mesh.internal") ?? .root
     let prefixes = ["10.1.0.0/16", "fd12:3456:789a::/48"].compactMap { IPPrefix($0) }
     var hosts = [
-        HostNames(
+        HostEntry(
             name: "node-1", addresses: [.v4(0x0A01_0001), .v6(0xFD12_3456_789A_0000, 1)])
     ]
-    if let extra { hosts.append(HostNames(name: extra, addresses: [.v4(0x0A01_0009)])) }
+    if let extra { hosts.append(HostEntry(name: extra, addresses: [.v4(0x0A01_0009)])) }
     return NameTable(
         zone: zone, nameServer: "node-1", serial: 1, prefixes: prefixes, hosts: hosts)
 }

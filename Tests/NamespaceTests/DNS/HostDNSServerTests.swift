@@ -48,7 +48,7 @@ extension MeshTests {
         func dnsmasqKeepsItsUpstream() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["alpha", "router"])
-                let world = try await ResolverWorld(.file, machines[0])
+                let world = try await ResolverLab(.file, machines[0])
                 let dnsmasq = [
                     "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file",
                     "--no-hosts",

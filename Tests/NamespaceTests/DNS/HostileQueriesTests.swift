@@ -112,7 +112,7 @@ extension MeshTests {
                     var client: StreamSocket? = try StreamSocket(connectingTo: server)
                     let accepted = try node.openFiles().subtracting(before)
                     _ = client?.send(([0, UInt8(bytes.count)] + bytes)[...])
-                    client?.endSending()
+                    client?.shutdownWrite()
                     var reset = linger(l_onoff: 1, l_linger: 0)
                     setsockopt(client?.descriptor ?? -1, SOL_SOCKET, SO_LINGER, &reset, 8)
                     // Let the server read the EOF before the reset arrives.

@@ -14,7 +14,7 @@ import Testing
     @Test("The node and Avahi discover each other across a link")
     func avahiOnTheLinkSeesUsAndWeSeeIt() throws {
         let story = try inNewNamespace {
-            try Story(isSameHost: false, theirAddress: "192.168.77.2")
+            try ScenarioResult(isSameHost: false, theirAddress: "192.168.77.2")
         }
         story.check(interface: "v1")
     }
@@ -22,7 +22,7 @@ import Testing
     @Test("The node shares port 5353 with Avahi on the same machine")
     func avahiOnTheSameMachineSharesThePort() throws {
         let story = try inNewNamespace {
-            try Story(isSameHost: true, theirAddress: "192.168.77.1")
+            try ScenarioResult(isSameHost: true, theirAddress: "192.168.77.1")
         }
         story.check(interface: "v0")
     }
@@ -73,7 +73,7 @@ import Testing
 }
 
 /// Runs the scenario and records what both sides observed.
-private struct Story: Sendable {
+private struct ScenarioResult: Sendable {
     var label = ""
     var output = ""
     var found: [LocalService] = []

@@ -54,7 +54,7 @@ extension MeshTests {
                     "secret.cluster.local A code 2 failure",
                 ]
                 for line in expected {
-                    try await node.prints(line)
+                    try await node.waitForOutput(line)
                     let found = node.output.split(separator: "\n").first { $0.contains(line) }
                     #expect(found?.contains("dns 127.0.0.1:") == true, "\(line)")
                 }

@@ -15,7 +15,7 @@ extension MeshTests {
                 let (anna, bert, carl) = (machines[0], machines[1], machines[2])
                 let process = try await anna.up()
                 for machine in [bert, carl] { _ = try await machine.up() }
-                for machine in [bert, carl] { try await machine.sees(anna, "alive") }
+                for machine in [bert, carl] { try await machine.waitForPeer(anna, "alive") }
 
                 let node = try await anna.status().node
                 let address = try #require(node.ipv4)
@@ -69,7 +69,7 @@ extension MeshTests {
                 for (machine, process) in zip(others, running) {
                     try await machine.answers(process)
                 }
-                let watch = try await NameWatch(others)
+                let watch = try await DNSPropagationWatcher(others)
                 for name in names + ["lost"] {
                     try await watch.all(answer: name, true, within: .seconds(120))
                 }

@@ -34,7 +34,7 @@ extension MeshTests {
                     "--accept-routes", "192.168.0.0/16", "--dns-route", "example=127.0.0.1:5399",
                 ])
                 _ = try await bert.up()
-                for machine in [anna, bert] { try await machine.sees(rita, "alive") }
+                for machine in [anna, bert] { try await machine.waitForPeer(rita, "alive") }
                 let address = try #require(try await anna.status().node.ipv4)
                 try await eventually("anna finds the printer") {
                     try await anna.resolve("printer.home.lan", "A", at: address).data

@@ -11,13 +11,12 @@ extension MeshTests {
     struct ResolverIntegrationTests {
         @Test(
             "Mesh names resolve system-wide, and the resolver is restored after any exit",
-            arguments: ResolverWorld.Manager.allCases)
-        func programsFindTheMeshAndNothingElseChanges(_ manager: ResolverWorld.Manager) async throws
-        {
+            arguments: ResolverLab.Manager.allCases)
+        func programsFindTheMeshAndNothingElseChanges(_ manager: ResolverLab.Manager) async throws {
             try await withMesh { mesh in
-                var world = try await ResolverWorld(manager, try await mesh.machine("alpha"))
+                var world = try await ResolverLab(manager, try await mesh.machine("alpha"))
                 let before = try await world.resolvConf
-                let elsewhere = ResolverWorld.elsewhere
+                let elsewhere = ResolverLab.elsewhere
                 #expect(try await world.lookUp("alpha.lab.internal") == elsewhere)
 
                 var node = try await world.up("auto")
@@ -98,10 +97,10 @@ extension MeshTests {
 
         @Test(
             "The node restores DNS settings that another program removed",
-            arguments: [ResolverWorld.Manager.resolved, .openresolv, .debianResolvconf, .file])
-        func lostSettingsAreRestored(_ manager: ResolverWorld.Manager) async throws {
+            arguments: [ResolverLab.Manager.resolved, .openresolv, .debianResolvconf, .file])
+        func lostSettingsAreRestored(_ manager: ResolverLab.Manager) async throws {
             try await withMesh { mesh in
-                let world = try await ResolverWorld(manager, try await mesh.machine("alpha"))
+                let world = try await ResolverLab(manager, try await mesh.machine("alpha"))
                 let node = try await world.up("auto")
                 let own = try #require(try await world.machine.status().node.ipv6)
                 let written = "nameserver 192.0.2.53\n"
@@ -131,7 +130,7 @@ extension MeshTests {
                         let found = try await world.lookUp("alpha")
                         return found == own && repairs() == index + 1
                     }
-                    #expect(try await world.lookUp("www.example.com") == ResolverWorld.elsewhere)
+                    #expect(try await world.lookUp("www.example.com") == ResolverLab.elsewhere)
                 }
                 node.send(SIGTERM)
                 try await node.end(within: waitLimit)
@@ -145,7 +144,7 @@ extension MeshTests {
         @Test("The node follows NetworkManager's upstream changes", arguments: [SIGTERM, SIGKILL])
         func networkManagersNewUpstreamsAreFollowed(_ end: Int32) async throws {
             try await withMesh { mesh in
-                let world = try await ResolverWorld(
+                let world = try await ResolverLab(
                     .networkManager, try await mesh.machine("alpha"))
                 _ = try world.start([
                     "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file",
@@ -154,7 +153,7 @@ extension MeshTests {
                 ])
                 let node = try await world.up("auto")
                 try await eventually("the first network's server is asked") {
-                    try await world.lookUp("a.example.com") == ResolverWorld.elsewhere
+                    try await world.lookUp("a.example.com") == ResolverLab.elsewhere
                 }
                 for words in [
                     "connection modify net0 ipv4.dns 127.0.0.54", "device reapply net0",
@@ -185,11 +184,11 @@ extension MeshTests {
         func aNewNodeJoinsTheResolverUnasked() async throws {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["alpha", "bert"])
-                let world = try await ResolverWorld(.file, machines[0])
+                let world = try await ResolverLab(.file, machines[0])
                 _ = try machines[1].host.start([
                     "dnsmasq", "-k", "-u", "root", "--conf-file=/dev/null", "--pid-file",
                     "--no-resolv", "--no-hosts", "--bind-interfaces",
-                    "--listen-address=192.168.60.2", "--address=/#/\(ResolverWorld.elsewhere)",
+                    "--listen-address=192.168.60.2", "--address=/#/\(ResolverLab.elsewhere)",
                 ])
                 let before = "nameserver 192.168.60.2\n"
                 _ = try await world.run(["sh", "-c", "printf '\(before)' >/etc/resolv.conf"])
@@ -199,22 +198,22 @@ extension MeshTests {
                     }
                 }
                 for signal in [SIGKILL, SIGTERM] {
-                    let node = try await world.upUnasked()
-                    try await node.prints("configured the system resolver (file)")
+                    let node = try await world.upWithDefaultIntegration()
+                    try await node.waitForOutput("configured the system resolver (file)")
                     let own = try #require(try await world.machine.status().node.ipv6)
                     #expect(try await world.lookUp("alpha") == own)
                     #expect(
-                        try await world.lookUp("www.example.com") == ResolverWorld.elsewhere)
+                        try await world.lookUp("www.example.com") == ResolverLab.elsewhere)
                     node.send(signal)
                     try await node.end(within: .seconds(20))
                     try await isBack()
                 }
-                let told = try await world.upUnasked(["--dns-integration", "off"])
-                try await staysAsItIs(world, told, before)
+                let told = try await world.upWithDefaultIntegration(["--dns-integration", "off"])
+                try await expectResolverUnchanged(world, told, before)
                 // Simulate the state directory of an earlier release.
                 _ = try await world.run(["rm", "\(world.machine.state)/defaults"])
-                let old = try await world.upUnasked()
-                try await staysAsItIs(world, old, before)
+                let old = try await world.upWithDefaultIntegration()
+                try await expectResolverUnchanged(world, old, before)
                 #expect(!old.output.contains("resolver"), "\(old.output)")
             }
         }
@@ -227,19 +226,19 @@ extension MeshTests {
             ])
         func aResolverOfOthersIsLeftAlone(_ file: String, _ reason: String) async throws {
             try await withMesh { mesh in
-                let world = try await ResolverWorld(.file, try await mesh.machine("alpha"))
+                let world = try await ResolverLab(.file, try await mesh.machine("alpha"))
                 _ = try await world.run(["sh", "-c", "printf '\(file)' >/etc/resolv.conf"])
                 let before = try await world.resolvConf
-                let node = try await world.upUnasked()
-                try await node.prints("not configuring the system resolver")
+                let node = try await world.upWithDefaultIntegration()
+                try await node.waitForOutput("not configuring the system resolver")
                 #expect(node.output.contains(reason), "\(node.output)")
-                try await staysAsItIs(world, node, before)
+                try await expectResolverUnchanged(world, node, before)
                 #expect(node.output.components(separatedBy: "not configuring").count == 2)
             }
         }
 
-        private func staysAsItIs(
-            _ world: ResolverWorld, _ node: LabProcess, _ before: String
+        private func expectResolverUnchanged(
+            _ world: ResolverLab, _ node: LabProcess, _ before: String
         ) async throws {
             // Give the node time to change the file, if it were going to.
             try await Task.sleep(for: .seconds(2))
@@ -252,17 +251,17 @@ extension MeshTests {
         @Test("The resolver is not configured until the machine has an upstream")
         func aMachineWithoutUpstreamsKeepsItsResolver() async throws {
             try await withMesh { mesh in
-                let world = try await ResolverWorld(.file, try await mesh.machine("alpha"))
+                let world = try await ResolverLab(.file, try await mesh.machine("alpha"))
                 _ = try await world.run(["sh", "-c", "echo '# nobody' >/etc/resolv.conf"])
                 let node = try world.start(
                     try world.machine.upCommand + ["--no-mdns", "--dns-integration", "file"])
-                try await node.prints("resolv.conf lists no upstream DNS server yet")
+                try await node.waitForOutput("resolv.conf lists no upstream DNS server yet")
                 #expect(try await world.resolvConf == "# nobody\n")
                 // Simulate a late DHCP lease.
                 _ = try await world.run([
                     "sh", "-c", "echo nameserver 192.0.2.53 >/etc/resolv.conf",
                 ])
-                try await node.prints("configured the system resolver (file)")
+                try await node.waitForOutput("configured the system resolver (file)")
                 let own = try #require(try await world.machine.status().node.ipv6)
                 try await eventually("the mesh's names are found") {
                     try await world.lookUp("alpha.lab.internal") == own
@@ -273,7 +272,7 @@ extension MeshTests {
         @Test("The node picks up upstream changes in resolv.conf while running")
         func newUpstreamsAreNoticed() async throws {
             try await withMesh { mesh in
-                let world = try await ResolverWorld(.file, try await mesh.machine("alpha"))
+                let world = try await ResolverLab(.file, try await mesh.machine("alpha"))
                 _ = try await world.run([
                     "sh", "-c", "echo nameserver 127.0.0.98 >/etc/resolv.conf",
                 ])

@@ -50,7 +50,7 @@ import Testing
     }
 }
 
-private typealias Start = ([SocketAddress: String]) throws -> NameServer
+private typealias Start = ([SocketAddress: String]) throws -> DNSServer
 private typealias Ask = (String) throws -> String
 
 /// Runs `body` with an unbound that has a trusted certificate for `names`.
@@ -92,10 +92,10 @@ private func withSecureUpstream<Value: Sendable>(
         let own = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)
         return try body(
             { secure in
-                var configuration = NameServerConfiguration(
+                var configuration = DNSServerConfiguration(
                     fixedAddresses: [own], upstreams: Array(secure.keys))
                 configuration.secureUpstreams = secure
-                return try NameServer(
+                return try DNSServer(
                     configuration, table: NameTable(zone: DNSName("mesh.internal") ?? .root)
                 ) { print($0) }
             },

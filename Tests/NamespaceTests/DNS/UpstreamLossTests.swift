@@ -15,7 +15,7 @@ import Testing
 struct UpstreamLossTests {
     @Test("Queries survive two of three upstreams dying, and stale answers cover the third")
     func twoOfThreeUpstreamsMayDieAndThenTheThird() throws {
-        let story = try inNewNamespace { () throws -> Story in
+        let story = try inNewNamespace { () throws -> ScenarioResult in
             var upstreams: [RunningProgram] = []
             let places = (2...4).map { SocketAddress(ip: .v4(0x7F00_0000 + $0), port: 5300) }
             for place in places {
@@ -30,13 +30,13 @@ struct UpstreamLossTests {
             defer { for upstream in upstreams { upstream.terminate() } }
             for place in places { try awaitAnswer(place) }
             let own = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)
-            let server = try NameServer(
-                NameServerConfiguration(fixedAddresses: [own], upstreams: places),
+            let server = try DNSServer(
+                DNSServerConfiguration(fixedAddresses: [own], upstreams: places),
                 table: NameTable(zone: DNSName("mesh.internal") ?? .root)
             ) { print($0) }
             defer { server.stop() }
 
-            var story = Story()
+            var story = ScenarioResult()
             for number in 0..<60 {
                 // Kill the upstreams one after the other during the run.
                 if number == 10 { upstreams[0].terminate() }
@@ -69,11 +69,11 @@ struct UpstreamLossTests {
         let (isAlive, growth, slow) = try inNewNamespace { () throws -> (Bool, Int, Bool) in
             let own = SocketAddress(ip: .v4(0x7F00_0001), port: 5300)
             let zone = DNSName("mesh.internal") ?? .root
-            let server = try NameServer(
-                NameServerConfiguration(fixedAddresses: [own]),
+            let server = try DNSServer(
+                DNSServerConfiguration(fixedAddresses: [own]),
                 table: NameTable(
                     zone: zone, nameServer: "a", serial: 1, prefixes: [],
-                    hosts: [HostNames(name: "a", addresses: [.v4(0x0A01_0001)])])
+                    hosts: [HostEntry(name: "a", addresses: [.v4(0x0A01_0001)])])
             ) { print($0) }
             defer { server.stop() }
             var random = SeededGenerator(seed: Bytes32.zero)
@@ -129,7 +129,7 @@ struct UpstreamLossTests {
     }
 }
 
-private struct Story: Sendable {
+private struct ScenarioResult: Sendable {
     var retried = 0
     var lost = 0
     var stale: DNSMessage?

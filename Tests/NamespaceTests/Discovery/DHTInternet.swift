@@ -13,7 +13,7 @@ import NetAddress
 import Testing
 
 /// libtorrent DHT nodes on their own machine, scripted by command-line arguments.
-struct LibtorrentCrowd: Sendable {
+struct LibtorrentSwarm: Sendable {
     let host: LabHost
 
     /// Makes the machine `crowd` with `count` addresses, 45.19.1.2 and so on.
@@ -28,7 +28,7 @@ struct LibtorrentCrowd: Sendable {
         guard check.status == 0 else {
             throw LabFailure("libtorrent is missing: apt-get install python3-libtorrent")
         }
-        _ = try nat.mesh.lab.file("libtorrent-node.py", LibtorrentCrowd.program)
+        _ = try nat.mesh.lab.file("libtorrent-node.py", LibtorrentSwarm.program)
     }
 
     static func address(_ index: Int) -> String { "45.19.\(index).2:6881" }
@@ -42,7 +42,7 @@ struct LibtorrentCrowd: Sendable {
         _ indices: ClosedRange<Int>, knowing contacts: [String] = [], isStrict: Bool = false,
         _ words: [String]
     ) throws -> LabProcess {
-        let own = indices.map(LibtorrentCrowd.address)
+        let own = indices.map(LibtorrentSwarm.address)
         return try host.start(
             [
                 "/usr/bin/python3", "\(host.lab.directory)/libtorrent-node.py",
@@ -193,7 +193,7 @@ struct LibtorrentCrowd: Sendable {
 
 /// Sends raw KRPC to one address from a socket on a lab machine.
 struct KRPCProbe {
-    let socket: LabDatagrams
+    let socket: LabUDPSocket
     let target: SocketAddress
     var random = SeededGenerator(seed: 7)
     let id: KademliaID
@@ -231,7 +231,7 @@ struct KRPCProbe {
     }
 
     /// Retries the query until it gets a response, to tolerate packet loss.
-    mutating func insist(_ method: KRPCQuery.Method) async throws -> Bencode {
+    mutating func queryWithRetries(_ method: KRPCQuery.Method) async throws -> Bencode {
         for _ in 0..<10 {
             if let answer = try await ask(method) { return answer }
         }
@@ -240,7 +240,7 @@ struct KRPCProbe {
 
     /// Returns the peers that this node itself stores for `infoHash`.
     mutating func peers(of infoHash: KademliaID) async throws -> [String] {
-        let answer = try await insist(.getPeers(infoHash: infoHash))
+        let answer = try await queryWithRetries(.getPeers(infoHash: infoHash))
         return (answer["r"]?["values"]?.listValue ?? []).compactMap {
             $0.bytesValue.flatMap { SocketAddress(compact: $0) }?.description
         }
@@ -249,7 +249,7 @@ struct KRPCProbe {
 
 extension MeshLab {
     /// Returns the info hash under which members announce themselves this hour.
-    func announcedName() throws -> KademliaID {
+    func announcedInfoHash() throws -> KademliaID {
         let parsed = try NetworkToken(parsing: token)
         let hour = Int64(Date().timeIntervalSince1970) / 3_600
         return PeerAnnouncer.name(of: hour, secret: parsed.discoverySecret)

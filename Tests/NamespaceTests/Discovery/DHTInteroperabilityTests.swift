@@ -18,18 +18,18 @@ extension MeshTests {
         func theyAnswerAsLibtorrentDoes() async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
-                let crowd = try await LibtorrentCrowd(nat, count: 1)
+                let crowd = try await LibtorrentSwarm(nat, count: 1)
                 let other = try crowd.start(1...1, ["hold"])
-                try await other.prints("holding")
-                _ = try await nat.strangers(1...1, ["--dht-bootstrap", LibtorrentCrowd.address(1)])
+                try await other.waitForOutput("holding")
+                _ = try await nat.strangers(1...1, ["--dht-bootstrap", LibtorrentSwarm.address(1)])
                 let asker = try await nat.site(2, .open, name: "asker").machine.host
-                var theirs = try KRPCProbe(asker, LibtorrentCrowd.address(1))
+                var theirs = try KRPCProbe(asker, LibtorrentSwarm.address(1))
                 var ours = try KRPCProbe(asker, "45.18.1.2:6881")
-                for question in KRPCQuestions.all(signer: signer) {
+                for question in KRPCQueryCases.all(signer: signer) {
                     let expected = try await question.outcome(&theirs)
                     let outcome = try await question.outcome(&ours)
                     #expect(outcome == question.expected ?? expected, "\(question.name)")
-                    #expect(expected == question.expectedOfOthers, "\(question.name)")
+                    #expect(expected == question.expectedOfLibtorrent, "\(question.name)")
                 }
             }
         }
@@ -41,14 +41,14 @@ extension MeshTests {
         func membersMeetThroughLibtorrent(_ lossPercent: Int) async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
-                let crowd = try await LibtorrentCrowd(nat, count: 10)
+                let crowd = try await LibtorrentSwarm(nat, count: 10)
                 let nodes = try crowd.start(1...10, isStrict: true, ["size=6", "hold"])
-                try await nodes.prints("holding", within: .seconds(60))
+                try await nodes.waitForOutput("holding", within: .seconds(60))
                 try await nat.lose(percent: lossPercent)
-                let anna = try await nat.site(2, .portRestricted, name: "anna", refusesInput: true)
-                let bert = try await nat.site(3, .portRestricted, name: "bert", refusesInput: true)
+                let anna = try await nat.site(2, .portRestricted, name: "anna", dropsInbound: true)
+                let bert = try await nat.site(3, .portRestricted, name: "bert", dropsInbound: true)
                 let options = [
-                    "--no-mdns", "--dht", "public", "--dht-bootstrap", LibtorrentCrowd.address(1),
+                    "--no-mdns", "--dht", "public", "--dht-bootstrap", LibtorrentSwarm.address(1),
                 ]
                 let begin = ContinuousClock.now
                 _ = try await anna.machine.up(options)
@@ -74,7 +74,7 @@ extension MeshTests {
                 try await eventually("the machines know each other") {
                     try await machines[3].status().dht?.nodesIPv4 == 3
                 }
-                let crowd = try await LibtorrentCrowd(nat, count: 2)
+                let crowd = try await LibtorrentSwarm(nat, count: 2)
                 try await nat.lose(percent: lossPercent)
                 // libtorrent bootstraps only once, so under packet loss it may never find some
                 // nodes.
@@ -88,7 +88,7 @@ extension MeshTests {
                     ])
                 // A put takes 15 to 30 s and libtorrent does not retransmit, so the script retries
                 // until three nodes store the item.
-                try await first.prints("announced", within: .seconds(600))
+                try await first.waitForOutput("announced", within: .seconds(600))
                 try await eventually("somebody has the peer", within: .seconds(60)) {
                     for machine in machines where try await machine.status().dht?.storedPeers == 1 {
                         return true
@@ -148,18 +148,18 @@ extension MeshTests {
                 for address in contacts {
                     var probe = try KRPCProbe(asker, address)
                     try await eventually("\(address) has anna as a peer", within: .seconds(120)) {
-                        try await probe.peers(of: mesh.announcedName()) == ["45.18.1.2:6881"]
+                        try await probe.peers(of: mesh.announcedInfoHash()) == ["45.18.1.2:6881"]
                     }
                 }
                 // Add enough nodes for Transmission to consider the DHT healthy.
-                let crowd = try await LibtorrentCrowd(nat, count: 9)
+                let crowd = try await LibtorrentSwarm(nat, count: 9)
                 let nodes = try crowd.start(
                     1...8, knowing: ["45.18.1.2:6881", "45.18.2.2:6881", "45.18.3.2:6881"],
                     ["size=6", "hold"])
-                try await nodes.prints("holding", within: .seconds(60))
+                try await nodes.waitForOutput("holding", within: .seconds(60))
                 try await transmission.addMagnet(infoHash)
                 try await eventually("transmission finds aria2", within: .seconds(600)) {
-                    try await transmission.transmissionSays().contains("45.18.2.2")
+                    try await transmission.transmissionPeers().contains("45.18.2.2")
                 }
                 // With such fast responses, aria2's lookups can loop and never announce. A restart
                 // gives it a new ID and a different search path.
@@ -225,7 +225,7 @@ extension LabHost {
         guard answer.contains("success") else { throw LabFailure(answer) }
     }
 
-    fileprivate func transmissionSays() async throws -> String {
+    fileprivate func transmissionPeers() async throws -> String {
         try await transmission(
             #"{"method":"torrent-get","arguments":{"fields":["peers","peersFrom"]}}"#)
     }

@@ -65,7 +65,7 @@ extension MeshTests {
                 let capture = try world.guide.host.start([
                     "tcpdump", "-n", "-l", "-X", "-i", "west", "udp",
                 ])
-                try await capture.prints("listening on")
+                try await capture.waitForOutput("listening on")
                 let hidden = ["--no-mdns", "--dht", "private"]
                 _ = try await world.anna.up(hidden + ["--listen", "6881"])
                 _ = try await world.bert.up(hidden + ["--dht-bootstrap", "10.91.0.2:6881"])

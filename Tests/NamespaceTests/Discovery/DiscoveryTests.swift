@@ -19,9 +19,9 @@ extension MeshTests {
                 let hint = ["--no-mdns", "--peer", "192.168.60.2:7001"]
                 _ = try await anna.up(hint)
                 _ = try await carl.up(hint)
-                try await anna.sees(bert, "alive")
+                try await anna.waitForPeer(bert, "alive")
                 try await anna.reaches(bert)
-                try await anna.sees(carl, "alive")
+                try await anna.waitForPeer(carl, "alive")
                 try await anna.reaches(carl)
                 try await carl.reaches(anna)
             }
@@ -49,7 +49,7 @@ extension MeshTests {
                 for process in processes { process.send(SIGTERM) }
                 for process in processes { try await process.end(within: waitLimit) }
                 for machine in machines { _ = try await machine.up(["--no-mdns"]) }
-                try await machines[0].sees(machines[1], "alive")
+                try await machines[0].waitForPeer(machines[1], "alive")
                 try await machines[0].reaches(machines[1])
                 try await machines[1].reaches(machines[0])
             }
@@ -83,7 +83,7 @@ extension MeshTests {
                 #expect(port != nil)
                 try await bert.startWithPort(port, ["--no-mdns"])
                 _ = try await anna.up(["--no-mdns"])
-                try await bert.sees(anna, "alive")
+                try await bert.waitForPeer(anna, "alive")
             }
         }
 
@@ -97,7 +97,7 @@ extension MeshTests {
                 _ = try await mesh.lab.lan("lan1", [anna.host, carl.host])
                 for machine in [anna, bert, carl] { _ = try await machine.up() }
                 for neighbour in [bert, carl] {
-                    try await anna.sees(neighbour, "alive")
+                    try await anna.waitForPeer(neighbour, "alive")
                     try await anna.reaches(neighbour)
                     try await neighbour.reaches(anna)
                 }
@@ -122,7 +122,7 @@ extension MeshTests {
                         "-c", avahiBrowseScript, "sh", stop,
                     ])
                 let process = try await anna.up(["--listen", "7001"])
-                try await browser.prints("first view ends", within: .seconds(40))
+                try await browser.waitForOutput("first view ends", within: .seconds(40))
                 let seen = browser.output.split(separator: "\n").map {
                     $0.split(separator: ";", omittingEmptySubsequences: false).map(String.init)
                 }
@@ -146,7 +146,7 @@ extension MeshTests {
                 process.send(SIGTERM)
                 try await process.end(within: waitLimit)
                 _ = try mesh.lab.file("node-has-stopped", "")
-                try await browser.prints("second view ends", within: .seconds(40))
+                try await browser.waitForOutput("second view ends", within: .seconds(40))
                 let views = browser.output.split(separator: "first view ends")
                 #expect(views.count == 2)
                 #expect(!(views.last ?? "").contains(fields[3]), "\(browser.output)")

@@ -28,11 +28,11 @@ extension MeshTests {
                 let nat = try await NATLab(mesh)
                 try await nat.lose(percent: lossPercent)
                 let count = setting("PUBLIC_DHT_NODES", default: 50)
-                let machines = try await nat.worldOfOurs(count, quiet)
+                let machines = try await nat.startPublicDHTNodes(count, quiet)
                 let anna = try await nat.site(
-                    101, .portRestricted, name: "anna", refusesInput: true)
+                    101, .portRestricted, name: "anna", dropsInbound: true)
                 let bert = try await nat.site(
-                    102, .portRestricted, name: "bert", refusesInput: true)
+                    102, .portRestricted, name: "bert", dropsInbound: true)
                 let begin = ContinuousClock.now
                 let options = ["--no-mdns", "--dht", "public", "--dht-bootstrap"]
                 _ = try await anna.machine.up(options + ["45.18.1.2:6881"])
@@ -79,7 +79,7 @@ extension MeshTests {
         func aFloodOfKRPCCostsNoMemoryAndFewAnswers() async throws {
             try await withMesh(.busy) { mesh in
                 let nat = try await NATLab(mesh)
-                let machines = try await nat.worldOfOurs(2, quiet)
+                let machines = try await nat.startPublicDHTNodes(2, quiet)
                 let flooder = try await nat.site(3, .open, name: "flooder").machine.host
                 for last in 3...200 {
                     try await flooder.ip("addr add 45.18.3.\(last)/24 dev wan3")
@@ -108,7 +108,7 @@ extension MeshTests {
                 // Others are still served.
                 let asker = try await nat.site(4, .open, name: "asker").machine.host
                 var probe = try KRPCProbe(asker, "45.18.1.2:6881")
-                #expect(try await probe.insist(.ping)["r"] != nil)
+                #expect(try await probe.queryWithRetries(.ping)["r"] != nil)
             }
         }
     }
@@ -125,10 +125,10 @@ extension MeshTests {
                     let nat = try await NATLab(mesh)
                     _ = try await nat.strangers(1...1)
                     let anna = try await nat.site(
-                        2, .portRestricted, name: "anna", refusesInput: true
+                        2, .portRestricted, name: "anna", dropsInbound: true
                     ).machine
                     let bert = try await nat.site(
-                        3, .portRestricted, name: "bert", refusesInput: true
+                        3, .portRestricted, name: "bert", dropsInbound: true
                     ).machine
                     let options = [
                         "--no-mdns", "--dht", "private", "--dht-plain", "--dht-bootstrap",
@@ -150,7 +150,7 @@ extension MeshTests {
                         ]).status == 0
                     }
                     traffic.append(ContinuousClock.now - begin)
-                    try await anna.becomesDirect(to: "bert")
+                    try await anna.waitForDirectPath(to: "bert")
                     direct.append(ContinuousClock.now - begin)
                 }
             }
@@ -169,7 +169,7 @@ struct RunningMachine: Sendable {
 extension NATLab {
     /// Starts public nodes on port 6881 in sites 1 to `count`, each with its own token. All
     /// bootstrap from the first.
-    func worldOfOurs(_ count: Int, _ options: [String]) async throws -> [RunningMachine] {
+    func startPublicDHTNodes(_ count: Int, _ options: [String]) async throws -> [RunningMachine] {
         var machines: [RunningMachine] = []
         for index in 1...count {
             let site = try await site(index, .open, name: "world\(index)")

@@ -9,21 +9,21 @@ import Sabotage
 import WireGuard
 
 // A malicious member. It runs a real node, so peers discover, certify and connect to it normally.
-// It sends every member the frames that a ``Saboteur`` generates, in 20 rounds per second, and
+// It sends every member the frames that a ``MaliciousMember`` generates, in 20 rounds per second, and
 // persists nothing. It prints its frame counts to standard output.
 //
 //     HostileMember TOKEN-FILE HOSTNAME OWN-ADDRESS:PORT PEER:PORT ...
 //
-// With PRETENDERS=COUNT in its environment, it creates that many fake nodes (``Pretenders``)
+// With PRETENDERS=COUNT in its environment, it creates that many fake nodes (``SybilAttacker``)
 // instead. With PUBLISHING=1, these also publish records.
 
 /// The process's main loop, which runs until the test removes its namespace.
-struct Impostor {
+struct MaliciousNode {
     private let socket: DatagramSocket
     private var node: Node
     /// Exactly one of these two is set.
-    private var saboteur: Saboteur?
-    private var pretenders: Pretenders?
+    private var saboteur: MaliciousMember?
+    private var pretenders: SybilAttacker?
     private var first: [NodeAction] = []
     /// The peers to attack, which exclude other attackers.
     private let victims: [SocketAddress]
@@ -44,17 +44,17 @@ struct Impostor {
             nodeID: identity.node, staticKey: identity.staticKey.publicKey, roles: .member,
             serial: 1, meshID: token.meshID, delegation: issuer.delegation,
             issuerKey: issuer.key)
-        var configuration = NodeConfiguration(
+        var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate, hostname: hostname,
             listenPort: address.port)
         configuration.usesLocalDiscovery = false
         let now = SystemClock.now()
         let seed = SystemRandom.bytes32().prefix64
         if let count = getenv("PRETENDERS").flatMap({ Int(String(cString: $0)) }) {
-            pretenders = Pretenders(
+            pretenders = SybilAttacker(
                 token: token, count: count, publishes: getenv("PUBLISHING") != nil, seed: seed)
         } else {
-            saboteur = try Saboteur(configuration, seed: seed, at: now.boot)
+            saboteur = try MaliciousMember(configuration, seed: seed, at: now.boot)
         }
         node = Node(
             configuration: configuration, restored: RestoredState(), seed: SystemRandom.bytes32(),
@@ -104,7 +104,7 @@ struct Impostor {
         if rounds.isMultiple(of: 20) { connectToAll() }
         if rounds.isMultiple(of: 20), let pretenders {
             let reached = routes.count { $0.sending != nil }
-            say("\(pretenders.madeUp) machines made up for \(reached) members")
+            say("\(pretenders.fakeMachineCount) machines made up for \(reached) members")
         } else if rounds.isMultiple(of: 20), let saboteur {
             let counts = "\(saboteur.said) said \(saboteur.forged) forged"
             say("\(counts) \(saboteur.replayed) replayed to \(routes.count) members")
@@ -129,7 +129,7 @@ struct Impostor {
             switch action {
             case .send(let bytes, let target), .sendUnfragmented(let bytes, let target):
                 if target.ip.isIPv4 { socket.send(bytes, to: target) }
-            case .sendJoined(let datagrams, let target):
+            case .sendSegmented(let datagrams, let target):
                 for bytes in datagrams where target.ip.isIPv4 { socket.send(bytes, to: target) }
             case .forwardingChanged:
                 routes = node.forwarding.filter { route in
@@ -175,7 +175,7 @@ let length = fread(&text, 1, text.count, file)
 let token = try NetworkToken(
     parsing: String(decoding: text[..<length], as: UTF8.self)
         .split(whereSeparator: \.isWhitespace).map(String.init).first ?? "")
-var impostor = try Impostor(
+var impostor = try MaliciousNode(
     token: token, hostname: words[2], address: own,
     victims: words.dropFirst(4).compactMap { SocketAddress($0) })
 impostor.run()

@@ -30,7 +30,7 @@ extension MeshTests {
                 #expect(published.status == 2, "\(published.output)")
 
                 let victim = cluster.nodes[2]
-                victim.killEverything()
+                victim.killAllProcesses()
                 let rest = Set(addresses.dropLast())
                 for node in cluster.nodes.dropLast() {
                     try await eventually(

@@ -42,12 +42,14 @@ import Testing
             #expect(joiner.datastore() == nil)
 
             // A server that knows the certified settings grants no others.
-            for node in pair { try node.rememberGenesis(settings: "cluster-cidr: 10.88.0.0/16\n") }
+            for node in pair {
+                try node.restoreGenesisRecord(settings: "cluster-cidr: 10.88.0.0/16\n")
+            }
             try await joiner.explains("not a ready server")
             #expect(joiner.datastore() == nil)
 
             // A file that sorts after the drop-in overrides it, and the joiner reports the key.
-            for node in pair { try node.rememberGenesis(settings: nil) }
+            for node in pair { try node.restoreGenesisRecord(settings: nil) }
             try joiner.configure("config.yaml.d/95-late.yaml", "cluster-cidr: 10.99.0.0/16\n")
             try await joiner.explains("`cluster-cidr`")
             #expect(joiner.datastore() == nil)
@@ -63,7 +65,7 @@ import Testing
             }
 
             // After an edit to the founder's file, K3s does not start until the edit is undone.
-            founder.killEverything()
+            founder.killAllProcesses()
             try await founder.daemon?.end(within: .seconds(5))
             try founder.configure("config.yaml", Self.founders + "cluster-domain: other.local\n")
             let gate = try await founder.mayStart()
@@ -93,7 +95,7 @@ extension ClusterNode {
             }
         } catch {
             let reason = try await status()?.cluster.reason ?? "nothing"
-            throw LabFailure("\(error), but: \(reason)\n\(lastWords)")
+            throw LabFailure("\(error), but: \(reason)\n\(recentLogs)")
         }
     }
 
@@ -119,7 +121,7 @@ extension ClusterNode {
     }
 
     /// Restores the record, and the settings unless `others` replaces them.
-    fileprivate func rememberGenesis(settings others: String?) throws {
+    fileprivate func restoreGenesisRecord(settings others: String?) throws {
         try text(of: "\(record).kept").write(toFile: record, atomically: true, encoding: .utf8)
         try (others ?? text(of: "\(settings).kept"))
             .write(toFile: settings, atomically: true, encoding: .utf8)

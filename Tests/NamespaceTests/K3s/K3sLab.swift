@@ -37,14 +37,14 @@ extension ClusterNode {
 
     /// Waits until this machine's own server responds from the datastore. Other nodes' view may
     /// predate its last start, and until it serves, K3s exits if its addresses disappear.
-    func k3sServes() async throws {
+    func waitForK3sAPI() async throws {
         try await eventually("K3s serves on \(name)", within: .seconds(60)) {
             try await !self.kubernetesNodes().isEmpty
         }
     }
 
     /// The last log lines of the daemon and K3s, for failure messages.
-    var lastWords: String {
+    var recentLogs: String {
         log.split(separator: "\n").suffix(12).joined(separator: "\n    ") + "\n    " + k3sLog
     }
 

@@ -24,7 +24,7 @@ import Testing
             for node in cluster.nodes {
                 try node.configure("config.yaml.d/95-pods.yaml", "flannel-backend: host-gw\n")
                 // Simulate a reboot.
-                node.killEverything()
+                node.killAllProcesses()
                 try await node.daemon?.end(within: .seconds(5))
                 try await node.host.ip("link delete flannel.1")
             }
@@ -57,7 +57,7 @@ import Testing
             }
         } catch {
             let routes = try await node.host.ip("route")
-            throw LabFailure("\(error)\n\(status)\n\(routes)\n\(node.lastWords)")
+            throw LabFailure("\(error)\n\(status)\n\(routes)\n\(node.recentLogs)")
         }
         return try await node.host.ip("route").split(separator: "\n").first {
             $0.hasPrefix("10.42.") && $0.contains("via 10.1.") && $0.contains("dev edgevpn0")

@@ -12,17 +12,17 @@ import Testing
         try await withClusterLab(
             count: 5, policy: ["--nodes", "5", "--servers", "3"], kind: .k3s
         ) { cluster in
-            let story = try await K3sStory(founding: cluster)
+            let story = try await K3sScenario(founding: cluster)
             try await story.onlyDropInsWereWritten()
             try await story.kubernetesKnowsEveryMachine()
-            try await story.secretsStayWhereTheyBelong()
-            try await story.theGateLetsMembersStart()
+            try await story.expectNoSecretLeaks()
+            try await story.expectGateAllowsMembers()
             try await story.theKubeconfigWorksFromAnywhere()
             try await story.theAPIIsReachedThroughTheMesh()
             try await story.k3sOutlivesTheDaemon()
-            try await story.everyMachineDies()
-            try await story.anAgentFollowsLivingServers()
-            try await story.theFounderLosesItsClusterData()
+            try await story.killAllMachines()
+            try await story.expectAgentFailover()
+            try await story.wipeFounderClusterData()
         }
     }
 
@@ -39,7 +39,7 @@ import Testing
                 try await founder.status()?.cluster.phase == "ready"
             }
             for node in pair where node !== founder {
-                node.killEverything()
+                node.killAllProcesses()
                 try await node.daemon?.end(within: .seconds(5))
                 try node.wipe()
             }
@@ -78,7 +78,7 @@ import Testing
             #expect(!names.contains { $0 == "n3-\(old.prefix(6))" }, "\(names)")
 
             try await cluster.leave(machine)
-            try await cluster.aForeignClusterAlarms(on: machine)
+            try await cluster.expectForeignClusterAlarm(on: machine)
         }
     }
 
@@ -95,7 +95,7 @@ import Testing
             let snapshot = try await nodes[0].snapshot()
             try await nodes[1].keep("late")
 
-            for node in nodes { node.killEverything() }
+            for node in nodes { node.killAllProcesses() }
             for node in nodes { try await node.daemon?.end(within: .seconds(5)) }
             let files = FileManager.default
             try files.removeItem(atPath: nodes[1].k3sData)

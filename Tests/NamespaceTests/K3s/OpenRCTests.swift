@@ -35,12 +35,12 @@ import Testing
                 node.k3s().map { $0 != process } ?? false
             }
             try await cluster.settle([node], servers: 1, agents: 0, within: .seconds(60))
-            try await node.k3sServes()
+            try await node.waitForK3sAPI()
 
             // Without its data, the gate rejects every restart.
             node.daemon?.send(SIGTERM)
             try await node.daemon?.end(within: waitLimit)
-            #expect(node.k3s() != nil, "a member outlives the node\n\(node.lastWords)")
+            #expect(node.k3s() != nil, "a member outlives the node\n\(node.recentLogs)")
             let last = try #require(node.k3s())
             try FileManager.default.moveItem(atPath: node.k3sData, toPath: "\(node.k3sData).lost")
             kill(last, SIGKILL)

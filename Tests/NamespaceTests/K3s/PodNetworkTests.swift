@@ -25,7 +25,7 @@ extension MeshTests {
                 }
                 for machine in machines {
                     for other in machines where other.name != machine.name {
-                        try await machine.sees(other, "alive")
+                        try await machine.waitForPeer(other, "alive")
                     }
                 }
                 var addresses: [String] = []
@@ -165,8 +165,8 @@ extension MeshTests {
         }
 
         private func eventualAddresses(_ machines: [MeshMachine]) async throws -> [String] {
-            try await machines[0].sees(machines[1], "alive")
-            try await machines[1].sees(machines[0], "alive")
+            try await machines[0].waitForPeer(machines[1], "alive")
+            try await machines[1].waitForPeer(machines[0], "alive")
             var addresses: [String] = []
             for machine in machines {
                 addresses.append(try #require(try await machine.status().node.ipv4))

@@ -25,7 +25,7 @@ import Testing
                 token.trimmingCharacters(in: .newlines),
             ])
             try await second.answersPing(joined)
-            try await joined.prints(
+            try await joined.waitForOutput(
                 "this server has not yet been promoted from learner to voting member",
                 within: .seconds(60))
             try await eventually("both vote", within: .seconds(60)) {
@@ -163,7 +163,7 @@ import Testing
                 "-n", "kube-system", "delete", "secret", "bootstrap-token-\(parts[1].prefix(6))",
             ])
             #expect(deleted.status == 0, "\(deleted.output)")
-            try await second.start(agent).prints("401", within: .seconds(60))
+            try await second.start(agent).waitForOutput("401", within: .seconds(60))
         }
     }
 
@@ -211,7 +211,7 @@ import Testing
             try await second.stop()
             try FileManager.default.removeItem(atPath: second.password)
             let stranger = try second.start(agent)
-            try await stranger.prints("Node password rejected", within: .seconds(60))
+            try await stranger.waitForOutput("Node password rejected", within: .seconds(60))
             let deleted = try await first.kubectl(["delete", "node", "worker"])
             #expect(deleted.status == 0, "\(deleted.output)")
             try await first.lists("worker")

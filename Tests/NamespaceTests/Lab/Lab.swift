@@ -166,7 +166,7 @@ struct LabHost: Sendable {
 
 /// Waits for capacity, runs `body` with a new lab, and always cleans up afterward.
 func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async throws {
-    await LabTurns.shared.begin(load)
+    await LabScheduler.shared.begin(load)
     do {
         let lab = try Lab(serial: LabNumbers.next())
         do {
@@ -177,10 +177,10 @@ func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async
         }
         await lab.remove()
     } catch {
-        await LabTurns.shared.end(load)
+        await LabScheduler.shared.end(load)
         throw error
     }
-    await LabTurns.shared.end(load)
+    await LabScheduler.shared.end(load)
 }
 
 /// The default timeout. It is generous even for a machine running many labs, because these tests

@@ -82,7 +82,7 @@ final class LabProcess: Sendable {
     }
 
     /// Whether the process dumped core (wait(2)).
-    var leftCore: Bool { core.load(ordering: .relaxed) }
+    var dumpedCore: Bool { core.load(ordering: .relaxed) }
 
     func send(_ signal: Int32) {
         // The PID of a reaped child may have been reused.
@@ -111,7 +111,7 @@ final class LabProcess: Sendable {
     }
 
     /// Waits until the process prints `text`. Fails immediately if it exits first.
-    func prints(_ text: String, within limit: Duration = waitLimit) async throws {
+    func waitForOutput(_ text: String, within limit: Duration = waitLimit) async throws {
         try await eventually("\(command) prints \"\(text)\", not only:\n\(output)", within: limit) {
             if output.contains(text) { return true }
             if let code = exitCode {

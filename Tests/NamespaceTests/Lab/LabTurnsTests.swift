@@ -4,7 +4,7 @@ import Testing
 struct LabTurnsTests {
     @Test("Two large clusters run in sequence while a small lab runs alongside")
     func turns() async {
-        let turns = LabTurns(cores: 2)
+        let turns = LabScheduler(cores: 2)
         await turns.begin(.cluster(machines: 5))
         let second = Task {
             await turns.begin(.cluster(machines: 5))
@@ -23,7 +23,7 @@ struct LabTurnsTests {
 
     @Test("A second large cluster starts once the small labs are done")
     func roomOfSmallLabs() async {
-        let turns = LabTurns(cores: 2)
+        let turns = LabScheduler(cores: 2)
         await turns.begin(.usual)
         await turns.begin(.cluster(machines: 5))
         Task { await turns.begin(.cluster(machines: 5)) }

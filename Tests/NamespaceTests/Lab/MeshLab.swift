@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// All tests with full nodes. ``LabTurns`` limits how many run at a time.
+/// All tests with full nodes. ``LabScheduler`` limits how many run at a time.
 @Suite("Mesh")
 enum MeshTests {}
 
@@ -142,7 +142,7 @@ struct MeshMachine: Sendable {
     }
 
     /// Waits until this node sees `peer` in `state`.
-    func sees(
+    func waitForPeer(
         _ peer: MeshMachine, _ state: String, within limit: Duration = waitLimit
     ) async throws {
         try await eventually("\(name) sees \(peer.name) as \(state)", within: limit) {

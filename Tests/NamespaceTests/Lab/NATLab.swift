@@ -103,12 +103,12 @@ final class NATLab: Sendable {
 
     /// Creates site number `index` (1...200) with a machine called `name`.
     ///
-    /// - Parameter refusesInput: whether the router drops inbound packets addressed to itself. If
+    /// - Parameter dropsInbound: whether the router drops inbound packets addressed to itself. If
     ///   it accepts them, an early punch leaves an entry that breaks the reply's mapping (the
     ///   conntrack race).
     func site(
-        _ index: Int, _ kind: SiteKind, name: String, refusesInput: Bool = false,
-        line: SiteLine = SiteLine()
+        _ index: Int, _ kind: SiteKind, name: String, dropsInbound: Bool = false,
+        line: SiteUplink = SiteUplink()
     ) async throws -> NATSite {
         let machine = try await mesh.machine(name)
         let lab = mesh.lab
@@ -155,7 +155,7 @@ final class NATLab: Sendable {
             try await gateway.run(["sysctl", "-qw", "net.ipv4.ip_forward=1"])
             let outside = gateway.name == router.name && carrier != nil ? "isp\(index)" : wan
             let rules = NATRules(kind: kind, outside: outside, inside: lan, index: index)
-            let path = try lab.file("nft-\(gateway.name)", rules.text(refusesInput: refusesInput))
+            let path = try lab.file("nft-\(gateway.name)", rules.text(dropsInbound: dropsInbound))
             try await gateway.run(["nft", "-f", path])
         }
         return site
@@ -163,22 +163,22 @@ final class NATLab: Sendable {
 
     /// Makes the core randomly drop `permille` of every 1,000 packets.
     func lose(permille: Int) async throws {
-        try await weather("numgen random mod 1000 < \(permille) drop")
+        try await impairCore("numgen random mod 1000 < \(permille) drop")
     }
 
     /// Blocks traffic between two sites. Both still reach all others.
     func separate(_ first: NATSite, _ second: NATSite) async throws {
         let (one, other) = ("45.18.\(first.index).0/24", "45.18.\(second.index).0/24")
-        try await weather(
+        try await impairCore(
             "ip saddr \(one) ip daddr \(other) drop\nip saddr \(other) ip daddr \(one) drop")
     }
 
     /// Removes the core's packet loss and partitions.
-    func clearUp() async throws {
-        try await weather("")
+    func clearImpairments() async throws {
+        try await impairCore("")
     }
 
-    private func weather(_ verdict: String) async throws {
+    private func impairCore(_ verdict: String) async throws {
         let rules = try mesh.lab.file(
             "nft-weather",
             """
@@ -223,9 +223,9 @@ private struct NATRules {
     let inside: String
     let index: Int
 
-    func text(refusesInput: Bool) -> String {
+    func text(dropsInbound: Bool) -> String {
         let input =
-            refusesInput
+            dropsInbound
             ? """
             table ip own { chain input {
                 type filter hook input priority 0

@@ -95,11 +95,11 @@ extension MeshTests.NATLabTests.Expected {
 
 extension LabHost {
     /// A UDP socket inside this machine.
-    func datagrams() throws -> LabDatagrams {
-        let result = Mutex<LabDatagrams?>(nil)
+    func datagrams() throws -> LabUDPSocket {
+        let result = Mutex<LabUDPSocket?>(nil)
         try onThread {
             let socket = try UDPSocket(port: 0)
-            result.withLock { $0 = LabDatagrams(socket: socket) }
+            result.withLock { $0 = LabUDPSocket(socket: socket) }
         }
         guard let made = result.withLock({ $0 }) else { throw LabFailure("no socket in \(name)") }
         return made
@@ -122,7 +122,7 @@ extension LabHost {
 }
 
 /// A socket of a lab's machine.
-final class LabDatagrams: Sendable {
+final class LabUDPSocket: Sendable {
     private let socket: UDPSocket
 
     init(socket: UDPSocket) {

@@ -3,7 +3,7 @@ import Glibc
 import Testing
 
 /// Limits the memory of processes, each in its own cgroup (cgroups(7)).
-struct MemoryGroup {
+struct MemoryCgroup {
     private let parent: String
     private let file: String
     private let limit: Int
@@ -41,7 +41,7 @@ struct MemoryGroup {
 
 extension MeshMachine {
     /// Starts the node with 256 descriptors, the memory limit of `group`, and an 8 MB state disk.
-    func startWithLittle(_ options: [String], _ group: MemoryGroup) throws -> LabProcess {
+    func startResourceLimited(_ options: [String], _ group: MemoryCgroup) throws -> LabProcess {
         let begin = "\(directory)/begin-\(name)"
         let script = """
             until [ -e \(begin) ]; do sleep 0.05; done
@@ -55,7 +55,7 @@ extension MeshMachine {
         return process
     }
 
-    /// Fills the disk that ``startWithLittle(_:_:)`` created.
+    /// Fills the disk that ``startResourceLimited(_:_:)`` created.
     func fillStateDisk(of process: LabProcess) throws {
         let path = "/proc/\(process.identifier)/root\(state)/filler"
         let descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)

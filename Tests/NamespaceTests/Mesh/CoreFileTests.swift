@@ -77,10 +77,10 @@ struct CoreFileTests {
                 process.send(SIGABRT)
                 #expect(try await process.end(within: waitLimit) == 128 + SIGABRT)
             }
-            #expect(other.leftCore && !daemon.leftCore)
+            #expect(other.dumpedCore && !daemon.dumpedCore)
             #expect(!daemon.output.contains("rashed"), "\(daemon.output)")
             let next = try host.start(command)
-            try await next.prints("the previous run crashed")
+            try await next.waitForOutput("the previous run crashed")
         }
     }
 }

@@ -20,7 +20,7 @@ import Testing
         ) { cluster in
             let honest = Array(cluster.nodes[..<count])
             let theirs = try cluster.lab.file("token.hostile", cluster.token)
-            try await cluster.nameVoters(Array(honest[..<4]))
+            try await cluster.designateVoters(Array(honest[..<4]))
             let liar = try cluster.nodes[count].host.start(
                 [try Lab.helper("HostileMember"), theirs, "liar", "172.31.78.\(count + 1):41641"]
                     + (1...count).map { "172.31.78.\($0):41641" })
@@ -29,7 +29,7 @@ import Testing
                 honest, servers: 3, agents: count - 3, within: .seconds(120))
             #expect(Set(before.map(\.cluster.founder)).count == 1)
             #expect(honest.count { $0.log.contains("this node is bootstrapping the cluster") } == 1)
-            try await HostileMember.goesOn(liar, by: 2_000)
+            try await HostileMember.waitForProgress(liar, by: 2_000)
 
             // The attacker cannot overwrite other members' entries.
             #expect(try await honest[0].ask(["ledger", "put", "notes", "key", "mine"]).status == 0)
@@ -40,7 +40,7 @@ import Testing
             }
             let memory = try honest.map { try residentKiB(#require($0.daemon)) }
             let written = try honest.map { try $0.writtenState() }
-            try await HostileMember.goesOn(liar, by: 10_000)
+            try await HostileMember.waitForProgress(liar, by: 10_000)
             try await Task.sleep(for: .seconds(setting("HOSTILE_SECONDS", default: 0)))
             for (node, written) in zip(honest, written) {
                 let disk = try node.writtenState() - written
@@ -74,14 +74,14 @@ import Testing
             }
 
             // The site still recovers from a power cut.
-            for node in honest { node.killEverything() }
+            for node in honest { node.killAllProcesses() }
             for node in honest { try await node.daemon?.end(within: .seconds(5)) }
             for node in honest.shuffled() { try node.start(["--listen", "41641"]) }
             let after = try await cluster.settle(
                 honest, servers: 3, agents: count - 3, within: .seconds(120))
             #expect(after.map(\.cluster.role) == before.map(\.cluster.role))
             #expect(after.map(\.node.ipv4) == before.map(\.node.ipv4))
-            try await HostileMember.goesOn(liar, by: 2_000)
+            try await HostileMember.waitForProgress(liar, by: 2_000)
             for (node, status) in zip(honest, after) {
                 #expect(status.cluster.voters?.count == 4)
                 #expect(!node.log.contains("alarm"), "\(node.log)")
@@ -99,7 +99,7 @@ enum HostileMember {
 
     /// Waits until the attacker has sent `count` more frames to all victims, including forged and
     /// replayed ones.
-    static func goesOn(_ liar: LabProcess, by count: Int) async throws {
+    static func waitForProgress(_ liar: LabProcess, by count: Int) async throws {
         let start = said(liar)
         try await eventually("it says \(count) more\n\(liar.output)", within: .seconds(120)) {
             said(liar) >= start + count
@@ -116,7 +116,7 @@ enum HostileMember {
 
 extension ClusterLab {
     /// Designates the nodes as voters and writes the new token to their token file.
-    fileprivate func nameVoters(_ voters: [ClusterNode]) async throws {
+    fileprivate func designateVoters(_ voters: [ClusterNode]) async throws {
         var token = self.token
         for node in voters {
             let id = try await node.host.run([

@@ -13,9 +13,9 @@ import Testing
 struct HostileMeshTests {
     @Test(
         "Nodes keep their addresses, names and connectivity under each attack",
-        arguments: Harm.wanted) func nobodyLosesAnythingTo(_ harm: Harm) async throws
+        arguments: MeshAttack.wanted) func nobodyLosesAnythingTo(_ harm: MeshAttack) async throws
     {
-        try await withHonestMesh { mesh in
+        try await withMeshUnderAttack { mesh in
             try await mesh.expectNothingLost(to: [harm])
         }
     }
@@ -23,7 +23,7 @@ struct HostileMeshTests {
     /// 256 descriptors, 64 MB of memory, and a disk that is full.
     @Test("Nodes with few descriptors, little memory and a full disk withstand attacks")
     func machinesWithLittleStayInTheMesh() async throws {
-        try await withHonestMesh(isScarce: true) { mesh in
+        try await withMeshUnderAttack(isResourceLimited: true) { mesh in
             for (machine, process) in zip(mesh.machines, mesh.processes) {
                 try machine.fillStateDisk(of: process)
             }
@@ -33,18 +33,18 @@ struct HostileMeshTests {
 }
 
 /// The state that an honest node must keep.
-private struct Standing: Equatable {
+private struct NodeBaseline: Equatable {
     var own: MeshStatus.Node
     var addresses: [String: String?]
 }
 
-private struct HonestMesh {
+private struct MeshUnderAttack {
     let hub: LabHost
     let machines: [MeshMachine]
     let processes: [LabProcess]
-    let harmful: MeshMachine
+    let attackerMachine: MeshMachine
 
-    func expectNothingLost(to harms: [Harm]) async throws {
+    func expectNothingLost(to harms: [MeshAttack]) async throws {
         let before = try await standing()
         let memory = try processes.map { try residentKiB($0, "RssAnon") }
         let written = processes.map(bytesWritten)
@@ -52,7 +52,7 @@ private struct HonestMesh {
         let seconds = setting("HOSTILE_SECONDS", default: 10)
         var running: [LabProcess] = []
         for harm in harms {
-            running += try await harm.begin(by: harmful, against: machines, on: hub)
+            running += try await harm.begin(by: attackerMachine, against: machines, on: hub)
         }
         try await Task.sleep(for: .seconds(seconds))
         for process in running {
@@ -62,7 +62,7 @@ private struct HonestMesh {
         for (machine, process) in zip(machines, processes) {
             #expect(process.exitCode == nil, "\(machine.name)\n\(process.output)")
             for other in machines where other.name != machine.name {
-                try await machine.sees(other, "alive")
+                try await machine.waitForPeer(other, "alive")
             }
             try await machine.reaches(machines[machine.name == "n1" ? 1 : 0])
         }
@@ -78,8 +78,8 @@ private struct HonestMesh {
         }
     }
 
-    private func standing() async throws -> [Standing] {
-        var result: [Standing] = []
+    private func standing() async throws -> [NodeBaseline] {
+        var result: [NodeBaseline] = []
         for machine in machines {
             let status = try await machine.status()
             let server = try #require(status.node.ipv4)
@@ -89,7 +89,7 @@ private struct HonestMesh {
                     "\(other.name).lab.internal", "A", at: server)
                 addresses[other.name] = answer.data.first
             }
-            result.append(Standing(own: status.node.own, addresses: addresses))
+            result.append(NodeBaseline(own: status.node.own, addresses: addresses))
         }
         return result
     }
@@ -102,31 +102,33 @@ func bytesWritten(_ process: LabProcess) -> Int {
     return line?.split(separator: " ").last.flatMap { Int($0) } ?? 0
 }
 
-private func withHonestMesh(
-    isScarce: Bool = false, _ body: (HonestMesh) async throws -> Void
+private func withMeshUnderAttack(
+    isResourceLimited: Bool = false, _ body: (MeshUnderAttack) async throws -> Void
 ) async throws {
     let count = setting("HOSTILE_MACHINES", default: 4)
     try await withMesh(.nodes(2 * count), policy: ["--nodes", "3"]) { lab in
         var machines: [MeshMachine] = []
         for number in 1...count { machines.append(try await lab.machine("n\(number)")) }
-        let harmful = try await lab.machine("harm")
-        let hub = try await lab.connect(machines + [harmful])
+        let attackerMachine = try await lab.machine("harm")
+        let hub = try await lab.connect(machines + [attackerMachine])
         let options = ["--listen", "7777", "--dns-upstream", "192.168.60.\(count + 1)"]
-        let limits = try isScarce ? MemoryGroup(name: lab.lab.unique("m"), bytes: 64 << 20) : nil
+        let limits =
+            try isResourceLimited ? MemoryCgroup(name: lab.lab.unique("m"), bytes: 64 << 20) : nil
         defer { limits?.remove() }
         let processes = try machines.map { machine in
             guard let limits else { return try machine.start(options) }
-            return try machine.startWithLittle(options, limits)
+            return try machine.startResourceLimited(options, limits)
         }
         for (machine, process) in zip(machines, processes) { try await machine.answers(process) }
         for machine in machines {
             for other in machines where other.name != machine.name {
-                try await machine.sees(other, "alive")
+                try await machine.waitForPeer(other, "alive")
             }
         }
         try await body(
-            HonestMesh(
-                hub: hub, machines: machines, processes: processes, harmful: harmful))
+            MeshUnderAttack(
+                hub: hub, machines: machines, processes: processes, attackerMachine: attackerMachine
+            ))
         for process in processes {
             process.send(SIGKILL)
             try await process.end(within: waitLimit)

@@ -12,8 +12,8 @@ extension MeshTests {
                 let machines = try await mesh.lan(["anna", "bert"])
                 let (anna, bert) = (machines[0], machines[1])
                 for machine in machines { _ = try await machine.up(["--interface", "none"]) }
-                try await anna.sees(bert, "alive")
-                try await bert.sees(anna, "alive")
+                try await anna.waitForPeer(bert, "alive")
+                try await bert.waitForPeer(anna, "alive")
 
                 #expect(try await anna.ask(["ledger", "put", "notes", "door", "4711"]).status == 0)
                 try await eventually("bert reads it") {
@@ -94,7 +94,7 @@ extension MeshTests {
                 for machine in [anna, carl] { _ = try await machine.up(["--interface", "none"]) }
                 for machine in machines {
                     for other in machines where other.name != machine.name {
-                        try await machine.sees(other, "alive")
+                        try await machine.waitForPeer(other, "alive")
                     }
                 }
                 #expect(try await carl.ask(["ledger", "put", "notes", "carl", "here"]).status == 0)
@@ -119,7 +119,7 @@ extension MeshTests {
                 bertsNode.send(SIGKILL)
                 try await bertsNode.end(within: waitLimit)
                 bertsNode = try await bert.up(["--interface", "none"])
-                try await bert.sees(anna, "alive")
+                try await bert.waitForPeer(anna, "alive")
                 let pings = try await carl.ask(["ping", "bert", "--count", "2"])
                 #expect(pings.status != 0)
                 #expect(try await bert.status().peers.compactMap(\.hostname) == ["anna"])

@@ -32,7 +32,7 @@ extension MeshTests {
                 try await dora.answers(processes[3])
                 for machine in machines.dropLast() {
                     for other in machines where other.name != machine.name {
-                        try await machine.sees(other, "alive")
+                        try await machine.waitForPeer(other, "alive")
                         if other.name != "dora" { try await machine.reaches(other) }
                     }
                 }

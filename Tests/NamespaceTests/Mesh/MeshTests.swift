@@ -19,7 +19,7 @@ extension MeshTests {
                 for machine in machines { _ = try await machine.up() }
                 for machine in machines {
                     for peer in machines where peer.name != machine.name {
-                        try await machine.sees(peer, "alive")
+                        try await machine.waitForPeer(peer, "alive")
                         try await machine.reaches(peer)
                     }
                     let drops = try #require(try await machine.status().drops)
@@ -120,13 +120,13 @@ extension MeshTests {
                 var processes: [LabProcess] = []
                 for machine in machines { processes.append(try await machine.up()) }
                 let carl = machines[2]
-                for machine in machines.dropLast() { try await machine.sees(carl, "alive") }
+                for machine in machines.dropLast() { try await machine.waitForPeer(carl, "alive") }
                 processes[2].send(SIGTERM)
                 #expect(try await processes[2].end(within: waitLimit) == 0)
                 for machine in machines.dropLast() {
                     // No failure detection is needed: the node announced its departure before
                     // exiting.
-                    try await machine.sees(carl, "left", within: .seconds(3))
+                    try await machine.waitForPeer(carl, "left", within: .seconds(3))
                     let server = try #require(try await machine.status().node.ipv4)
                     let answer = try await machine.resolve("carl.lab.internal", "A", at: server)
                     #expect(answer.code == "NXDOMAIN")
@@ -135,7 +135,7 @@ extension MeshTests {
                 }
                 _ = try await carl.up()
                 for machine in machines.dropLast() {
-                    try await machine.sees(carl, "alive")
+                    try await machine.waitForPeer(carl, "alive")
                     try await machine.reaches(carl)
                     let server = try #require(try await machine.status().node.ipv4)
                     let answer = try await machine.resolve("carl.lab.internal", "A", at: server)
@@ -151,10 +151,10 @@ extension MeshTests {
                 var processes: [LabProcess] = []
                 for machine in machines { processes.append(try await machine.up()) }
                 let carl = machines[2]
-                for machine in machines.dropLast() { try await machine.sees(carl, "alive") }
+                for machine in machines.dropLast() { try await machine.waitForPeer(carl, "alive") }
                 processes[2].send(SIGKILL)
                 for machine in machines.dropLast() {
-                    try await machine.sees(carl, "dead", within: .seconds(60))
+                    try await machine.waitForPeer(carl, "dead", within: .seconds(60))
                     let server = try #require(try await machine.status().node.ipv4)
                     let answer = try await machine.resolve("carl.lab.internal", "AAAA", at: server)
                     #expect(answer.code == "NXDOMAIN")
@@ -175,12 +175,12 @@ extension MeshTests {
                     "tcpdump", "-n", "-l", "-i", "lan0", "udp", "port", "7001", "and", "host",
                     "192.168.60.3",
                 ])
-                try await capture.prints("listening on")
+                try await capture.waitForOutput("listening on")
                 _ = try await stranger.up(["--peer", "192.168.60.1:7001"])
                 // The non-member's datagrams arrive, ...
-                try await capture.prints("> 192.168.60.1.7001")
+                try await capture.waitForOutput("> 192.168.60.1.7001")
                 _ = try await bert.up(["--peer", "192.168.60.1:7001"])
-                try await anna.sees(bert, "alive")
+                try await anna.waitForPeer(bert, "alive")
                 try await bert.reaches(anna)
                 // ... and get no response.
                 #expect(!capture.output.contains("192.168.60.1.7001 >"), "\(capture.output)")
@@ -213,7 +213,7 @@ extension MeshTests {
                         "\(home)/state", "--hostname", "bert", "--api", api, "--dht", "off",
                         "--interface", "none",
                     ])
-                try await anna.sees(bert, "alive")
+                try await anna.waitForPeer(bert, "alive")
                 #expect(process.exitCode == nil, "\(process.output)")
                 let ping = try await bert.host.attempt([
                     try Lab.binary(), "ping", "anna", "--count", "2", "--interval", "100", "--api",

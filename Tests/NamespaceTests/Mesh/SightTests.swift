@@ -16,9 +16,9 @@ extension MeshTests {
                 let nat = try await NATLab(mesh)
                 let sven = try await nat.site(7, .open, name: "sven")
                 _ = try await sven.machine.up(["--no-mdns", "--listen", "7001"])
-                let trio = try await mesh.acquainted(
+                let trio = try await mesh.startNATTrio(
                     .symmetricRandom, .portRestricted, in: nat,
-                    publicly: ["--peer", "45.18.7.2:7001"])
+                    publicNodeOptions: ["--peer", "45.18.7.2:7001"])
                 try await trio.anna.reaches(trio.bert)
                 // Classifying a NAT takes two observers.
                 try await eventually("both know their NATs", within: .seconds(60)) {
@@ -60,17 +60,17 @@ extension MeshTests {
                 let (anna, bert) = (machines[0], machines[1])
                 _ = try await anna.up()
                 let process = try await bert.up()
-                try await anna.sees(bert, "alive")
+                try await anna.waitForPeer(bert, "alive")
                 let command = [try Lab.binary(), "peers", "--watch", "--api", anna.api]
                 let terminal = ["python3", "-c", "import pty, sys; pty.spawn(sys.argv[1:])"]
                 let screen = try anna.host.start(terminal + command)
                 let list = try anna.host.start(command + ["--json"])
-                try await screen.prints("alive")
-                try await list.prints("\"alive\"")
+                try await screen.waitForOutput("alive")
+                try await list.waitForOutput("\"alive\"")
                 process.send(SIGTERM)
                 try await process.end(within: waitLimit)
-                try await screen.prints("left")
-                try await list.prints("\"left\"")
+                try await screen.waitForOutput("left")
+                try await list.waitForOutput("\"left\"")
                 let pictures = screen.output.components(separatedBy: "\u{1B}[H")
                 #expect(pictures.count > 2, "\(screen.output)")
                 #expect(pictures.last?.contains("alive") == false, "\(screen.output)")

@@ -35,7 +35,7 @@ extension MeshTests {
                 let nat = try await NATLab(mesh)
                 let wish = ["--birthday-punching", "on"]
                 let sven = try await nat.site(4, .open, name: "sven")
-                let trio = try await mesh.acquainted(
+                let trio = try await mesh.startNATTrio(
                     .portRestricted, .symmetricRandom, in: nat, told: wish
                 ) { _ in
                     _ = try await sven.machine.up(["--no-mdns", "--peer", "45.18.1.2:7001"])
@@ -48,8 +48,8 @@ extension MeshTests {
                 }
                 try await trio.anna.reaches(trio.bert)
                 do {
-                    try await trio.anna.becomesDirect(to: "bert", within: .seconds(90))
-                    try await trio.bert.becomesDirect(to: "anna")
+                    try await trio.anna.waitForDirectPath(to: "bert", within: .seconds(90))
+                    try await trio.bert.waitForDirectPath(to: "anna")
                     found = ContinuousClock.now - begin
                 } catch is LabFailure {
                     // A miss only counts toward the success rate.

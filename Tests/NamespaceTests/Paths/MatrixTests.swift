@@ -29,7 +29,7 @@ extension MeshTests {
 
             /// Whether hole punching can work. A symmetric NAT uses a new port per destination, so
             /// the other side must not need to know that port.
-            var isDirectInTheory: Bool {
+            var canHolePunch: Bool {
                 guard first != .noUDP, second != .noUDP else { return false }
                 if Pair.moves.contains(first) {
                     return !Pair.filters.contains(second) && !Pair.moves.contains(second)
@@ -38,7 +38,7 @@ extension MeshTests {
             }
 
             /// Whether the port is predictable because the NAT allocates sequentially.
-            var isDirectByGuessing: Bool {
+            var canPredictPort: Bool {
                 let both = [first, second]
                 return both.contains(.symmetricSequential)
                     && both.contains { Pair.filters.contains($0) }
@@ -83,9 +83,9 @@ extension MeshTests {
                 "matrix: \(pair.first.rawValue) | \(pair.second.rawValue) | "
                     + "\(outcomes.map(\.path).max() ?? "-") | \(directs.count)/\(tries) | "
                     + "\(typical(outcomes.map(\.talks))) | \(typical(directs))")
-            if pair.isDirectInTheory { #expect(directs.count * 100 >= tries * 95) }
+            if pair.canHolePunch { #expect(directs.count * 100 >= tries * 95) }
             // A pair that cannot be direct must report its fallback path.
-            if !pair.isDirectInTheory, !pair.isDirectByGuessing {
+            if !pair.canHolePunch, !pair.canPredictPort {
                 #expect(outcomes.allSatisfy { ["relay", "tcp", "tls"].contains($0.path) })
             }
         }
@@ -93,15 +93,15 @@ extension MeshTests {
         private func meet(_ pair: Pair) async throws -> Outcome {
             var outcome = Outcome(path: "none", talks: .zero, direct: nil)
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(pair.first, pair.second)
+                let trio = try await mesh.startNATTrio(pair.first, pair.second)
                 let begin = ContinuousClock.now
                 try await trio.anna.reaches(trio.bert)
                 try await trio.bert.reaches(trio.anna)
                 outcome.talks = ContinuousClock.now - begin
-                if pair.isDirectInTheory || pair.isDirectByGuessing {
+                if pair.canHolePunch || pair.canPredictPort {
                     do {
-                        try await trio.anna.becomesDirect(to: "bert")
-                        try await trio.bert.becomesDirect(to: "anna")
+                        try await trio.anna.waitForDirectPath(to: "bert")
+                        try await trio.bert.waitForDirectPath(to: "anna")
                         outcome.direct = ContinuousClock.now - begin
                     } catch is LabFailure {
                         // A miss only counts toward the success rate.

@@ -10,7 +10,7 @@
 import Glibc
 import Testing
 
-struct NarrowPath {
+struct LowMTUPath {
     let left: MeshMachine
     let right: MeshMachine
     let router: LabHost
@@ -46,7 +46,7 @@ struct NarrowPath {
         let common = ["--no-mdns", "--dns", "off", "--role", "none", "--listen", "7801"]
         _ = try await right.up(common)
         _ = try await left.up(common + ["--peer", other])
-        try await left.sees(right, "alive", within: .seconds(40))
+        try await left.waitForPeer(right, "alive", within: .seconds(40))
         try await left.reaches(right)
     }
 
@@ -59,9 +59,9 @@ struct NarrowPath {
     }
 
     /// Expects TCP to transfer a few megabytes within a minute.
-    func carriesTCP(to target: String) async throws {
+    func expectTCPTransfer(to target: String) async throws {
         let server = try right.host.start(["iperf3", "-s", "-1", "--forceflush"])
-        try await server.prints("Server listening")
+        try await server.waitForOutput("Server listening")
         let text = try await left.host.run(
             ["iperf3", "-c", target, "-n", "4M", "--connect-timeout", "5000"],
             within: .seconds(60))
@@ -79,7 +79,7 @@ extension MeshTests {
             try Lab.requireTool("iperf3", package: "iperf3")
             try Lab.requireTool("nft", package: "nftables")
             try await withMesh { mesh in
-                let path = try await NarrowPath(mesh, isIPv6: isIPv6, mtu: 1280)
+                let path = try await LowMTUPath(mesh, isIPv6: isIPv6, mtu: 1280)
                 try await path.start(isIPv6: isIPv6)
                 let (a, b) = (path.left, path.right)
                 let left = try await a.status().node
@@ -93,7 +93,7 @@ extension MeshTests {
                         try await path.pings(target, size: 1420, from: machine)
                     }
                 }
-                try await path.carriesTCP(to: right4)
+                try await path.expectTCPTransfer(to: right4)
 
                 // VXLAN inside the mesh, as containers use it: 1,370-byte packets become 1,420
                 // bytes of UDP, which ignores path MTU feedback.
@@ -108,7 +108,7 @@ extension MeshTests {
                 try await eventually("a full packet passes inside VXLAN") {
                     try await path.pings("10.77.0.2", size: 1370, from: a)
                 }
-                try await path.carriesTCP(to: "10.77.0.2")
+                try await path.expectTCPTransfer(to: "10.77.0.2")
             }
         }
 
@@ -116,7 +116,7 @@ extension MeshTests {
         func aBlackHoleIsNoticed() async throws {
             try Lab.requireTool("nft", package: "nftables")
             try await withMesh { mesh in
-                let path = try await NarrowPath(mesh, isIPv6: false, mtu: 1500)
+                let path = try await LowMTUPath(mesh, isIPv6: false, mtu: 1500)
                 try await path.start(isIPv6: false)
                 let target = try #require(try await path.right.status().node.ipv4)
                 try await eventually("full packets pass") {

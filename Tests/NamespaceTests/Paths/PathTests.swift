@@ -13,7 +13,7 @@ extension MeshTests {
         @Test("Nodes behind symmetric NATs connect immediately through a relay")
         func twoSymmetricNATsTalkAtOnceThroughARelay() async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(.symmetricRandom, .symmetricRandom)
+                let trio = try await mesh.startNATTrio(.symmetricRandom, .symmetricRandom)
                 try await trio.anna.reaches(trio.bert)
                 #expect(try await trio.anna.path(to: "bert") == "relay")
                 try await trio.bert.reaches(trio.anna)
@@ -22,13 +22,13 @@ extension MeshTests {
         }
 
         @Test("Nodes behind port-restricted NATs get a direct path", arguments: [false, true])
-        func portRestrictedNATsBecomeDirect(_ refusesInput: Bool) async throws {
+        func portRestrictedNATsBecomeDirect(_ dropsInbound: Bool) async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(
-                    .portRestricted, .portRestricted, refusesInput: refusesInput)
+                let trio = try await mesh.startNATTrio(
+                    .portRestricted, .portRestricted, dropsInbound: dropsInbound)
                 try await trio.anna.reaches(trio.bert)
-                try await trio.anna.becomesDirect(to: "bert")
-                try await trio.bert.becomesDirect(to: "anna")
+                try await trio.anna.waitForDirectPath(to: "bert")
+                try await trio.bert.waitForDirectPath(to: "anna")
                 try await trio.anna.reaches(trio.bert)
             }
         }
@@ -37,17 +37,17 @@ extension MeshTests {
         /// before the node behind it has sent its own.
         @Test(
             "Distant nodes behind port-restricted NATs get a direct path", arguments: [false, true])
-        func portRestrictedNATsFarAwayBecomeDirect(_ refusesInput: Bool) async throws {
+        func portRestrictedNATsFarAwayBecomeDirect(_ dropsInbound: Bool) async throws {
             var times: [Duration] = []
             for _ in 0..<setting("FAR_TRIES", default: 1) {
                 try await withMesh { mesh in
-                    let trio = try await mesh.acquainted(
-                        .portRestricted, .portRestricted, refusesInput: refusesInput,
-                        line: SiteLine(delay: .milliseconds(30)))
+                    let trio = try await mesh.startNATTrio(
+                        .portRestricted, .portRestricted, dropsInbound: dropsInbound,
+                        line: SiteUplink(delay: .milliseconds(30)))
                     let begin = ContinuousClock.now
                     try await trio.anna.reaches(trio.bert)
-                    try await trio.anna.becomesDirect(to: "bert")
-                    try await trio.bert.becomesDirect(to: "anna")
+                    try await trio.anna.waitForDirectPath(to: "bert")
+                    try await trio.bert.waitForDirectPath(to: "anna")
                     times.append(ContinuousClock.now - begin)
                     try await trio.anna.reaches(trio.bert)
                 }
@@ -62,12 +62,12 @@ extension MeshTests {
         func narrowLinesCarryLargePackets(_ kind: SiteKind) async throws {
             try Lab.requireTool("iperf3", package: "iperf3")
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(kind, kind, line: SiteLine(mtu: 1_280))
+                let trio = try await mesh.startNATTrio(kind, kind, line: SiteUplink(mtu: 1_280))
                 try await trio.anna.reaches(trio.bert)
                 let isDirect = kind == .portRestricted
                 if isDirect {
-                    try await trio.anna.becomesDirect(to: "bert")
-                    try await trio.bert.becomesDirect(to: "anna")
+                    try await trio.anna.waitForDirectPath(to: "bert")
+                    try await trio.bert.waitForDirectPath(to: "anna")
                 }
                 let target = try #require(try await trio.bert.status().node.ipv4)
                 let here = try #require(try await trio.anna.status().node.ipv4)
@@ -80,7 +80,7 @@ extension MeshTests {
                 }
                 for way in [[], ["-R"], ["-u", "-b", "5M", "-l", "1392"]] {
                     let server = try trio.bert.host.start(["iperf3", "-s", "-1", "--forceflush"])
-                    try await server.prints("Server listening")
+                    try await server.waitForOutput("Server listening")
                     let text = try await trio.anna.host.run(
                         ["iperf3", "-c", target, "-n", "2M", "--connect-timeout", "5000"] + way,
                         within: .seconds(90))
@@ -101,17 +101,17 @@ extension MeshTests {
         @Test("Port prediction gets a direct path through a sequential symmetric NAT")
         func portsThatCountUpAreGuessed() async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(.portRestricted, .symmetricSequential)
+                let trio = try await mesh.startNATTrio(.portRestricted, .symmetricSequential)
                 try await trio.anna.reaches(trio.bert)
-                try await trio.anna.becomesDirect(to: "bert")
-                try await trio.bert.becomesDirect(to: "anna")
+                try await trio.anna.waitForDirectPath(to: "bert")
+                try await trio.bert.waitForDirectPath(to: "anna")
             }
         }
 
         @Test("A node with --relay off is not used as a relay")
         func aMemberThatRelaysForNobodyIsNoRelay() async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(
+                let trio = try await mesh.startNATTrio(
                     .symmetricRandom, .symmetricRandom, relay: "off")
                 #expect(try await trio.anna.path(to: "rosa") == "direct")
                 // Longer than setting up a relay takes.
@@ -123,13 +123,13 @@ extension MeshTests {
 }
 
 /// Two machines behind NATs, and a public one that both know.
-struct Trio: Sendable {
+struct NATTrio: Sendable {
     let nat: NATLab
     let rosa: MeshMachine
     let anna: MeshMachine
     let bert: MeshMachine
     let sites: [NATSite]
-    let annasNode: LabProcess
+    let annaProcess: LabProcess
 }
 
 extension MeshLab {
@@ -141,21 +141,21 @@ extension MeshLab {
     ///   - publicly: extra options for rosa.
     ///   - told: extra options for the other two.
     ///   - prepare: modifies anna's site before its node starts.
-    func acquainted(
+    func startNATTrio(
         _ first: SiteKind, _ second: SiteKind, in given: NATLab? = nil,
-        refusesInput: Bool = false, line: SiteLine = SiteLine(), relay: String = "10M",
-        publicly: [String] = [], told: [String] = [],
+        dropsInbound: Bool = false, line: SiteUplink = SiteUplink(), relay: String = "10M",
+        publicNodeOptions: [String] = [], told: [String] = [],
         prepare: (NATSite) async throws -> Void = { _ in }
-    ) async throws -> Trio {
+    ) async throws -> NATTrio {
         let nat: NATLab
         if let given { nat = given } else { nat = try await NATLab(self) }
         let middle = try await nat.site(1, .open, name: "rosa")
         let left = try await nat.site(
-            2, first, name: "anna", refusesInput: refusesInput, line: line)
+            2, first, name: "anna", dropsInbound: dropsInbound, line: line)
         let right = try await nat.site(
-            3, second, name: "bert", refusesInput: refusesInput, line: line)
+            3, second, name: "bert", dropsInbound: dropsInbound, line: line)
         _ = try await middle.machine.up(
-            ["--no-mdns", "--listen", "7001", "--relay", relay] + publicly)
+            ["--no-mdns", "--listen", "7001", "--relay", relay] + publicNodeOptions)
         try await prepare(left)
         var nodes: [LabProcess] = []
         for site in [left, right] {
@@ -163,9 +163,9 @@ extension MeshLab {
                 try site.machine.start(
                     ["--no-mdns", "--peer", "45.18.1.2:7001", "--relay", relay] + told))
         }
-        let trio = Trio(
+        let trio = NATTrio(
             nat: nat, rosa: middle.machine, anna: left.machine, bert: right.machine,
-            sites: [middle, left, right], annasNode: nodes[0])
+            sites: [middle, left, right], annaProcess: nodes[0])
         for machine in [trio.anna, trio.bert] {
             // A lost handshake is retried after five seconds, and several may be lost.
             try await eventually("\(machine.name) meets rosa", within: .seconds(60)) {
@@ -191,7 +191,7 @@ extension MeshMachine {
         try #require(try await status().peers.first { $0.hostname == name })
     }
 
-    func becomesDirect(to peer: String, within limit: Duration = .seconds(30)) async throws {
+    func waitForDirectPath(to peer: String, within limit: Duration = .seconds(30)) async throws {
         try await eventually("\(name) reaches \(peer) directly", within: limit) {
             let found = try await status().peers.first { $0.hostname == peer }
             return found?.path == "direct" && found?.via == nil

@@ -12,7 +12,7 @@ extension MeshTests {
     @Suite("Port mapping")
     struct PortMappingTests {
         /// The protocol that the router supports.
-        enum Speech: String, CaseIterable, Sendable {
+        enum RouterMappingProtocol: String, CaseIterable, Sendable {
             case pcp = "PCP"
             case natPMP = "NAT-PMP"
             case upnp = "UPnP"
@@ -20,11 +20,11 @@ extension MeshTests {
 
         @Test(
             "A mapped port gives a direct path where hole punching fails",
-            arguments: Speech.allCases)
-        func aMappedPortMakesHardPairsDirect(_ speech: Speech) async throws {
+            arguments: RouterMappingProtocol.allCases)
+        func aMappedPortMakesHardPairsDirect(_ speech: RouterMappingProtocol) async throws {
             try await withMesh { mesh in
                 var gateway: Gateway?
-                let trio = try await mesh.acquainted(
+                let trio = try await mesh.startNATTrio(
                     .portRestricted, .symmetricRandom
                 ) { gateway = try await Gateway($0, speech) }
                 let router = try #require(gateway)
@@ -34,13 +34,13 @@ extension MeshTests {
                         && node.mappedBy == speech.rawValue
                 }
                 #expect(try await router.mappings() == 1)
-                try await trio.anna.becomesDirect(to: "bert")
-                try await trio.bert.becomesDirect(to: "anna")
+                try await trio.anna.waitForDirectPath(to: "bert")
+                try await trio.bert.waitForDirectPath(to: "anna")
                 try await trio.bert.reaches(trio.anna)
                 let doctor = try await trio.anna.ask(["doctor"]).output
                 #expect(doctor.contains("the gateway forwards 45.18.2.2:"))
-                trio.annasNode.send(SIGTERM)
-                try await trio.annasNode.end(within: waitLimit)
+                trio.annaProcess.send(SIGTERM)
+                try await trio.annaProcess.end(within: waitLimit)
                 try await eventually("the port is given back") {
                     try await router.mappings() == 0
                 }
@@ -48,8 +48,10 @@ extension MeshTests {
         }
 
         /// The router loses its mappings and may not announce it.
-        @Test("The mapping is restored after the gateway restarts", arguments: Speech.allCases)
-        func aGatewayThatStartsAnewIsAskedAnew(_ speech: Speech) async throws {
+        @Test(
+            "The mapping is restored after the gateway restarts",
+            arguments: RouterMappingProtocol.allCases)
+        func aGatewayThatStartsAnewIsAskedAnew(_ speech: RouterMappingProtocol) async throws {
             try await withMesh { mesh in
                 let nat = try await NATLab(mesh)
                 let site = try await nat.site(2, .portRestricted, name: "anna")
@@ -88,8 +90,8 @@ private struct Gateway {
     private let router: LabHost
     private let daemon: LabProcess
 
-    init(_ site: NATSite, _ speech: MeshTests.PortMappingTests.Speech) async throws {
-        let program = "\(ResolverWorld.packages)/miniupnpd-nftables/usr/sbin/miniupnpd"
+    init(_ site: NATSite, _ speech: MeshTests.PortMappingTests.RouterMappingProtocol) async throws {
+        let program = "\(ResolverLab.packages)/miniupnpd-nftables/usr/sbin/miniupnpd"
         guard FileManager.default.fileExists(atPath: program) else {
             throw LabFailure("miniupnpd is missing: .scripts/packages tests unpacks it")
         }
@@ -149,7 +151,7 @@ private struct Gateway {
         daemon = try router.start([
             program, "-d", "-f", settings, "-P", "\(lab.directory)/miniupnpd\(index).pid",
         ])
-        try await daemon.prints("HTTP listening on port")
+        try await daemon.waitForOutput("HTTP listening on port")
     }
 
     func stop() async throws {

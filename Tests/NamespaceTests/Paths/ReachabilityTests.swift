@@ -61,7 +61,7 @@ extension MeshTests {
                         try #require(try await rita.status().node.ipv4), "198.51.101.9",
                         try #require(try await bert.status().node.ipv4), InternetLab.servers[0],
                     ]
-                    try await app.prints("is up")
+                    try await app.waitForOutput("is up")
                     var rows = ""
                     // Routes take a moment to reach the members. A lasting difference fails below.
                     try? await eventually(role.name, within: .seconds(20)) {

@@ -15,13 +15,13 @@ extension MeshTests {
         @Test("No packet is lost when a path switches from relayed to direct")
         func packetsSurviveTheChangeFromRelayToDirect() async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(.portRestricted, .portRestricted)
+                let trio = try await mesh.startNATTrio(.portRestricted, .portRestricted)
                 let target = try #require(try await trio.bert.status().node.ipv4)
                 let echoes = try trio.anna.host.start([
                     "ping", "-n", "-i", "0.02", "-c", "200", "-W", "2", target,
                 ])
-                try await trio.anna.becomesDirect(to: "bert")
-                try await trio.bert.becomesDirect(to: "anna")
+                try await trio.anna.waitForDirectPath(to: "bert")
+                try await trio.bert.waitForDirectPath(to: "anna")
                 let story = try await echoes.succeed(within: .seconds(60))
                 let numbers = story.split(separator: "\n").compactMap { line in
                     line.split(separator: " ").first { $0.hasPrefix("icmp_seq=") }
@@ -40,17 +40,17 @@ extension MeshTests {
                 let nat = try await NATLab(mesh)
                 let sven = try await nat.site(7, .open, name: "sven")
                 _ = try await sven.machine.up(["--no-mdns", "--listen", "7001"])
-                let trio = try await mesh.acquainted(
+                let trio = try await mesh.startNATTrio(
                     .symmetricRandom, .symmetricRandom, in: nat,
-                    publicly: ["--peer", "45.18.7.2:7001"])
+                    publicNodeOptions: ["--peer", "45.18.7.2:7001"])
                 for machine in [trio.anna, trio.bert] {
-                    try await machine.becomesDirect(to: "sven")
-                    try await machine.becomesDirect(to: "rosa")
+                    try await machine.waitForDirectPath(to: "sven")
+                    try await machine.waitForDirectPath(to: "rosa")
                 }
                 try await trio.anna.reaches(trio.bert)
                 let target = try #require(try await trio.bert.status().node.ipv4)
                 let echoes = try trio.anna.host.start(["ping", "-n", "-i", "0.2", target])
-                try await echoes.prints("icmp_seq=5 ")
+                try await echoes.waitForOutput("icmp_seq=5 ")
                 // Disconnect the active relay. The NATs allow no direct path.
                 let relay = try await trio.anna.peer("bert").relay
                 let gone = relay == "sven" ? sven.machine : trio.rosa
@@ -74,7 +74,7 @@ extension MeshTests {
         @Test("A relay enforces its bandwidth limit")
         func aRelayCarriesNoMoreThanItWasTold() async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(
+                let trio = try await mesh.startNATTrio(
                     .symmetricRandom, .symmetricRandom, relay: "1M")
                 try await trio.anna.reaches(trio.bert)
                 let target = try #require(try await trio.bert.status().node.ipv4)
@@ -105,7 +105,7 @@ extension MeshTests {
         @Test("Non-members cannot use relay channels")
         func strangersCannotUseChannels() async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(.symmetricRandom, .symmetricRandom)
+                let trio = try await mesh.startNATTrio(.symmetricRandom, .symmetricRandom)
                 try await trio.anna.reaches(trio.bert)
                 let eve = try await trio.nat.site(9, .open, name: "eve")
                 let socket = try eve.machine.host.datagrams()

@@ -16,8 +16,8 @@ extension MeshTests {
     struct RoamingTests {
         @Test(
             "Traffic resumes after the router's public address changes", arguments: [false, true])
-        func anotherAddressFromTheProvider(_ refusesInput: Bool) async throws {
-            try await moving(refusesInput) { try await $0.sites[1].renumber(last: 77) }
+        func anotherAddressFromTheProvider(_ dropsInbound: Bool) async throws {
+            try await moving(dropsInbound) { try await $0.sites[1].renumber(last: 77) }
         }
 
         @Test("Traffic resumes after the peer's public address changes")
@@ -34,13 +34,13 @@ extension MeshTests {
         }
 
         @Test("Traffic resumes after the router loses its NAT state", arguments: [false, true])
-        func aRouterThatForgetsItsFlows(_ refusesInput: Bool) async throws {
-            try await moving(refusesInput) { try await $0.sites[1].reboot() }
+        func aRouterThatForgetsItsFlows(_ dropsInbound: Bool) async throws {
+            try await moving(dropsInbound) { try await $0.sites[1].reboot() }
         }
 
         @Test("Traffic resumes after the machine moves to another link", arguments: [false, true])
-        func anotherLink(_ refusesInput: Bool) async throws {
-            try await moving(refusesInput) { trio in
+        func anotherLink(_ dropsInbound: Bool) async throws {
+            try await moving(dropsInbound) { trio in
                 // Unplug the machine and connect it to another network.
                 let host = trio.anna.host
                 try await host.ip("link del lan2")
@@ -53,9 +53,9 @@ extension MeshTests {
 
         /// Both links keep their addresses. Only the route changes, and the old router goes down.
         @Test("Traffic resumes after the default route changes", arguments: [false, true])
-        func anotherDefaultRoute(_ refusesInput: Bool) async throws {
+        func anotherDefaultRoute(_ dropsInbound: Bool) async throws {
             try await moving(
-                refusesInput,
+                dropsInbound,
                 prepare: { trio in
                     let host = trio.anna.host
                     try await trio.nat.mesh.lab.cable("other", trio.nat.core, host)
@@ -67,38 +67,38 @@ extension MeshTests {
                 try await trio.sites[1].router?.ip("link set wan2 down")
                 try await host.ip("route replace default via 45.18.9.1")
                 // The node must react to the kernel's event, not to a timer.
-                try await trio.annasNode.prints("outbound network path changed")
+                try await trio.annaProcess.waitForOutput("outbound network path changed")
             }
         }
 
         @Test("Traffic resumes after the node is suspended for 30 seconds")
         func halfAMinuteOfSleep() async throws {
             try await moving(false) { trio in
-                trio.annasNode.send(SIGSTOP)
+                trio.annaProcess.send(SIGSTOP)
                 try await Task.sleep(for: .seconds(30))
-                trio.annasNode.send(SIGCONT)
+                trio.annaProcess.send(SIGCONT)
             }
         }
 
         /// Starts traffic, runs `event`, and expects the traffic and the path type to recover.
         private func moving(
-            _ refusesInput: Bool, _ kind: SiteKind = .portRestricted, isDirect: Bool = true,
-            prepare: (Trio) async throws -> Void = { _ in },
-            _ event: (Trio) async throws -> Void
+            _ dropsInbound: Bool, _ kind: SiteKind = .portRestricted, isDirect: Bool = true,
+            prepare: (NATTrio) async throws -> Void = { _ in },
+            _ event: (NATTrio) async throws -> Void
         ) async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(kind, kind, refusesInput: refusesInput)
+                let trio = try await mesh.startNATTrio(kind, kind, dropsInbound: dropsInbound)
                 try await prepare(trio)
                 try await trio.anna.reaches(trio.bert)
                 try await trio.bert.reaches(trio.anna)
                 if isDirect {
-                    try await trio.anna.becomesDirect(to: "bert")
-                    try await trio.bert.becomesDirect(to: "anna")
+                    try await trio.anna.waitForDirectPath(to: "bert")
+                    try await trio.bert.waitForDirectPath(to: "anna")
                 }
                 let target = try #require(try await trio.bert.status().node.ipv4)
-                let talk = try await Conversation(from: trio.anna, to: trio.bert, at: target)
+                let talk = try await EchoConnection(from: trio.anna, to: trio.bert, at: target)
                 let echoes = try trio.anna.host.start(["ping", "-n", "-i", "0.1", target])
-                try await echoes.prints("icmp_seq=10 ")
+                try await echoes.waitForOutput("icmp_seq=10 ")
                 try await event(trio)
                 let begin = ContinuousClock.now
                 let before = echoes.output.count
@@ -107,11 +107,11 @@ extension MeshTests {
                 }
                 let resumed = ContinuousClock.now - begin
                 if isDirect {
-                    try await trio.anna.becomesDirect(to: "bert", within: .seconds(60))
-                    try await trio.bert.becomesDirect(to: "anna", within: .seconds(60))
+                    try await trio.anna.waitForDirectPath(to: "bert", within: .seconds(60))
+                    try await trio.bert.waitForDirectPath(to: "anna", within: .seconds(60))
                 }
                 let direct = ContinuousClock.now - begin
-                try await talk.goesOn()
+                try await talk.waitForProgress()
                 echoes.send(SIGKILL)
                 try await echoes.end(within: waitLimit)
                 report("\(kind.rawValue), moved, until traffic resumes", [resumed])
@@ -123,7 +123,7 @@ extension MeshTests {
 }
 
 /// A TCP connection through the tunnel that echoes a line ten times per second.
-private struct Conversation {
+private struct EchoConnection {
     let server: LabProcess
     let client: LabProcess
 
@@ -152,16 +152,16 @@ private struct Conversation {
         """
 
     init(from: MeshMachine, to: MeshMachine, at address: String) async throws {
-        server = try to.host.start(["python3", "-c", Conversation.serving])
-        try await server.prints("listening")
-        client = try from.host.start(["python3", "-c", Conversation.asking, address])
-        try await client.prints("\n10\n")
+        server = try to.host.start(["python3", "-c", EchoConnection.serving])
+        try await server.waitForOutput("listening")
+        client = try from.host.start(["python3", "-c", EchoConnection.asking, address])
+        try await client.waitForOutput("\n10\n")
     }
 
     private var count: Int { client.output.split(separator: "\n").count }
 
     /// Waits for echoes of lines that were not already in flight.
-    func goesOn() async throws {
+    func waitForProgress() async throws {
         let before = count
         try await eventually(
             "the connection goes on\n\(client.output.suffix(200))", within: .seconds(30),

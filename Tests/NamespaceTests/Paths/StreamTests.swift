@@ -18,7 +18,7 @@ extension MeshTests {
         func aSiteWithoutUDPReachesTheOthersByTCP(_ other: SiteKind) async throws {
             try await withMesh { mesh in
                 let begin = ContinuousClock.now
-                let trio = try await mesh.acquainted(.noUDP, other)
+                let trio = try await mesh.startNATTrio(.noUDP, other)
                 try await trio.anna.reaches(trio.bert)
                 try await trio.bert.reaches(trio.anna)
                 report(
@@ -40,8 +40,8 @@ extension MeshTests {
         @Test("A node falls back to TLS when only port 443 is open")
         func onlyPort443IsOpen() async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(
-                    .noUDP, .open, publicly: ["--relay-tls", "on"]
+                let trio = try await mesh.startNATTrio(
+                    .noUDP, .open, publicNodeOptions: ["--relay-tls", "on"]
                 ) { anna in
                     let rules = try mesh.lab.file(
                         "nft-https",
@@ -63,13 +63,13 @@ extension MeshTests {
         @Test("A node switches from TCP back to UDP once UDP is unblocked")
         func theStreamIsLeftForUDP() async throws {
             try await withMesh { mesh in
-                let trio = try await mesh.acquainted(.noUDP, .open)
+                let trio = try await mesh.startNATTrio(.noUDP, .open)
                 #expect(try await trio.anna.peer("rosa").via == "tcp")
                 try await #require(trio.sites[1].router).run([
                     "nft", "delete", "table", "ip", "block",
                 ])
-                try await trio.anna.becomesDirect(to: "rosa", within: .seconds(90))
-                try await trio.anna.becomesDirect(to: "bert", within: .seconds(90))
+                try await trio.anna.waitForDirectPath(to: "rosa", within: .seconds(90))
+                try await trio.anna.waitForDirectPath(to: "bert", within: .seconds(90))
                 try await trio.anna.reaches(trio.bert)
             }
         }

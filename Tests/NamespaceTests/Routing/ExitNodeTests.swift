@@ -94,7 +94,7 @@ extension MeshTests {
             }
 
             /// Tries to reach the Internet and expects that nothing leaves the LAN.
-            func isShut(_ cause: String) async throws {
+            func expectNoLeak(_ cause: String) async throws {
                 for address in ExitNodeTests.world {
                     #expect(try await !anna.host.pings(address), "\(cause): \(address) answers")
                 }
@@ -115,7 +115,7 @@ extension MeshTests {
                 let offer = ["--listen", "7000", "--offer-exit", "--dns-upstream", "203.0.113.9"]
                 let wish = ["--peer", "203.0.113.2:7000", "--exit-node", "rita"]
                 let client = try await anna.up(wish)
-                try await scene.isShut("rita has not started")
+                try await scene.expectNoLeak("rita has not started")
                 var exit = try await rita.up(offer)
                 try await eventually("anna gets out\n\(client.output)") {
                     try await scene.reaches(Self.world)
@@ -146,15 +146,15 @@ extension MeshTests {
 
                 exit.send(SIGKILL)
                 try await exit.end(within: .seconds(20))
-                try await scene.isShut("rita has just died")
+                try await scene.expectNoLeak("rita has just died")
                 try await eventually("anna knows that rita is dead") {
                     try await anna.ask(["status"]).output.contains("rita does not respond")
                 }
-                try await scene.isShut("rita is dead")
+                try await scene.expectNoLeak("rita is dead")
 
                 client.send(SIGKILL)
                 try await client.end(within: .seconds(20))
-                try await scene.isShut("anna's node has crashed")
+                try await scene.expectNoLeak("anna's node has crashed")
                 exit = try await rita.up(offer)
                 let next = try await anna.up(wish)
                 try await eventually("anna gets out again\n\(next.output)") {

@@ -21,14 +21,14 @@ extension MeshTests {
                 ])
                 let node = try await anna.up()
                 _ = try await bert.up()
-                try await bert.sees(anna, "alive")
+                try await bert.waitForPeer(anna, "alive")
                 let own = try await anna.status().node
                 let addresses = [own.ipv4, own.ipv6].compactMap { $0 }
 
                 #expect(
                     try await anna.ask(["expose", "tcp/7000=5300", "udp/7000=5300"]).status == 0)
                 for machine in [bert, anna] {
-                    try await machine.asksProgram(of: "anna", at: addresses)
+                    try await machine.waitForExposedService(of: "anna", at: addresses)
                 }
                 let address = try #require(own.ipv4)
                 try await nina.host.ip("route add \(address) via 192.168.60.1")
@@ -40,7 +40,7 @@ extension MeshTests {
                 node.send(SIGKILL)
                 try await node.end(within: .seconds(20))
                 _ = try await anna.up()
-                try await bert.asksProgram(of: "anna", at: addresses)
+                try await bert.waitForExposedService(of: "anna", at: addresses)
                 let status = try await anna.ask(["status"]).output
                 #expect(status.contains("tcp/7000 forwards to loopback port 5300"), "\(status)")
 
@@ -56,7 +56,7 @@ extension MeshTests {
 }
 
 extension MeshMachine {
-    fileprivate func asksProgram(of host: String, at addresses: [String]) async throws {
+    fileprivate func waitForExposedService(of host: String, at addresses: [String]) async throws {
         for address in addresses {
             for transport in ["+tcp", "+notcp"] {
                 try await eventually("\(name) asks \(host) at \(address) \(transport)") {

@@ -33,7 +33,7 @@ struct FirewallTests {
             _ = try await bert.up(["--open-firewall"])
 
             var process = try await anna.up()
-            try await process.prints("the firewall of anna drops")
+            try await process.waitForOutput("the firewall of anna drops")
             #expect(process.output.contains("--open-firewall"))
             let address = try #require(try await anna.status().node.ipv4)
             try await anna.reaches(bert)

@@ -51,7 +51,7 @@ extension MeshTests {
                         try Lab.binary(), "tunnel", "--interface", interface, "--config",
                         try mesh.lab.file("\(name)-edited.conf", edited.joined(separator: "\n")),
                     ])
-                    try await app.prints("\(interface) is up")
+                    try await app.waitForOutput("\(interface) is up")
                     for address in [member] + (isAllowed ? Self.internet : []) {
                         try await eventually("\(name) reaches \(address)\n\(app.output)") {
                             try await phone.pings(address)

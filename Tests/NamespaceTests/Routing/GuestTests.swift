@@ -9,7 +9,7 @@ import Testing
 
 extension MeshTests {
     @Suite("Guests with a standard WireGuard client") struct GuestTests {
-        private struct Party {
+        private struct GuestLab {
             let mesh: MeshLab
             let anna: MeshMachine
             let bert: MeshMachine
@@ -26,8 +26,8 @@ extension MeshTests {
                 }
                 _ = try await anna.up()
                 _ = try await bert.up()
-                try await anna.sees(bert, "alive")
-                try await bert.sees(anna, "alive")
+                try await anna.waitForPeer(bert, "alive")
+                try await bert.waitForPeer(anna, "alive")
             }
 
             func file(_ name: String) -> String { "\(mesh.lab.directory)/\(name)" }
@@ -52,7 +52,7 @@ extension MeshTests {
             func connect(_ path: String, _ name: String) async throws -> LabProcess {
                 let process = try phone.start(
                     [try Lab.binary(), "tunnel", "--config", path, "--interface", name])
-                try await process.prints("\(name) is up")
+                try await process.waitForOutput("\(name) is up")
                 return process
             }
         }
@@ -60,7 +60,7 @@ extension MeshTests {
         @Test("A guest connects through one member, reaches all, and can move to another")
         func itComesByOneMemberReachesAllAndMovesToAnother() async throws {
             try await withMesh { mesh in
-                let party = try await Party(mesh)
+                let party = try await GuestLab(mesh)
                 let (anna, bert, phone) = (party.anna, party.bert, party.phone)
                 let path = party.file("phone.conf")
                 let added = try await anna.ask(["guest", "add", "phone", "--file", path])
@@ -140,7 +140,7 @@ extension MeshTests {
         func theCodeOnAConsoleIsAWholeConfigurationForWireguardGo() async throws {
             try Lab.requireTool("wireguard-go", package: "wireguard-go")
             try await withMesh { mesh in
-                let party = try await Party(mesh)
+                let party = try await GuestLab(mesh)
                 let (anna, phone) = (party.anna, party.phone)
                 let console = party.file("console")
                 let command = "\(try Lab.binary()) guest add laptop --api \(anna.api)"

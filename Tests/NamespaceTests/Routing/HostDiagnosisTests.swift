@@ -65,7 +65,7 @@ extension MeshTests {
                     ["sh", "-ec", hide, "sh"] + (try rita.upCommand) + [
                         "--listen", "7000", "--offer-exit",
                     ])
-                try await node.prints("nft is not installed")
+                try await node.waitForOutput("nft is not installed")
                 _ = try await anna.up(Self.peer + ["--exit-node", "rita"])
                 try await eventually("anna learns that rita does not forward") {
                     try await anna.ask(["status"]).output.contains("rita cannot forward")
@@ -107,7 +107,7 @@ extension MeshTests {
                 #expect(try await anna.host.attempt(signIn).status != 0)
                 let words = command.split(separator: " ").dropFirst().map(String.init)
                 #expect(try await anna.ask(words + ["--seconds", "1"]).status == 0)
-                try await node.prints("the kill switch is on again")
+                try await node.waitForOutput("the kill switch is on again")
                 #expect(try await anna.ask(words).status == 0)
                 try await eventually("anna reaches the portal") {
                     try await anna.host.attempt(signIn).status == 0

@@ -64,12 +64,12 @@ extension MeshTests {
                     try await anna.host.pings(all: Self.targets)
                 }
 
-                var dice = SeededDice(state: UInt64(setting("DISTURBANCE_SEED", default: 1)))
+                var rng = SplitMixGenerator(state: UInt64(setting("DISTURBANCE_SEED", default: 1)))
                 let pairs = sites.indices.flatMap { index in
                     Disturbance.allCases.map { (index, $0) }
                 }
                 let count = setting("DISTURBANCES", default: pairs.count)
-                let order = (0...count / pairs.count).flatMap { _ in pairs.shuffled(using: &dice) }
+                let order = (0...count / pairs.count).flatMap { _ in pairs.shuffled(using: &rng) }
                 var times: [Duration] = []
                 for (index, disturbance) in order.prefix(count) {
                     try await Self.apply(disturbance, to: &sites[index], lab)
@@ -136,7 +136,7 @@ extension MeshTests {
             switch disturbance {
             case .flushFirewall: try await host.shell("nft flush ruleset")
             case .loadStrictFirewall:
-                let rules = "flush ruleset\n" + SharedNetworkTests.forwardsNothing
+                let rules = "flush ruleset\n" + SharedNetworkTests.dropForwardingRules
                 try await host.run(["nft", "-f", try lab.mesh.lab.file("strict", rules)])
             case .deleteRules:
                 try await host.shell("for f in -4 -6; do ip $f rule del pref 32101 || true; done")

@@ -155,10 +155,10 @@ extension MeshTests {
                 #expect(try await run(bert, ["abandon", "127.0.0.1", "8082"]) == "5/FIN")
 
                 let waiting = try bert.host.start(client + ["wait", "127.0.0.1", "8080"])
-                try await waiting.prints("going")
+                try await waiting.waitForOutput("going")
                 #expect(try await run(bert, ["fill", "127.0.0.1", "8080"]) == "255")
                 let warning = "limit of 256 connections and reset a new connection"
-                try await node.prints(warning)
+                try await node.waitForOutput(warning)
                 #expect(node.output.ranges(of: warning).count == 1, "\(node.output)")
 
                 node.send(SIGKILL)

@@ -12,7 +12,7 @@ extension MeshTests {
         private static let printers = ["192.168.7.9", "fd07::9"]
         private static let offer = ["--route", "192.168.7.0/24", "--route", "fd07::/64"]
 
-        static let forwardsNothing = """
+        static let dropForwardingRules = """
             table inet guard {
                 chain forward {
                     type filter hook forward priority 0; policy drop;
@@ -38,7 +38,7 @@ extension MeshTests {
                     ])
                 }
                 // As Docker and ufw do.
-                let rules = try mesh.lab.file("rules", Self.forwardsNothing)
+                let rules = try mesh.lab.file("rules", Self.dropForwardingRules)
                 try await machines[1].host.run(["nft", "-f", rules])
                 var before: [String] = []
                 for machine in machines { before.append(try await Self.state(of: machine)) }

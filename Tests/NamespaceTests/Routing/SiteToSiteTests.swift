@@ -27,7 +27,7 @@ extension MeshTests {
                     try await host.ip("addr add \(network).\(last)/24 dev to\(name)")
                     try await host.run(["sysctl", "-w", "net.ipv4.conf.all.rp_filter=1"])
                 }
-                let rules = try lab.file("\(name)-rules", SharedNetworkTests.forwardsNothing)
+                let rules = try lab.file("\(name)-rules", SharedNetworkTests.dropForwardingRules)
                 try await routers[0].host.run(["nft", "-f", rules])
                 try await useGateway(0)
             }
@@ -78,11 +78,11 @@ extension MeshTests {
                 for site in sites {
                     nodes.append([try await site.start(0), try await site.start(1)])
                 }
-                try await Self.knowEachOther(routers)
+                try await Self.waitForStandbyRoutes(routers)
                 let server = try sites[1].host.start(["python3", "-c", Self.echo])
-                try await server.prints("listening")
+                try await server.waitForOutput("listening")
                 let client = try sites[0].host.start(["python3", "-c", Self.caller])
-                try await server.prints("from 192.168.6.9")
+                try await server.waitForOutput("from 192.168.6.9")
 
                 for (site, nodes) in zip(sites, nodes) {
                     for (index, node) in nodes.enumerated() {
@@ -90,20 +90,21 @@ extension MeshTests {
                         // One of the two gateways makes the routing asymmetric.
                         for gateway in [1 - index, index] {
                             try await site.useGateway(gateway)
-                            try await Self.goesOn(client, "by \(site.routers[gateway].name)")
+                            try await Self.waitForProgress(
+                                client, "by \(site.routers[gateway].name)")
                         }
                         node.send(SIGKILL)
                         try await node.end(within: .seconds(20))
                         try await site.useGateway(1 - index)
-                        try await Self.goesOn(client, "without \(name)")
+                        try await Self.waitForProgress(client, "without \(name)")
                         _ = try await site.start(index)
-                        try await Self.knowEachOther(routers)
+                        try await Self.waitForStandbyRoutes(routers)
                     }
                 }
             }
         }
 
-        private static func knowEachOther(_ routers: [MeshMachine]) async throws {
+        private static func waitForStandbyRoutes(_ routers: [MeshMachine]) async throws {
             for router in routers {
                 try await eventually("\(router.name) knows both routers of the other site") {
                     try await router.ask(["status"]).output.contains(", standby ")
@@ -111,7 +112,7 @@ extension MeshTests {
             }
         }
 
-        private static func goesOn(_ client: LabProcess, _ how: String) async throws {
+        private static func waitForProgress(_ client: LabProcess, _ how: String) async throws {
             let answers = client.output.count
             try await eventually("the connection goes on \(how)", within: .seconds(60)) {
                 client.output.count > answers + 3

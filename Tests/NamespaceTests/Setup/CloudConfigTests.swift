@@ -126,7 +126,7 @@ import Testing
                 config, "--state-dir", "\(lab.directory)/state", "--api", api, "--dht", "off",
                 "--cluster", "etcd",
             ])
-            try await node.prints("joins the mesh but not the cluster, and never votes")
+            try await node.waitForOutput("joins the mesh but not the cluster, and never votes")
             try await eventually("it answers\n\(node.output)") {
                 let answer = try await host.attempt([
                     try Lab.binary(), "status", "--json", "--api", api,

@@ -10,10 +10,10 @@ extension MeshTests {
             try await withMesh { mesh in
                 let machines = try await mesh.lan(["anna", "bert"])
                 let process = try await machines[0].up()
-                try await process.prints(
+                try await process.waitForOutput(
                     "waiting for peers: none discovered yet", within: .seconds(40))
                 _ = try await machines[1].up()
-                try await process.prints("notice: ready", within: .seconds(40))
+                try await process.waitForOutput("notice: ready", within: .seconds(40))
                 let told = process.output.split(separator: "\n").filter {
                     $0.hasPrefix("notice: ")
                 }
@@ -62,8 +62,8 @@ extension MeshTests {
                     inside + (try bert.upCommand) + [
                         "--interface", "none", "--api", "127.0.0.1:7071",
                     ])
-                try await second.prints("pass --api 127.0.0.1:7071 to commands")
-                try await second.prints("starting bert in the mesh lab")
+                try await second.waitForOutput("pass --api 127.0.0.1:7071 to commands")
+                try await second.waitForOutput("starting bert in the mesh lab")
                 #expect(try await anna.host.attempt(ask).output.contains("anna"))
             }
         }

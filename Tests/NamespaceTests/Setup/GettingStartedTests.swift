@@ -38,7 +38,7 @@ struct GettingStartedTests {
         try #require(!session.commands.isEmpty)
         #expect(Set(session.shellLines).subtracting(Self.notRun) == [])
         try await withLab(.cluster(machines: 3)) { lab in
-            let site = try await ReaderSite(lab: lab)
+            let site = try await TutorialSite(lab: lab)
             for command in session.commands {
                 guard command.place != "build" else {
                     #expect(command.text == ".scripts/dist" && command.shown == ["..."])
@@ -81,10 +81,10 @@ struct GettingStartedTests {
 }
 
 /// The three machines that the pages are written for.
-private struct ReaderSite {
+private struct TutorialSite {
     private static let standIns = checkout.appending(path: "Tests/DocumentationStandIns").path
 
-    private var all: [ReaderMachine] = []
+    private var all: [TutorialMachine] = []
 
     init(lab: Lab) async throws {
         try Lab.requireTool("dpkg-deb", package: "dpkg")
@@ -93,24 +93,24 @@ private struct ReaderSite {
         for name in ["alpha", "beta", "gamma"] { hosts.append(try await lab.host(name)) }
         let router = try await lab.lan("lan0", hosts)
         try await router.ip("addr add 192.168.60.254/24 dev hub")
-        try await router.start(["\(Self.standIns)/router"]).prints("listening")
+        try await router.start(["\(Self.standIns)/router"]).waitForOutput("listening")
         try await router.run(
             ["\(Self.standIns)/dist", try Lab.binary(), "\(lab.directory)/usb"], within: waitLimit)
         for (index, host) in hosts.enumerated() {
             try await host.ip("addr add 192.168.60.\(index + 1)/24 dev lan0")
             try await host.ip("route add default via 192.168.60.254")
-            all.append(try await ReaderMachine(host: host, boot: "\(Self.standIns)/boot"))
+            all.append(try await TutorialMachine(host: host, boot: "\(Self.standIns)/boot"))
         }
     }
 
-    func machines(at place: String) throws -> [ReaderMachine] {
+    func machines(at place: String) throws -> [TutorialMachine] {
         let selected = all.filter { place == "every" || $0.host.name == place }
         guard !selected.isEmpty else { throw LabFailure("no machine is called \(place)") }
         return selected
     }
 }
 
-private struct ReaderMachine {
+private struct TutorialMachine {
     /// Commands that only report state. They may be repeated while the mesh converges, because the
     /// test types faster than a reader.
     private static let reports = [

@@ -79,7 +79,7 @@ extension ClusterLab {
 
     /// Wipes the machine's disk.
     fileprivate func reinstall(_ node: ClusterNode) async throws {
-        node.killEverything()
+        node.killAllProcesses()
         try await eventually("\(node.name) is off", within: .seconds(10)) {
             node.processes().isEmpty
         }

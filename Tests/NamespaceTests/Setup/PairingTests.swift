@@ -13,13 +13,14 @@ extension MeshTests {
             try await withPairing { pairing in
                 let new = try await pairing.wait()
                 let anna = try pairing.accept(new.code, at: pairing.anna)
-                try await anna.prints("type the four words")
+                try await anna.waitForOutput("type the four words")
                 let bert = try pairing.accept(new.code, at: pairing.bert)
-                try await bert.prints("anna is already pairing with that machine")
+                try await bert.waitForOutput("anna is already pairing with that machine")
                 try pairing.type("nothing", at: pairing.bert)
                 #expect(try await bert.end(within: waitLimit) == 3)
-                try await new.process.prints("bert (mesh lab) at 192.168.61.3 also used this code")
-                try await anna.prints("1 other machine has used this code")
+                try await new.process.waitForOutput(
+                    "bert (mesh lab) at 192.168.61.3 also used this code")
+                try await anna.waitForOutput("1 other machine has used this code")
                 #expect(pairing.storedToken == nil)
 
                 try pairing.type(new.words, at: pairing.anna)
@@ -52,7 +53,7 @@ extension MeshTests {
                 let new = try await pairing.wait()
                 let anna = try pairing.accept(
                     new.code, at: pairing.anna, ["--address", "192.168.61.1", "--api", member.api])
-                try await anna.prints("type the four words")
+                try await anna.waitForOutput("type the four words")
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await new.process.end(within: waitLimit) == 0)
 
@@ -60,7 +61,7 @@ extension MeshTests {
                 _ = try await joined.up([
                     "--config", pairing.options, "--no-mdns", "--cluster", "none",
                 ])
-                try await joined.sees(member, "alive")
+                try await joined.waitForPeer(member, "alive")
             }
         }
 
@@ -86,7 +87,7 @@ extension MeshTests {
                     "unshare", "-m", "sh", "-c", "exec <\(systemctl); \(machine)", "sh",
                     try Lab.binary(), "pair",
                 ])
-                try await new.prints("The code is valid for 10 minutes")
+                try await new.waitForOutput("The code is valid for 10 minutes")
                 let code = try #require(
                     new.output.split(whereSeparator: \.isWhitespace).first { $0.count == 60 })
                 try await pairing.anna.run(
@@ -121,7 +122,7 @@ extension MeshTests {
 
                 let new = try await pairing.wait()
                 let anna = try pairing.accept(new.code, at: pairing.anna)
-                try await anna.prints("type the four words")
+                try await anna.waitForOutput("type the four words")
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await new.process.end(within: waitLimit) == 0)
                 #expect(try await rules() == original)
@@ -133,14 +134,14 @@ extension MeshTests {
             try await withPairing { pairing in
                 let new = try await pairing.wait()
                 let anna = try pairing.accept(new.code, at: pairing.anna)
-                try await anna.prints("type the four words")
+                try await anna.waitForOutput("type the four words")
                 try pairing.type("yes", at: pairing.anna)
                 #expect(try await anna.end(within: waitLimit) == 3)
-                try await new.process.prints("the code is still valid")
+                try await new.process.waitForOutput("the code is still valid")
                 #expect(pairing.storedToken == nil)
 
                 let bert = try pairing.accept(new.code, at: pairing.bert)
-                try await bert.prints("type the four words")
+                try await bert.waitForOutput("type the four words")
                 try pairing.type(new.words, at: pairing.bert)
                 #expect(try await bert.end(within: waitLimit) == 0, "\(bert.output)")
                 #expect(pairing.storedToken == pairing.token)
@@ -154,7 +155,7 @@ extension MeshTests {
                 let console = "\(pairing.lab.directory)/console"
                 let command = try pairing.waitCommand.joined(separator: " ")
                 let new = try pairing.new.start(["script", "-qefc", command, console])
-                try await new.prints("The code is valid for 10 minutes")
+                try await new.waitForOutput("The code is valid for 10 minutes")
                 let text = try await pairing.new.scan(console, lines: 20)
                 #expect(text.count == 60)
                 try await pairing.anna.run(try pairing.acceptCommand(text), within: waitLimit)
@@ -168,7 +169,7 @@ extension MeshTests {
             try await withPairing { pairing in
                 let new = try await pairing.wait()
                 let anna = try pairing.accept(new.code, at: pairing.anna)
-                try await anna.prints("type the four words")
+                try await anna.waitForOutput("type the four words")
                 try await pairing.drop("udp sport 61271", leaving: pairing.new)
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await anna.end(within: waitLimit) == 1)
@@ -185,18 +186,18 @@ extension MeshTests {
             try await withPairing { pairing in
                 let new = try await pairing.wait()
                 let anna = try pairing.accept(new.code, at: pairing.anna)
-                try await anna.prints("type the four words")
+                try await anna.waitForOutput("type the four words")
                 try await pairing.drop("udp dport 61271", leaving: pairing.anna)
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await anna.end(within: waitLimit) == 1)
-                try await new.process.prints("the member stopped responding")
+                try await new.process.waitForOutput("the member stopped responding")
                 #expect(pairing.storedToken == nil)
                 #expect(!FileManager.default.fileExists(atPath: pairing.options))
 
                 try await pairing.anna.run(["nft", "flush", "ruleset"])
                 try pairing.type("", at: pairing.anna)
                 let again = try pairing.accept(new.code, at: pairing.anna)
-                try await again.prints("type the four words")
+                try await again.waitForOutput("type the four words")
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await again.end(within: waitLimit) == 0, "\(again.output)")
                 #expect(pairing.storedToken == pairing.token)
@@ -211,7 +212,7 @@ extension MeshTests {
                 }
                 let new = try await pairing.wait()
                 let anna = try pairing.accept(new.code, at: pairing.anna)
-                try await anna.prints("type the four words")
+                try await anna.waitForOutput("type the four words")
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await anna.end(within: waitLimit) == 0, "\(anna.output)")
             }
@@ -224,7 +225,7 @@ extension MeshTests {
                 #expect(lost.status == 1 && lost.output.contains("--address"))
                 let anna = try pairing.accept(
                     new.code, at: pairing.anna, ["--address", "192.168.61.1"])
-                try await anna.prints("type the four words")
+                try await anna.waitForOutput("type the four words")
                 try pairing.type(new.words, at: pairing.anna)
                 #expect(try await anna.end(within: waitLimit) == 0, "\(anna.output)")
             }
@@ -273,7 +274,7 @@ private struct PairingLab {
 
     func wait() async throws -> Waiting {
         let process = try new.start(named(new, try waitCommand))
-        try await process.prints("The code is valid for 10 minutes")
+        try await process.waitForOutput("The code is valid for 10 minutes")
         let words = process.output.split(whereSeparator: \.isWhitespace)
         let place = try #require(words.firstIndex(of: "accept"))
         return Waiting(process: process, code: String(words[place + 1]))

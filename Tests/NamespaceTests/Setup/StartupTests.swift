@@ -146,7 +146,7 @@ extension MeshTests {
                     let content = try #require(file.content)
                     for count in [0, 1, content.count / 2 - 1, content.count - 1] {
                         try content.prefix(count).write(to: machine.url(of: name))
-                        try await machine.meetDamage(of: name, cutTo: count)
+                        try await machine.expectTruncationHandled(of: name, cutTo: count)
                         try machine.restore(files)
                     }
                 }
@@ -209,7 +209,7 @@ extension MeshMachine {
 
     /// Checks how startup handles a truncated file. A damaged vote stops the node from voting, a
     /// torn ledger tail is discarded as after a crash, and anything else is rejected.
-    fileprivate func meetDamage(of name: String, cutTo count: Int) async throws {
+    fileprivate func expectTruncationHandled(of name: String, cutTo count: Int) async throws {
         let path = "\(state)/\(name)"
         let votes = [
             "founding": "will never vote again", "leases": "can no longer vote on leases",

@@ -12,7 +12,7 @@ extension MeshTests {
             try Lab.requireTool("iperf3", package: "iperf3")
             try Lab.requireTool("nft", package: "nftables")
             try await withMesh { mesh in
-                let path = try await NarrowPath(mesh, isIPv6: false, mtu: 1500)
+                let path = try await LowMTUPath(mesh, isIPv6: false, mtu: 1500)
                 try await path.start(isIPv6: false)
                 let target = try #require(try await path.right.status().node.ipv4)
                 let seen =
@@ -38,7 +38,7 @@ extension MeshTests {
                 for machine in [path.left, path.right] {
                     try await machine.host.run(["sysctl", "-w", "net.ipv4.tcp_ecn=1"])
                 }
-                try await path.carriesTCP(to: target)
+                try await path.expectTCPTransfer(to: target)
                 #expect(try await path.marksSeen() > 2)
 
                 // A marked packet that is not ECN-capable is dropped.
@@ -52,7 +52,7 @@ extension MeshTests {
     }
 }
 
-extension NarrowPath {
+extension LowMTUPath {
     /// Marks every datagram to the right machine that matches.
     fileprivate func mark(_ match: String) async throws {
         let rule = "iifname near udp dport 7801 \(match) ip ecn set ce"

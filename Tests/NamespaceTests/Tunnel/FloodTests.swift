@@ -24,13 +24,13 @@ extension MeshTests {
                 try await bert.reaches(anna)
                 let inner = try #require(try await anna.status().node.ipv4)
                 let server = try anna.host.start(["iperf3", "-s", "-B", inner, "--forceflush"])
-                try await server.prints("Server listening")
+                try await server.waitForOutput("Server listening")
                 _ = try bert.host.start(["iperf3", "-c", inner, "-t", "3600"])
                 let capture = try anna.host.start([
                     "tcpdump", "-n", "-l", "-i", "lan0", "udp", "and", "src", "host",
                     "192.168.60.1", "and", "dst", "host", "192.168.60.3",
                 ])
-                try await capture.prints("listening on")
+                try await capture.waitForOutput("listening on")
                 try await Task.sleep(for: .seconds(2))
 
                 let memory = try residentKiB(node)
@@ -124,12 +124,12 @@ private func sendFlood(to target: SocketAddress, count: Int) throws -> Int {
     try socket.connect(to: target)
     var answers = 0
     for number in 0..<count {
-        let dice = Int(truncatingIfNeeded: random.next() >> 1)
-        let length = number % 4 == 1 ? lengths[dice % lengths.count] : number / 2 % 2_049
-        let start = dice % (noise.count - 2_048)
+        let rng = Int(truncatingIfNeeded: random.next() >> 1)
+        let length = number % 4 == 1 ? lengths[rng % lengths.count] : number / 2 % 2_049
+        let start = rng % (noise.count - 2_048)
         var datagram = Array(noise[start..<start + length])
         if number % 2 == 1 {
-            let beginning = beginnings[dice % beginnings.count].prefix(length)
+            let beginning = beginnings[rng % beginnings.count].prefix(length)
             datagram.replaceSubrange(..<beginning.count, with: beginning)
         }
         socket.send(datagram, to: nil)

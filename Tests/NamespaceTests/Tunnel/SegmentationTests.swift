@@ -15,12 +15,12 @@ extension MeshTests {
             try Lab.requireTool("iperf3", package: "iperf3")
             try Lab.requireTool("nft", package: "nftables")
             try await withMesh { mesh in
-                let path = try await NarrowPath(mesh, isIPv6: false, mtu: 1500)
+                let path = try await LowMTUPath(mesh, isIPv6: false, mtu: 1500)
                 let rule = "iifname near meta l4proto udp meta length > 1500 counter drop"
                 try await path.router.run(["nft", "add rule inet narrow forward \(rule)"])
                 try await path.start(isIPv6: false)
                 let target = try #require(try await path.right.status().node.ipv4)
-                try await path.carriesTCP(to: target)
+                try await path.expectTCPTransfer(to: target)
 
                 let rules = try await path.router.run(["nft", "list", "table", "inet", "narrow"])
                 #expect(!rules.contains("> 1500 counter packets 0 "), "nothing was joined")

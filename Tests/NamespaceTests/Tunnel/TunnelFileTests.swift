@@ -69,7 +69,7 @@ struct TunnelFileTests {
                 surroundings + [
                     try Lab.binary(), "tunnel", "--config", path, "--interface", name,
                 ])
-            try await process.prints("\(name) is up")
+            try await process.waitForOutput("\(name) is up")
             return process
         }
     }

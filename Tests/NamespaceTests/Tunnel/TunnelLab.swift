@@ -9,13 +9,13 @@ enum TunnelSide: Sendable {
 }
 
 /// How the preshared keys of the two ends relate.
-enum TunnelSecrets: Sendable { case none, same, different }
+enum TunnelPresharedKeys: Sendable { case none, same, different }
 
-enum TunnelOutside: Sendable { case ipv4, ipv6 }
+enum TunnelOuterFamily: Sendable { case ipv4, ipv6 }
 
 /// One end of the tunnel under test.
 struct TunnelEnd: Sendable {
-    let program: TunnelProgram
+    let program: TunnelImplementation
     let host: LabHost
     let interface: String
     /// The current outer IPv4 address.
@@ -70,7 +70,7 @@ final class TunnelLab {
                     end.interface,
                 ] + end.options)
             self[side].process = process
-            try await process.prints("\(end.interface) is up")
+            try await process.waitForOutput("\(end.interface) is up")
         case .wireguardGo:
             let process = try end.host.start(["wireguard-go", "-f", end.interface])
             self[side].process = process
@@ -112,7 +112,8 @@ final class TunnelLab {
 
 /// Runs `body` with a running tunnel between two machines.
 func withTunnel(
-    _ pair: TunnelPair, presharedKeys: TunnelSecrets = .none, outside: TunnelOutside = .ipv4,
+    _ pair: TunnelPair, presharedKeys: TunnelPresharedKeys = .none,
+    outside: TunnelOuterFamily = .ipv4,
     options: [String] = [], _ body: (TunnelLab) async throws -> Void
 ) async throws {
     _ = try Lab.binary()

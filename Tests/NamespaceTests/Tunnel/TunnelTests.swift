@@ -8,7 +8,7 @@ import Glibc
 import Testing
 
 /// The WireGuard implementation at one end.
-enum TunnelProgram: String, Sendable, CustomTestStringConvertible {
+enum TunnelImplementation: String, Sendable, CustomTestStringConvertible {
     case ours
     case wireguardGo
 
@@ -16,8 +16,8 @@ enum TunnelProgram: String, Sendable, CustomTestStringConvertible {
 }
 
 struct TunnelPair: Sendable, CustomTestStringConvertible {
-    var left: TunnelProgram
-    var right: TunnelProgram
+    var left: TunnelImplementation
+    var right: TunnelImplementation
 
     static let all = [
         TunnelPair(left: .ours, right: .wireguardGo), TunnelPair(left: .wireguardGo, right: .ours),
@@ -55,7 +55,7 @@ struct TunnelTests {
             for options in [["-4"], ["-R"], ["-P", "4"], ["-u", "-b", "20M", "-l", "1200"]] {
                 // Use a new server per run: a reused one resets clients that connect between runs.
                 let server = try tunnel.right.host.start(["iperf3", "-s", "-1", "--forceflush"])
-                try await server.prints("Server listening")
+                try await server.waitForOutput("Server listening")
                 let client = ["iperf3", "-c", "10.9.0.2", "-t", "1", "--connect-timeout", "5000"]
                 let text = try await tunnel.left.host.run(client + options)
                 #expect(text.contains("receiver"), "\(text)")
@@ -180,7 +180,7 @@ struct TunnelTests {
                 #expect(names.contains("packets0") && names.contains("packets1"), "\(names)")
             }
             let server = try tunnel.right.host.start(["iperf3", "-s", "--forceflush"])
-            try await server.prints("Server listening")
+            try await server.waitForOutput("Server listening")
             let client = [
                 "iperf3", "-c", "10.9.0.2", "-P", "8", "-b", "2M", "-t", "130", "--bidir",
                 "--connect-timeout", "5000",

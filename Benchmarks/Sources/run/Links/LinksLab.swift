@@ -20,7 +20,7 @@ extension Lab {
     ///                       link0, benchmark-tools link
     func insertRouter() throws {
         try ip("a", "link delete to-b")
-        try addSpace("r")
+        try addNamespace("r")
         let settings = ["ip_forward=1", "conf.all.rp_filter=0", "conf.default.rp_filter=0"]
         try execute(inside("r", ["sysctl", "-w"] + settings.map { "net.ipv4.\($0)" }))
         for side in Side.allCases {
@@ -41,7 +41,7 @@ extension Lab {
             link.isLocal ? rate * 100 : rate, link.buffer, link.roundTrip / 2, link.jitter,
             link.lossPerMillion, seed,
         ]
-        let emulator = try Answering(
+        let emulator = try CapturedProcess(
             inside("r", [tools, "link", "link0"] + numbers.map { "\($0)" }))
         defer { emulator.stop() }
         try emulator.waitForLine("ready")
@@ -64,7 +64,7 @@ extension Lab {
         defer { kill(server, SIGKILL) }
         Thread.sleep(forTimeInterval: 0.2)
         let ping = ["ping", "-n", "-i", "0.05", "-w", "\(seconds)", candidate.target]
-        let pings = try Answering(inside(.a, ping))
+        let pings = try CapturedProcess(inside(.a, ping))
         let end = try iperf(
             candidate, ["-p", "5202", "-C", congestion, "-P", "\(flows)"], seconds: seconds)
         let rates = (end["streams"] as? [[String: Any]] ?? []).compactMap {

@@ -45,12 +45,12 @@ enum LinksRun {
             throw Failure("--only fits none of: " + Link.all.map(\.name).joined(separator: "; "))
         }
         try prepareRun(needing: ["ip", "tc", "iperf3", "ping"])
-        let programs = try Programs(binary: options["--binary"])
+        let programs = try BenchmarkBinaries(binary: options["--binary"])
         let lab = try Lab(processor: nil, tools: programs.tools)
         defer { lab.remove() }
         try lab.insertRouter()
         let version = try versionNumber(of: programs.binary)
-        let candidates = [lab.bareWire(), try lab.mesh(binary: programs.binary, version: version)]
+        let candidates = [lab.bareVeth(), try lab.mesh(binary: programs.binary, version: version)]
         var rows: [[String]] = []
         for link in links {
             var samples: [[LinkSample]] = [[], []]

@@ -24,7 +24,7 @@ struct JoinGrant {
         var memberID: UInt64
         var initialCluster: String
         /// Secret.
-        var authorityKey: [UInt8]
+        var caKey: [UInt8]
 
         /// In bytes. A member that a node added needs about 100.
         static let initialClusterLimit = 4_096
@@ -47,7 +47,7 @@ struct JoinGrant {
         if let server {
             writer.write(server.memberID)
             writer.write(long: Array(server.initialCluster.utf8))
-            writer.write(raw: server.authorityKey)
+            writer.write(raw: server.caKey)
         }
         var bytes = writer.bytes
         defer { zeroize(&bytes) }
@@ -97,7 +97,7 @@ struct JoinGrant {
             else { throw .field("cluster") }
             server = Server(
                 memberID: memberID, initialCluster: cluster,
-                authorityKey: try reader.readBytes(32))
+                caKey: try reader.readBytes(32))
         }
         try reader.finish()
     }

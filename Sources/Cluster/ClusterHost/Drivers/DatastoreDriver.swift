@@ -3,7 +3,7 @@ import Cryptography
 import MeshBase
 import NetAddress
 
-/// The datastore-specific operations that ``DrivenHost`` needs for K3s, k0s, kubeadm or an
+/// The datastore-specific operations that ``DriverHost`` needs for K3s, k0s, kubeadm or an
 /// operator's program. A driver makes no decisions, and any call may be repeated after a crash.
 protocol DatastoreDriver: AnyObject {
     /// The name used in messages.
@@ -14,11 +14,11 @@ protocol DatastoreDriver: AnyObject {
     var logName: String { get }
     /// Returns the service name in the init system.
     func unit(_ role: DatastoreRole) -> String
-    var place: any JoinersPlace { get }
+    var place: any ServerJoinLock { get }
     /// Returns the init system that manages the process. `child` works on any machine.
     func service(child: SupervisedService) -> any InitSystem
     /// Whether a new cluster's CA has a validity period that depends on the system clock.
-    var datesAuthority: Bool { get }
+    var caDependsOnClock: Bool { get }
     /// How long a machine that the cluster has accepted may take to become ready before its first
     /// start is aborted. The executor's `joinTimeout` applies if that is longer.
     var firstStartLimit: Duration { get }
@@ -29,13 +29,13 @@ protocol DatastoreDriver: AnyObject {
     /// Whether a datastore's data is on this machine.
     func holdsData() throws(HostFailure) -> Bool
     /// Returns why this server can no longer run as a member and must rejoin, or `nil`.
-    func lossOfMember(_ record: HostRecord) throws(HostFailure) -> String?
+    func memberLossReason(_ record: HostRecord) throws(HostFailure) -> String?
     /// Returns why this agent must rejoin, or `nil` if it need not or that is not known yet.
-    func lossOfAgent(_ record: HostRecord) -> String?
+    func agentLossReason(_ record: HostRecord) -> String?
     /// Whether the cluster has already listed this machine in its current role.
     func hasJoined(_ record: HostRecord) -> Bool
     /// Whether this machine's grant is still unused, so that a later grant may have invalidated it.
-    func mayHoldVoidGrant(_ record: HostRecord) -> Bool
+    func mayHoldStaleGrant(_ record: HostRecord) -> Bool
     /// Returns the CA certificate, whose certified hash identifies the cluster. If `record` is
     /// `nil`, returns the CA of any data found on this machine.
     func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8]
@@ -43,7 +43,7 @@ protocol DatastoreDriver: AnyObject {
     /// it.
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32
     /// Returns the hash to record if the CA has been rotated since READY.
-    func renewedAuthority(_ record: HostRecord) -> Bytes32?
+    func rotatedCAHash(_ record: HostRecord) -> Bytes32?
     /// Prepares a new single-server cluster without starting it.
     ///
     /// - Parameter identity: the identity of this machine, the founder.
@@ -83,18 +83,18 @@ protocol DatastoreDriver: AnyObject {
     func removal(_ record: HostRecord) -> String?
     /// Updates the credentials for the next start, in case the CA was rotated after this machine
     /// joined. `servers` are probably reachable.
-    func followAuthority(_ record: HostRecord, servers: [IPAddress])
+    func followCARotation(_ record: HostRecord, servers: [IPAddress])
     /// - Throws: if the running datastore is unhealthy.
     func checkHealth(_ record: HostRecord) throws(HostFailure)
     /// Lists all servers and agents. The read needs a quorum.
     func nodes(_ record: HostRecord) throws(HostFailure) -> [K3sNode]
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool
     /// Whether the node accepts connections, regardless of its status in the datastore.
-    func takesConnections(_ node: K3sNode) -> Bool
+    func acceptsConnections(_ node: K3sNode) -> Bool
     /// Whether the node's kubelet has stopped, although Kubernetes still reports it as ready.
     func isSilent(_ node: K3sNode, at now: BootInstant) -> Bool
     /// Returns why this cluster can never admit `joiner`, or `nil`.
-    func refusal(of joiner: HostIdentity) -> RefusalReason?
+    func refusal(of joiner: HostIdentity) -> JoinRejectionReason?
     /// Returns the secret that `joiner` needs, at most ``DatastoreGrant/secretLimit`` bytes, or
     /// `nil` to postpone the join.
     func grant(
@@ -112,7 +112,7 @@ protocol DatastoreDriver: AnyObject {
 
 extension DatastoreDriver {
     var logName: String { "datastore.log" }
-    var datesAuthority: Bool { false }
+    var caDependsOnClock: Bool { false }
     var firstStartLimit: Duration { .zero }
     var isForeign: Bool { false }
     func environment(_ record: HostRecord) -> [String] { [] }
@@ -120,18 +120,18 @@ extension DatastoreDriver {
     func unit(_ role: DatastoreRole) -> String { name }
     func service(child: SupervisedService) -> any InitSystem { child }
 
-    func lossOfMember(_ record: HostRecord) throws(HostFailure) -> String? {
+    func memberLossReason(_ record: HostRecord) throws(HostFailure) -> String? {
         try holdsData() ? nil : "the datastore's data is missing on this machine"
     }
 
-    func lossOfAgent(_ record: HostRecord) -> String? { nil }
-    func refusal(of joiner: HostIdentity) -> RefusalReason? { nil }
+    func agentLossReason(_ record: HostRecord) -> String? { nil }
+    func refusal(of joiner: HostIdentity) -> JoinRejectionReason? { nil }
     func removal(_ record: HostRecord) -> String? { nil }
-    func followAuthority(_ record: HostRecord, servers: [IPAddress]) {}
+    func followCARotation(_ record: HostRecord, servers: [IPAddress]) {}
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32 { sha256(authority) }
-    func renewedAuthority(_ record: HostRecord) -> Bytes32? { nil }
+    func rotatedCAHash(_ record: HostRecord) -> Bytes32? { nil }
     func hasJoined(_ record: HostRecord) -> Bool { record.role == .server }
-    func mayHoldVoidGrant(_ record: HostRecord) -> Bool { false }
+    func mayHoldStaleGrant(_ record: HostRecord) -> Bool { false }
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {}
     func completeStart(_ record: HostRecord, until deadline: BootInstant) throws(HostFailure) {}
     func discardJoin() throws(HostFailure) {}
@@ -142,7 +142,7 @@ extension DatastoreDriver {
     func checkSettings(_ record: HostRecord) throws(HostFailure) {}
     func checkHealth(_ record: HostRecord) throws(HostFailure) { try checkReadiness(record) }
     func isOwn(_ node: K3sNode, _ record: HostRecord) -> Bool { node.ipv4 == record.address }
-    func takesConnections(_ node: K3sNode) -> Bool { true }
+    func acceptsConnections(_ node: K3sNode) -> Bool { true }
     func isSilent(_ node: K3sNode, at now: BootInstant) -> Bool { false }
 }
 

@@ -7,8 +7,8 @@ extension Datastore {
     package static let program: Datastore = {
         var kind = DatastoreKind("program", choice: "exec")
         kind.takesPath = true
-        return Datastore(kind: kind) { [kind] setup throws(DatastoreObstacle) in
-            try DatastoreObstacle.check(setup.config.clusterKind.path ?? "", for: kind)
+        return Datastore(kind: kind) { [kind] setup throws(DatastorePreflightError) in
+            try DatastorePreflightError.check(setup.config.clusterKind.path ?? "", for: kind)
         } runner: { setup in
             .program(
                 path: setup.config.clusterKind.path ?? "",
@@ -41,7 +41,7 @@ package final class ProgramDriver: DatastoreDriver {
     /// Milliseconds.
     private static let limit = 60_000
     /// EX_TEMPFAIL from sysexits.h: try again later.
-    private static let notNow = 75
+    private static let temporaryFailure = 75
 
     init(path: String, interface: String, directory: String, interrupt: Int32) {
         self.path = path
@@ -52,7 +52,7 @@ package final class ProgramDriver: DatastoreDriver {
 
     var name: String { String(path.split(separator: "/").last ?? "datastore") }
     let kind = "exec/1"
-    let place: any JoinersPlace = OwnPlace()
+    let place: any ServerJoinLock = LocalJoinLock()
 
     func holdsData() throws(HostFailure) -> Bool {
         guard fileExists(directory) else { return false }
@@ -100,7 +100,7 @@ package final class ProgramDriver: DatastoreDriver {
                 "joiner=\(joiner.name)", "joiner_ipv4=\(joiner.ipv4)",
                 "joiner_role=\(role == .server ? "server" : "agent")",
             ])
-        if result.status == ProgramDriver.notNow { return nil }
+        if result.status == ProgramDriver.temporaryFailure { return nil }
         let secret = Array(try output(of: result, "grant").utf8)
         guard (1...DatastoreGrant.secretLimit).contains(secret.count) else {
             throw HostFailure("\(name) grant: the output is empty or too long")

@@ -30,10 +30,10 @@ package func updateEtcdCertificate(
 extension CertificateAuthority {
     /// Loads the CA of a server.
     init(_ paths: HostPaths) throws(HostFailure) {
-        var key = try readFile(paths.authorityKey)
+        var key = try readFile(paths.caKey)
         defer { zeroize(&key) }
         try self.init(
-            certificate: try certificateDER(try readText(paths.authorityCertificate)), key: key)
+            certificate: try certificateDER(try readText(paths.caCertificate)), key: key)
     }
 
     /// Signs a server certificate for this machine itself.

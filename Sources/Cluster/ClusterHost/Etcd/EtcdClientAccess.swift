@@ -25,7 +25,7 @@ package struct EtcdClientAccess: Hashable, Sendable {
         let paths = HostPaths(directory: String(cString: absolute))
         let own = record.phase == .server ? [record.address] : []
         endpoints = (own + record.endpoints.filter { !own.contains($0) }).map(EtcdPlan.clientURL)
-        caFile = paths.authorityCertificate
+        caFile = paths.caCertificate
         certificateFile = paths.certificate
         keyFile = paths.key
         hasOtherLocalEtcd = answers(.v4(0x7F00_0001), port: UInt16(EtcdPlan.clientPort))

@@ -69,7 +69,7 @@ struct EtcdControl {
     private func run(_ command: [String], _ endpoints: [IPAddress], limit: Int) -> CommandOutput {
         let urls = endpoints.map { EtcdPlan.clientURL($0) }.joined(separator: ",")
         let options = [
-            "--endpoints=\(urls)", "--cacert=\(paths.authorityCertificate)",
+            "--endpoints=\(urls)", "--cacert=\(paths.caCertificate)",
             "--cert=\(paths.certificate)", "--key=\(paths.key)",
             "--command-timeout=\(limit / 1000)s",
         ]

@@ -19,12 +19,12 @@ extension DatastoreRunner {
     }
 }
 
-private func checkEtcd(_ setup: DatastoreSetup) throws(DatastoreObstacle) {
+private func checkEtcd(_ setup: DatastoreSetup) throws(DatastorePreflightError) {
     let programs = setup.config.clusterRole == .agent ? ["etcdctl"] : ["etcd", "etcdctl"]
     let missing = programs.filter { locateProgram($0) == nil }
     guard missing.isEmpty else {
-        try DatastoreObstacle.checkMode(of: missing, for: .etcd)
-        throw DatastoreObstacle(
+        try DatastorePreflightError.checkMode(of: missing, for: .etcd)
+        throw DatastorePreflightError(
             message: "--cluster etcd: \(missing.joined(separator: " and ")) not found",
             fix: "install them (Debian: `apt-get install etcd-server etcd-client`), or pass --role "
                 + "none")
@@ -37,7 +37,7 @@ private func checkEtcd(_ setup: DatastoreSetup) throws(DatastoreObstacle) {
         guard result.succeeded, let version = EtcdVersion(output: result.output),
             !version.hasLearners
         else { continue }
-        throw DatastoreObstacle(
+        throw DatastorePreflightError(
             message: "--cluster etcd: \(program) is version \(version.text), but 3.4 or later is "
                 + "required", fix: "install a newer etcd and etcdctl, or pass --role none")
     }

@@ -53,13 +53,15 @@ extension EtcdHost {
         let predecessor = admission.predecessor(among: members.map(\.name))
         for member in members where member.name == predecessor {
             if let address = member.ipv4, !answers(address, port: UInt16(EtcdPlan.clientPort)) {
-                silentSince[member.id] = silentSince[member.id] ?? bootTime
+                unreachableSince[member.id] = unreachableSince[member.id] ?? bootTime
             } else {
-                silentSince[member.id] = nil
+                unreachableSince[member.id] = nil
             }
         }
-        silentSince = silentSince.filter { entry in members.contains { $0.id == entry.key } }
-        return silentSince.mapValues { bootTime - $0 }
+        unreachableSince = unreachableSince.filter { entry in
+            members.contains { $0.id == entry.key }
+        }
+        return unreachableSince.mapValues { bootTime - $0 }
     }
 
     private func addServer(
@@ -90,20 +92,20 @@ extension EtcdHost {
                 reason: "it was just added, but the member list is too long for a join grant")
             return postponed(.unhealthy)
         }
-        var authorityKey = try readFile(paths.authorityKey)
-        defer { zeroize(&authorityKey) }
+        var caKey = try readFile(paths.caKey)
+        defer { zeroize(&caKey) }
         return try grant(
             admission, request, .server, members,
             server: JoinGrant.Server(
                 memberID: addition.id, initialCluster: addition.initialCluster,
-                authorityKey: authorityKey))
+                caKey: caKey))
     }
 
     private func grant(
         _ admission: Admission, _ request: SigningRequest, _ role: DatastoreRole,
         _ members: [DatastoreMember], server: JoinGrant.Server?
     ) throws(HostFailure) -> HostReport {
-        let authority = try loadAuthority()
+        let authority = try loadCA()
         let certificate = try authority.issue(
             for: admission.joiner, request: request, role: role)
         let endpoints = members.filter { $0.isStarted && !$0.isLearner }.compactMap { $0.ipv4 }

@@ -41,10 +41,10 @@ extension EtcdHost {
         let authority = try CertificateAuthority(
             name: "\(settings.clusterToken) cluster g\(generation)")
         let certificate = try authority.issue(for: identity, ownKey: key)
-        let authorityCertificate = try derBytes(of: authority)
+        let caCertificate = try derBytes(of: authority)
         let cluster = ClusterIdentity(
-            generation: generation, caHash: sha256(authorityCertificate))
-        try storeAuthority(authorityCertificate, key: authority.rawKey)
+            generation: generation, caHash: sha256(caCertificate))
+        try storeCA(caCertificate, key: authority.rawKey)
         try writeFile(paths.certificate, Array(certificatePEM(certificate).utf8))
         try writeConfiguration(
             name: identity.name, address: identity.ipv4,
@@ -57,11 +57,11 @@ extension EtcdHost {
         return cluster
     }
 
-    func storeAuthority(_ certificate: [UInt8], key: [UInt8]) throws(HostFailure) {
+    func storeCA(_ certificate: [UInt8], key: [UInt8]) throws(HostFailure) {
         var key = key
         defer { zeroize(&key) }
-        try writeFile(paths.authorityCertificate, Array(certificatePEM(certificate).utf8))
-        try writeFile(paths.authorityKey, key)
+        try writeFile(paths.caCertificate, Array(certificatePEM(certificate).utf8))
+        try writeFile(paths.caKey, key)
     }
 
     func derBytes(of authority: CertificateAuthority) throws(HostFailure) -> [UInt8] {

@@ -25,11 +25,11 @@ extension EtcdHost {
                 throw HostFailure("the join grant is malformed")
             }
             let authority = try CertificateAuthority(
-                certificate: grant.authority, key: server.authorityKey)
+                certificate: grant.authority, key: server.caKey)
             if let aside = try moveAside(paths.data, suffix: ".old") {
                 log("moved the data of an unfinished join to \(aside)")
             }
-            try storeAuthority(grant.authority, key: authority.rawKey)
+            try storeCA(grant.authority, key: authority.rawKey)
             try writeFile(paths.certificate, Array(certificatePEM(grant.certificate).utf8))
             let identity = delivery.identity
             try writeConfiguration(
@@ -55,7 +55,7 @@ extension EtcdHost {
         do throws(HostFailure) {
             let grant = try open(delivery, role: .agent)
             try writeFile(
-                paths.authorityCertificate, Array(certificatePEM(grant.authority).utf8))
+                paths.caCertificate, Array(certificatePEM(grant.authority).utf8))
             try writeFile(paths.certificate, Array(certificatePEM(grant.certificate).utf8))
             try store(
                 HostRecord(
@@ -131,7 +131,7 @@ extension EtcdHost {
             isExpectedToRun = true
             report(.running(record.cluster, .server))
         } catch {
-            giveUpStart(ofMember: !isNew)
+            abortStart(ofMember: !isNew)
             if isRemoved(record) {
                 service.stop()
                 report(.startFailed(.removed, reason: "this member was removed from the cluster"))

@@ -16,7 +16,7 @@ final class EtcdHost: DatastoreHost {
     let serviceName = "etcd"
     let unitName = "etcd"
     /// By member ID, since when a member with a joiner's hostname has not accepted connections.
-    var silentSince: [UInt64: BootInstant] = [:]
+    var unreachableSince: [UInt64: BootInstant] = [:]
     /// Whether this machine is an agent that the last probe did not list.
     var isAgentMissing = false
 
@@ -68,7 +68,7 @@ final class EtcdHost: DatastoreHost {
         return key
     }
 
-    func loadAuthority() throws(HostFailure) -> CertificateAuthority {
+    func loadCA() throws(HostFailure) -> CertificateAuthority {
         try CertificateAuthority(paths)
     }
 
@@ -84,7 +84,7 @@ final class EtcdHost: DatastoreHost {
             throw HostFailure("\(settings.etcdProgram) is not installed")
         }
         try service.start(
-            ServiceOrder(
+            ServiceSpec(
                 unit: "etcd", command: [program, "--config-file", paths.configuration],
                 logFile: paths.log, deadline: deadline))
     }
@@ -95,7 +95,7 @@ final class EtcdHost: DatastoreHost {
     ) throws(HostFailure) {
         let configuration = EtcdPlan.Configuration(
             name: name, address: address, dataDirectory: paths.data,
-            authorityFile: paths.authorityCertificate, certificateFile: paths.certificate,
+            authorityFile: paths.caCertificate, certificateFile: paths.certificate,
             keyFile: paths.key, initialCluster: initialCluster, isNewCluster: isNew,
             clusterToken: "\(settings.clusterToken)-g\(cluster.generation)")
         try writeFile(paths.configuration, Array(configuration.text.utf8))
@@ -108,7 +108,7 @@ final class EtcdHost: DatastoreHost {
         var deadline = deadline
         var problem = "no response"
         while true {
-            deadline = takeRenewals(deadline)
+            deadline = applyDeadlineRenewals(deadline)
             guard service.isRunning else { throw HostFailure("etcd exited: \(lastLogLine())") }
             guard bootTime < deadline else { throw HostFailure("etcd is not healthy: \(problem)") }
             do throws(HostFailure) {

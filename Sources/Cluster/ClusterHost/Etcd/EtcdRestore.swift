@@ -21,7 +21,7 @@ package struct EtcdRestore: DatastoreRestore {
     private var undoFile: String { resetDirectory + "/previous" }
 
     package func serversSecret() throws(HostFailure) -> [UInt8] {
-        try readFile(paths.authorityKey)
+        try readFile(paths.caKey)
     }
 
     package func serves(_ address: IPAddress) -> Bool {

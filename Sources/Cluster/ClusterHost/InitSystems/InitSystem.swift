@@ -12,7 +12,7 @@ package struct HostFailure: Error, CustomStringConvertible {
 }
 
 /// Describes the service that runs the datastore.
-package struct ServiceOrder: Sendable {
+package struct ServiceSpec: Sendable {
     /// The service name in the init system, such as `k3s-agent`.
     package var unit: String
     /// The program's absolute path and its arguments; no secrets.
@@ -43,12 +43,12 @@ package struct ServiceOrder: Sendable {
 /// calls come from one thread that lives as long as the daemon.
 package protocol InitSystem: AnyObject {
     /// Makes these services run the start gate before every start, whatever starts them.
-    func guardStarts(of units: [String]) throws(HostFailure)
-    /// Undoes ``guardStarts(of:)``, including gates from an earlier release, without stopping
+    func installStartGates(of units: [String]) throws(HostFailure)
+    /// Undoes ``installStartGates(of:)``, including gates from an earlier release, without stopping
     /// anything.
-    func removeGuards(of units: [String]) throws(HostFailure)
+    func uninstallStartGates(of units: [String]) throws(HostFailure)
     /// Starts the service so that it cannot outlive the daemon until `release()`.
-    func start(_ order: ServiceOrder) throws(HostFailure)
+    func start(_ order: ServiceSpec) throws(HostFailure)
     /// Lets the service outlive the daemon from now on.
     func release() throws(HostFailure)
     func extend(to deadline: BootInstant)
@@ -69,8 +69,8 @@ package protocol InitSystem: AnyObject {
 }
 
 extension InitSystem {
-    package func guardStarts(of units: [String]) throws(HostFailure) {}
-    package func removeGuards(of units: [String]) throws(HostFailure) {}
+    package func installStartGates(of units: [String]) throws(HostFailure) {}
+    package func uninstallStartGates(of units: [String]) throws(HostFailure) {}
 
     package func exitCause(logFile: String) -> String {
         DatastoreLog.exitCause(in: readLogEnd(logFile)) ?? "no log"

@@ -49,7 +49,7 @@ struct OpenRCFiles {
     }
 
     /// Writes a service for `order`, unless the K3s installer or the operator has provided one.
-    func provideService(_ order: ServiceOrder) throws(HostFailure) {
+    func provideService(_ order: ServiceSpec) throws(HostFailure) {
         let path = "\(Self.services)/\(order.unit)"
         guard !fileExists(path) || Self.isGenerated(path) else { return }
         let arguments = order.command.dropFirst().map(shellQuoted).joined(separator: " ")

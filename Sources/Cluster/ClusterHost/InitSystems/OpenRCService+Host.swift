@@ -2,7 +2,7 @@ import ClusterPlan
 
 extension OpenRCService {
     /// The gate script stays, because a running supervise-daemon uses it to restart K3s.
-    package func removeGuards(of units: [String]) throws(HostFailure) {
+    package func uninstallStartGates(of units: [String]) throws(HostFailure) {
         for unit in units {
             _ = try MarkedLines.remove(from: "/etc/conf.d/\(unit)")
             try MarkedLines.write([], into: OpenRCFiles.environmentFile(unit)) {

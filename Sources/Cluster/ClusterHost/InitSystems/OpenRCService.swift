@@ -34,12 +34,12 @@ package final class OpenRCService: InitSystem {
         self.child = child
     }
 
-    package func guardStarts(of units: [String]) throws(HostFailure) {
+    package func installStartGates(of units: [String]) throws(HostFailure) {
         try makeDirectory(files.directory)
         for unit in units { try files.installGate(unit) }
     }
 
-    package func start(_ order: ServiceOrder) throws(HostFailure) {
+    package func start(_ order: ServiceSpec) throws(HostFailure) {
         unit = order.unit
         try files.installGate(order.unit)
         try files.provideService(order)
@@ -136,7 +136,7 @@ package final class OpenRCService: InitSystem {
 }
 
 /// Whether OpenRC runs this machine and has the service, or the service of the other role.
-package func openRCKnows(unit: String) -> Bool {
+package func openRCHasService(unit: String) -> Bool {
     fileExists("/run/openrc/softlevel") && locateProgram("rc-service") != nil
         && [unit, OpenRCFiles.otherUnit(unit)].contains(where: OpenRCFiles.hasService)
 }

@@ -48,7 +48,7 @@ package final class SupervisedService: InitSystem {
     /// The PID of the current supervisor.
     package var processID: pid_t? { process?.id }
 
-    package func start(_ order: ServiceOrder) throws(HostFailure) {
+    package func start(_ order: ServiceSpec) throws(HostFailure) {
         forget()
         var ends: [Int32] = [-1, -1]
         let type = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue)

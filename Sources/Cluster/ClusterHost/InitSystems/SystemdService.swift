@@ -20,7 +20,7 @@ import MeshBase
 /// `service_coldplug_timeout`). Both are therefore set to the elapsed time plus the remaining time.
 package final class SystemdService: InitSystem {
     /// The systemd tools and the drop-in directories. Tests override them.
-    package struct Places: Sendable {
+    package struct SystemPaths: Sendable {
         package var systemctl = "systemctl"
         package var journalctl = "journalctl"
         package var persistent = "/etc/systemd/system"
@@ -33,7 +33,7 @@ package final class SystemdService: InitSystem {
         }
     }
 
-    private let places: Places
+    private let places: SystemPaths
     /// What ExecCondition= runs, without the role.
     private let gate: [String]
     private let interrupt: Int32
@@ -42,13 +42,13 @@ package final class SystemdService: InitSystem {
     /// How often systemd had restarted the unit when this node started or adopted it.
     private var knownRestarts = 0
 
-    package init(places: Places, gate: [String], interrupt: Int32) {
+    package init(places: SystemPaths, gate: [String], interrupt: Int32) {
         self.places = places
         self.gate = gate
         self.interrupt = interrupt
     }
 
-    package func guardStarts(of units: [String]) throws(HostFailure) {
+    package func installStartGates(of units: [String]) throws(HostFailure) {
         for unit in units {
             let lines = ((try? readText(gateFile(unit))) ?? "").split(separator: "\n")
             var command = lines.last { $0.hasPrefix("ExecStart=") }.map(String.init)
@@ -62,7 +62,7 @@ package final class SystemdService: InitSystem {
         try systemctl(["daemon-reload"])
     }
 
-    package func removeGuards(of units: [String]) throws(HostFailure) {
+    package func uninstallStartGates(of units: [String]) throws(HostFailure) {
         let files = units.map(gateFile).filter(fileExists)
         for file in files {
             removeFile(file)
@@ -104,14 +104,14 @@ package final class SystemdService: InitSystem {
         return selected
     }
 
-    package func start(_ order: ServiceOrder) throws(HostFailure) {
+    package func start(_ order: ServiceSpec) throws(HostFailure) {
         let unit = select(order.unit)
         try installGate(
             unit,
             otherRolesCommand: unit == order.unit ? nil : "ExecStart=" + commandLine(order.command))
         // Otherwise systemd's pending restart would look like another exit.
         if isWaitingToRestart { try systemctl(["stop", unit + ".service"]) }
-        if order.isBound { try bind(until: order.deadline) } else { removeBound() }
+        if order.isBound { try bind(until: order.deadline) } else { removeBindingDropIn() }
         try systemctl(["daemon-reload"])
         // A unit of Type=notify would block until Kubernetes is ready.
         try systemctl(["start", "--no-block", unit + ".service"])
@@ -157,7 +157,7 @@ package final class SystemdService: InitSystem {
 
     package func release() throws(HostFailure) {
         guard let unit, isRunning else { throw HostFailure("the datastore is not running") }
-        removeBound()
+        removeBindingDropIn()
         try systemctl(["daemon-reload"])
         // From here on, the unit starts at boot if the gate allows it.
         try systemctl(["enable", unit + ".service"])
@@ -175,7 +175,7 @@ package final class SystemdService: InitSystem {
     package func stop() {
         guard let unit else { return }
         _ = run(["stop", unit + ".service"], limit: 90_000)
-        removeBound()
+        removeBindingDropIn()
         _ = run(["daemon-reload"], limit: 20_000)
     }
 
@@ -250,7 +250,7 @@ package final class SystemdService: InitSystem {
         try writeFile("\(place)/\(name)", Array(text.utf8))
     }
 
-    private func removeBound() {
+    private func removeBindingDropIn() {
         for unit in ["k3s", "k3s-agent"] {
             removeFile("\(places.transient)/\(unit).service.d/91-edgevpn-bound.conf")
         }
@@ -276,7 +276,7 @@ package final class SystemdService: InitSystem {
 }
 
 /// Whether this machine runs systemd and has the unit.
-package func systemdKnows(unit: String) -> Bool {
+package func systemdHasUnit(unit: String) -> Bool {
     guard fileExists("/run/systemd/system"), let program = locateProgram("systemctl") else {
         return false
     }

@@ -42,7 +42,7 @@ package enum UnitGate {
                 : .refused("this machine is not an agent")
         }
         do throws(HostFailure) {
-            try K3sGenesisSettings(k3s: k3s, directory: directory).check(record)
+            try K3sSharedSettings(k3s: k3s, directory: directory).check(record)
         } catch {
             return .refused(error.description)
         }
@@ -68,7 +68,7 @@ package enum UnitGate {
             if record.phase == .server {
                 let certified = record.cluster.caHash
                 guard let authority = try? readFile(k3s.authority),
-                    K3sAuthority(authority).hash(record) == certified
+                    K3sServerCA(authority).hash(record) == certified
                 else { return .refused("the CA on this machine does not match the certified CA") }
             }
             return .allowed("this machine is a member of the certified cluster")
@@ -85,7 +85,7 @@ struct StartPermit {
         path = directory + "/permit"
     }
 
-    func give(until deadline: BootInstant) throws(HostFailure) {
+    func issue(until deadline: BootInstant) throws(HostFailure) {
         try writeFile(path, Array("\(bootID) \(deadline.nanoseconds)\n".utf8))
     }
 

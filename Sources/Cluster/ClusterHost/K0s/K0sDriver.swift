@@ -16,8 +16,8 @@ extension Datastore {
         // kube-router exchanges the pod routes by BGP, on port 179.
         kind.serverPorts = [179, 2380, 6443, 8132, 9443, 10250]
         kind.agentPorts = [179, 10250]
-        var datastore = Datastore(kind: kind) { [kind] setup throws(DatastoreObstacle) in
-            try DatastoreObstacle.check(K0sSettings(setup).program, for: kind)
+        var datastore = Datastore(kind: kind) { [kind] setup throws(DatastorePreflightError) in
+            try DatastorePreflightError.check(K0sSettings(setup).program, for: kind)
         } runner: { setup in
             .k0s(K0sSettings(setup))
         }
@@ -73,13 +73,13 @@ final class K0sDriver: DatastoreDriver {
         control = K3sControl(
             program: settings.program, kubeconfig: settings.dataDirectory + "/pki/admin.conf",
             interrupt: interrupt)
-        place = KubernetesPlace(control)
+        place = KubernetesJoinLock(control)
     }
 
     let name = "k0s"
     let kind = "k0s/1"
-    let datesAuthority = true
-    let place: any JoinersPlace
+    let caDependsOnClock = true
+    let place: any ServerJoinLock
 
     private var data: String { settings.dataDirectory }
     private var configuration: String { directory + "/k0s.yaml" }

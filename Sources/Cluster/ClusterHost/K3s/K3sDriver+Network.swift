@@ -11,14 +11,14 @@ extension K3sDriver {
 
     var clusterConfig: K3sClusterConfig {
         K3sClusterConfig(
-            inFiles: [reportedConfigFile, genesis.file].compactMap { try? readText($0) })
+            inFiles: [reportedConfigFile, sharedSettings.file].compactMap { try? readText($0) })
     }
 
     /// Requests the cluster's settings, unless they are known. If no server responds, K3s starts with
     /// the defaults; should it exit on those, the next start tries again.
     func learnClusterConfig(_ record: HostRecord, servers: [IPAddress], secret: String) {
-        guard !fileExists(reportedConfigFile), let (server, shown) = shownAuthority(servers),
-            K3sAuthority(shown).hash(record) == record.cluster.caHash,
+        guard !fileExists(reportedConfigFile), let (server, shown) = fetchServerCA(servers),
+            K3sServerCA(shown).hash(record) == record.cluster.caHash,
             let config = control(record.role).clusterConfig(
                 of: server, secret: secret, authority: shown, file: directory + "/token-check")
         else { return }

@@ -14,8 +14,8 @@ extension Datastore {
         kind.nameLimit = 63
         kind.serverPorts = [2379, 2380, 6443, 10250]
         kind.agentPorts = [10250]
-        var datastore = Datastore(kind: kind) { [kind] setup throws(DatastoreObstacle) in
-            try DatastoreObstacle.check(setup.config.k3sBinary ?? "k3s", for: kind)
+        var datastore = Datastore(kind: kind) { [kind] setup throws(DatastorePreflightError) in
+            try DatastorePreflightError.check(setup.config.k3sBinary ?? "k3s", for: kind)
         } runner: { setup in
             .k3s(K3sSettings(setup))
         }
@@ -40,13 +40,13 @@ final class K3sDriver: DatastoreDriver {
     let k3s: K3sSettings
     let directory: String
     private let interrupt: Int32
-    let place: any JoinersPlace
+    let place: any ServerJoinLock
     private var heartbeats = KubeletHeartbeats()
 
     let name = "k3s"
     let kind = "k3s/1"
     let logName = "k3s.log"
-    let datesAuthority = true
+    let caDependsOnClock = true
     /// K3s imports its image archives before it registers its Node, and starts over if it is stopped.
     let firstStartLimit = Duration.seconds(30 * 60)
 
@@ -54,13 +54,13 @@ final class K3sDriver: DatastoreDriver {
         self.k3s = k3s
         self.directory = directory
         self.interrupt = interrupt
-        place = KubernetesPlace(K3sDriver.control(k3s, .server, interrupt))
+        place = KubernetesJoinLock(K3sDriver.control(k3s, .server, interrupt))
     }
 
     private var secretFile: String { directory + "/server-token" }
     private var agentSecretFile: String { directory + "/agent-token" }
-    var genesis: K3sGenesisSettings {
-        K3sGenesisSettings(k3s: k3s, directory: directory)
+    var sharedSettings: K3sSharedSettings {
+        K3sSharedSettings(k3s: k3s, directory: directory)
     }
     private var agentSettings: K3sAgentSettings { K3sAgentSettings(k3s: k3s) }
     private var roleSettings: K3sRoleSettings { K3sRoleSettings(directory: k3s.configDirectory) }
@@ -86,7 +86,7 @@ final class K3sDriver: DatastoreDriver {
             ? "this member was removed from the cluster" : nil
     }
 
-    func lossOfMember(_ record: HostRecord) throws(HostFailure) -> String? {
+    func memberLossReason(_ record: HostRecord) throws(HostFailure) -> String? {
         if let removal = removal(record) { return removal }
         return fileExists(k3s.writeAheadLog)
             ? nil : "the datastore's data is missing on this machine"
@@ -94,16 +94,16 @@ final class K3sDriver: DatastoreDriver {
 
     /// Detects removal by the agent's token, which is deleted when the machine is removed from the
     /// cluster.
-    func lossOfAgent(_ record: HostRecord) -> String? {
+    func agentLossReason(_ record: HostRecord) -> String? {
         guard let text = try? readText(agentSecretFile),
             let token = K3sBootstrapToken(text.prefix { !$0.isWhitespace }),
-            fileExists(k3s.agentAuthority),
+            fileExists(k3s.agentCAFile),
             let server = record.endpoints.first(where: {
                 answers($0, port: UInt16(K3sPlan.apiPort))
             })
         else { return nil }
         let isRefused = control(.agent).isRefused(
-            token, by: server, authority: k3s.agentAuthority, file: directory + "/token-check")
+            token, by: server, authority: k3s.agentCAFile, file: directory + "/token-check")
         return isRefused ? "this machine was removed from the cluster" : nil
     }
 
@@ -113,11 +113,11 @@ final class K3sDriver: DatastoreDriver {
 
     /// Each grant deletes the agent's previous token, even a late grant from a slow server that the
     /// agent no longer waits for.
-    func mayHoldVoidGrant(_ record: HostRecord) -> Bool { !hasJoined(record) }
+    func mayHoldStaleGrant(_ record: HostRecord) -> Bool { !hasJoined(record) }
 
     func authority(_ record: HostRecord?) throws(HostFailure) -> [UInt8] {
         let isAgent = record == nil && !fileExists(k3s.authority)
-        return try readFile(isAgent ? k3s.agentAuthority : k3s.authority)
+        return try readFile(isAgent ? k3s.agentCAFile : k3s.authority)
     }
 
     /// A founder uses the hash from K3s' token, because K3s versions hash a custom CA chain
@@ -126,12 +126,12 @@ final class K3sDriver: DatastoreDriver {
         if record?.phase == .founding, let token = try? token(in: k3s.serverToken) {
             return token.caHash
         }
-        return K3sAuthority(authority).hash(record)
+        return K3sServerCA(authority).hash(record)
     }
 
-    func renewedAuthority(_ record: HostRecord) -> Bytes32? {
+    func rotatedCAHash(_ record: HostRecord) -> Bytes32? {
         guard let authority = try? readFile(k3s.authority) else { return record.renewed }
-        let hash = K3sAuthority(authority).tokenHash
+        let hash = K3sServerCA(authority).tokenHash
         return hash == record.cluster.caHash ? nil : hash
     }
 
@@ -154,11 +154,11 @@ final class K3sDriver: DatastoreDriver {
     /// Creates the tokens and settings, or keeps those of an earlier attempt.
     func prepareFounding(_ record: HostRecord, _ identity: HostIdentity) throws(HostFailure) {
         try roleSettings.choose(record.role)
-        let files = [secretFile, agentSecretFile, genesis.file]
+        let files = [secretFile, agentSecretFile, sharedSettings.file]
         if files.allSatisfy({ fileExists($0) }) { return }
         try store(
             secret: randomSecret(), agentSecret: randomSecret(),
-            settings: try genesis.configured(routesPods: identity.routesPods))
+            settings: try sharedSettings.configured(routesPods: identity.routesPods))
     }
 
     func prepareJoin(_ record: HostRecord, secret: [UInt8]) throws(HostFailure) {
@@ -173,7 +173,7 @@ final class K3sDriver: DatastoreDriver {
         {
             throw HostFailure(
                 "the settings in the join grant differ from the cluster's certified settings; "
-                    + "check \(genesis.file) on the server that issued it")
+                    + "check \(sharedSettings.file) on the server that issued it")
         }
         // K3s checks the server's CA against the hash before it sends a secret.
         let hash = tokenHash(record, servers: record.endpoints)
@@ -193,12 +193,12 @@ final class K3sDriver: DatastoreDriver {
     /// Returns the current CA hash for this cluster's tokens, which changes when the CA is rotated.
     /// A CA that does not chain to the certified CA is not trusted, and K3s then rejects it.
     private func tokenHash(_ record: HostRecord, servers: [IPAddress]) -> Bytes32 {
-        shownAuthority(servers).map { K3sAuthority($0.1).tokenHash(record) }
+        fetchServerCA(servers).map { K3sServerCA($0.1).tokenHash(record) }
             ?? record.cluster.caHash
     }
 
     /// Returns the first server that responds, and its CA certificates, unverified.
-    func shownAuthority(_ servers: [IPAddress]) -> (IPAddress, [UInt8])? {
+    func fetchServerCA(_ servers: [IPAddress]) -> (IPAddress, [UInt8])? {
         for server in servers where answers(server, port: UInt16(K3sPlan.apiPort)) {
             if let shown = control(.agent).authority(of: server) { return (server, shown) }
         }
@@ -206,7 +206,7 @@ final class K3sDriver: DatastoreDriver {
     }
 
     /// Only agents need this. A server that has its data presents no token.
-    func followAuthority(_ record: HostRecord, servers: [IPAddress]) {
+    func followCARotation(_ record: HostRecord, servers: [IPAddress]) {
         guard record.role == .agent, let text = try? readText(agentSecretFile) else { return }
         let renewed = K3sToken.replacingHash(
             in: text, by: tokenHash(record, servers: servers))
@@ -248,7 +248,7 @@ final class K3sDriver: DatastoreDriver {
         if isServer {
             agentSettings.removeLateDropIn()
             dropIn.agentTokenFile = agentSecretFile
-            dropIn.settings = try genesis.lines()
+            dropIn.settings = try sharedSettings.lines()
             if let isOn = cluster.supervisorMetrics {
                 dropIn.settings.append("supervisor-metrics: \(isOn)")
             }
@@ -271,7 +271,7 @@ final class K3sDriver: DatastoreDriver {
     {
         if let secret { try writeFile(secretFile, Array((secret + "\n").utf8)) }
         try writeFile(agentSecretFile, Array((agentSecret + "\n").utf8))
-        try genesis.store(settings)
+        try sharedSettings.store(settings)
     }
 
     /// Returns 32 random bytes from the kernel, in hex.
@@ -283,10 +283,14 @@ final class K3sDriver: DatastoreDriver {
         }.joined()
     }
 
-    func settingsHash() throws(HostFailure) -> Bytes32? { try genesis.hash() }
+    func settingsHash() throws(HostFailure) -> Bytes32? { try sharedSettings.hash() }
 
     func checkSettings(_ record: HostRecord) throws(HostFailure) {
-        if record.role == .agent { try agentSettings.check() } else { try genesis.check(record) }
+        if record.role == .agent {
+            try agentSettings.check()
+        } else {
+            try sharedSettings.check(record)
+        }
     }
 
     // MARK: - Process
@@ -328,8 +332,9 @@ final class K3sDriver: DatastoreDriver {
 
     // MARK: - Other machines
 
-    func refusal(of joiner: HostIdentity) -> RefusalReason? {
-        let needsRoutes = (try? genesis.inForce())?.contains(K3sPlan.routingBackend) ?? false
+    func refusal(of joiner: HostIdentity) -> JoinRejectionReason? {
+        let needsRoutes =
+            (try? sharedSettings.effectiveSettings())?.contains(K3sPlan.routingBackend) ?? false
         return needsRoutes && !joiner.routesPods ? .withoutPodRoutes : nil
     }
 
@@ -344,7 +349,7 @@ final class K3sDriver: DatastoreDriver {
             return K3sSecrets(agent: own?.text ?? shared, server: nil).encoded
         }
         let server = K3sSecrets.Server(
-            secret: try secret(in: secretFile), settings: try genesis.text())
+            secret: try secret(in: secretFile), settings: try sharedSettings.text())
         return K3sSecrets(agent: shared, server: server).encoded
     }
 
@@ -362,7 +367,7 @@ final class K3sDriver: DatastoreDriver {
         try control(.server).remove(node)
     }
 
-    func takesConnections(_ node: K3sNode) -> Bool {
+    func acceptsConnections(_ node: K3sNode) -> Bool {
         node.ipv4.map { answers($0, port: UInt16(K3sPlan.apiPort)) } ?? true
     }
 

@@ -34,7 +34,7 @@ package struct K3sRestore: DatastoreRestore {
         let record = try serverRecord()
         let kept = resetDirectory + "/authority"
         let authority = try readFile(fileExists(kept) ? kept : k3s.authority)
-        guard K3sAuthority(authority).hash(record) == record.cluster.caHash else {
+        guard K3sServerCA(authority).hash(record) == record.cluster.caHash else {
             throw HostFailure("the CA on this machine does not match the certified CA")
         }
         if let snapshot {
@@ -99,7 +99,7 @@ package struct K3sRestore: DatastoreRestore {
             if snapshot == nil { try keepCopy(number) }
             try runReset(snapshot)
         } catch {
-            try putBack()
+            try restorePreviousData()
             throw error
         }
     }
@@ -162,7 +162,7 @@ package struct K3sRestore: DatastoreRestore {
     }
 
     /// Restores the previous data, which K3s renames to `etcd-old-TIME` before a restore.
-    private func putBack() throws(HostFailure) {
+    private func restorePreviousData() throws(HostFailure) {
         let known = Set(
             ((try? readText(resetDirectory + "/known")) ?? "").split(separator: "\n")
                 .map(String.init))
@@ -183,7 +183,9 @@ package struct K3sRestore: DatastoreRestore {
 
 extension K3sRestore {
     /// - Throws: on an agent, which does not know the servers' secret.
-    package func proof(of order: UpgradeOrder, owner: NodeID) throws(HostFailure) -> Bytes32 {
+    package func proof(of order: ClusterUpgradeRequest, owner: NodeID) throws(HostFailure)
+        -> Bytes32
+    {
         guard cluster != nil else { throw HostFailure("this machine is not a server") }
         var secret = try serversSecret()
         defer { zeroize(&secret) }

@@ -6,7 +6,7 @@ import NetAddress
 /// The paths of K3s on this machine, and how it is started.
 package struct K3sSettings: Sendable {
     /// The init system that manages the K3s process (`--init`).
-    package enum Keeper: Sendable {
+    package enum ProcessManager: Sendable {
         case supervise, systemd, openrc
     }
 
@@ -18,7 +18,7 @@ package struct K3sSettings: Sendable {
     package var interface: String
     /// Returns the additional names and addresses of the API, given a server's address.
     package var apiNames: @Sendable (IPAddress) -> [String]
-    package var keeper: Keeper
+    package var keeper: ProcessManager
     /// The command that units run before they start; see ``UnitGate``.
     package var gate: [String]
     /// For a supervised K3s. A unit has its own environment file.
@@ -31,7 +31,7 @@ package struct K3sSettings: Sendable {
         program: String = "k3s", dataDirectory: String = K3sSettings.defaultDataDirectory,
         configDirectory: String = K3sSettings.defaultConfigDirectory, interface: String,
         apiNames: @escaping @Sendable (IPAddress) -> [String] = { _ in [] },
-        keeper: Keeper = .supervise, gate: [String] = []
+        keeper: ProcessManager = .supervise, gate: [String] = []
     ) {
         self.program = program
         self.dataDirectory = dataDirectory
@@ -49,7 +49,7 @@ package struct K3sSettings: Sendable {
             dataDirectory: config.k3sDataDirectory ?? K3sSettings.defaultDataDirectory,
             configDirectory: config.k3sConfigDirectory ?? K3sSettings.defaultConfigDirectory,
             interface: config.interfaceName ?? "", apiNames: setup.apiNames,
-            keeper: Keeper(config.initSystem), gate: setup.gate)
+            keeper: ProcessManager(config.initSystem), gate: setup.gate)
         proxy = ProxyVariables(environment: ProcessInfo.processInfo.environment)
     }
 
@@ -61,7 +61,7 @@ package struct K3sSettings: Sendable {
     var kubeconfig: String { configDirectory + "/k3s.yaml" }
     var agentKubeconfig: String { dataDirectory + "/agent/kubelet.kubeconfig" }
     /// An agent's copy of the server CA.
-    var agentAuthority: String { dataDirectory + "/agent/server-ca.crt" }
+    var agentCAFile: String { dataDirectory + "/agent/server-ca.crt" }
     var serverDirectory: String { dataDirectory + "/server" }
     /// If this exists, `k3s server` starts as its previous member, regardless of its configuration.
     var writeAheadLog: String { serverDirectory + "/db/etcd/member/wal" }
@@ -117,8 +117,8 @@ package struct K3sSettings: Sendable {
     }
 }
 
-extension K3sSettings.Keeper {
-    fileprivate init(_ choice: InitChoice) {
+extension K3sSettings.ProcessManager {
+    fileprivate init(_ choice: InitSystemMode) {
         // K3s' installer writes only one of them.
         let units = ["k3s", "k3s-agent"]
         self =
@@ -127,8 +127,8 @@ extension K3sSettings.Keeper {
             case .openrc: .openrc
             case .supervise: .supervise
             case .auto:
-                units.contains { systemdKnows(unit: $0) }
-                    ? .systemd : openRCKnows(unit: "k3s") ? .openrc : .supervise
+                units.contains { systemdHasUnit(unit: $0) }
+                    ? .systemd : openRCHasService(unit: "k3s") ? .openrc : .supervise
             }
     }
 }
@@ -146,7 +146,7 @@ extension K3sSettings {
             if child.adopt(unit: "") { return child }
             let groups = (try? readText("/proc/self/cgroup")) ?? ""
             return SystemdService(
-                places: SystemdService.Places(daemonUnit: ownUnit(controlGroups: groups)),
+                places: SystemdService.SystemPaths(daemonUnit: ownUnit(controlGroups: groups)),
                 gate: gate, interrupt: interrupt)
         }
     }

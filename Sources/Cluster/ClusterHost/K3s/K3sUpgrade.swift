@@ -13,7 +13,7 @@ import Synchronization
 /// The copy is next to the binary because that file system allows execution and an atomic rename.
 package struct K3sUpgrade: Sendable {
     private let k3s: K3sSettings
-    private let upkeep: DatastoreUpkeep
+    private let upkeep: DatastoreMaintenance
 
     private static let stagingPrefix = ".k3s-upgrade-"
     /// Held while a copy exists, so that any other staging directory is left over from a crash.
@@ -21,7 +21,7 @@ package struct K3sUpgrade: Sendable {
 
     package init(k3s: K3sSettings, directory: String) {
         self.k3s = k3s
-        upkeep = DatastoreUpkeep(k3s: k3s, directory: directory)
+        upkeep = DatastoreMaintenance(k3s: k3s, directory: directory)
     }
 
     /// The installed binary, with symbolic links resolved.
@@ -127,7 +127,7 @@ extension ClusterExecutor {
     /// Stops the datastore gracefully. The coordinator restarts it within seconds.
     package func restart(reason: String) async {
         execute(.stop(reason: reason))
-        await passQueue()
+        await drainQueue()
         report(.exited(reason: reason))
     }
 }

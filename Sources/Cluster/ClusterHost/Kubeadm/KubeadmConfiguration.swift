@@ -31,7 +31,7 @@ package struct KubeadmConfiguration: Sendable {
     ]
 
     /// Parses the operator's file; `text` is empty if there is none.
-    package init(overrides text: String, file: String) throws(ConfigProblem) {
+    package init(overrides text: String, file: String) throws(ConfigError) {
         for document in try readYAMLDocuments(text, file: file) where document.content != .null {
             let value = JSONValue(document)
             let kind = value["kind"]?.string ?? ""
@@ -48,7 +48,7 @@ package struct KubeadmConfiguration: Sendable {
         }
     }
 
-    private static func check(_ document: YAMLValue, kind: String) throws(ConfigProblem) {
+    private static func check(_ document: YAMLValue, kind: String) throws(ConfigError) {
         func value(at path: String) -> YAMLValue? {
             path.split(separator: ".").reduce(document as YAMLValue?) { $0?[String($1)] }
         }

@@ -20,26 +20,26 @@ extension Datastore {
     }()
 }
 
-private func checkKubeadm(_ setup: DatastoreSetup) throws(DatastoreObstacle) {
+private func checkKubeadm(_ setup: DatastoreSetup) throws(DatastorePreflightError) {
     let missing = ["kubeadm", "kubelet", "kubectl", "nft"].filter { locateProgram($0) == nil }
     guard missing.isEmpty else {
-        try DatastoreObstacle.checkMode(of: missing, for: Datastore.kubeadm.kind)
-        throw DatastoreObstacle(
+        try DatastorePreflightError.checkMode(of: missing, for: Datastore.kubeadm.kind)
+        throw DatastorePreflightError(
             message: "--cluster kubeadm: \(missing.joined(separator: ", ")) not found",
             fix: "install kubeadm, kubelet, kubectl and nftables, or pass --role none")
     }
     // The rest matters only for setup, and must not keep a member of the cluster off the mesh.
     guard let state = setup.stateDirectory, !fileExists(state + "/cluster/record") else { return }
-    do throws(ConfigProblem) {
+    do throws(ConfigError) {
         _ = try KubeadmConfiguration.load()
     } catch {
-        throw DatastoreObstacle(
+        throw DatastorePreflightError(
             message: "\(error.path)\(error.line.map { ":\($0)" } ?? ""): \(error.message)",
             fix: error.fix)
     }
     let oldest = KubeadmProgram.oldestMinorVersion
     if let version = try? KubeadmProgram(interrupt: -1).version(), version.minor < oldest {
-        throw DatastoreObstacle(
+        throw DatastorePreflightError(
             message: "--cluster kubeadm: kubeadm \(version.text) is too old",
             fix: "install Kubernetes 1.\(oldest) or later, or pass --role none")
     }
@@ -47,13 +47,13 @@ private func checkKubeadm(_ setup: DatastoreSetup) throws(DatastoreObstacle) {
 
 extension KubeadmConfiguration {
     /// Reads the operator's file, if there is one.
-    static func load() throws(ConfigProblem) -> KubeadmConfiguration {
+    static func load() throws(ConfigError) -> KubeadmConfiguration {
         let file = KubeadmFiles.overrides
         var text = ""
         do throws(HostFailure) {
             if fileExists(file) { text = try readText(file) }
         } catch {
-            throw ConfigProblem(path: file, message: "\(error)", fix: "fix or remove the file")
+            throw ConfigError(path: file, message: "\(error)", fix: "fix or remove the file")
         }
         return try KubeadmConfiguration(overrides: text, file: file)
     }

@@ -4,13 +4,13 @@ import NetAddress
 
 /// Upstream Kubernetes: servers are control-plane nodes with stacked etcd, and agents are workers.
 ///
-/// The process that ``DrivenHost`` starts is the kubelet. kubeadm runs once, right after that.
+/// The process that ``DriverHost`` starts is the kubelet. kubeadm runs once, right after that.
 final class KubeadmDriver: DatastoreDriver {
     let name: String = "Kubernetes"
     let kind: String = "kubeadm/1"
     let logName: String = "kubelet.log"
-    let datesAuthority: Bool = true
-    let place: any JoinersPlace
+    let caDependsOnClock: Bool = true
+    let place: any ServerJoinLock
 
     /// These ports speak plain HTTP, so probing them leaves no TLS errors in the logs.
     private static let kubeletHealthPort: UInt16 = 10248
@@ -31,8 +31,8 @@ final class KubeadmDriver: DatastoreDriver {
         self.directory = directory
         self.interrupt = interrupt
         interface = setup.config.interfaceName ?? ""
-        usesSystemd = setup.config.initSystem != .supervise && systemdKnows(unit: "kubelet")
-        place = KubernetesPlace(Self.kubectl(directory: directory, interrupt: interrupt))
+        usesSystemd = setup.config.initSystem != .supervise && systemdHasUnit(unit: "kubelet")
+        place = KubernetesJoinLock(Self.kubectl(directory: directory, interrupt: interrupt))
     }
 
     func service(child: SupervisedService) -> any InitSystem {
@@ -49,7 +49,7 @@ final class KubeadmDriver: DatastoreDriver {
         try readFile(KubeadmFiles.authority)
     }
 
-    func lossOfMember(_ record: HostRecord) -> String? {
+    func memberLossReason(_ record: HostRecord) -> String? {
         fileExists(KubeadmFiles.writeAheadLog)
             ? removal(record) : "the etcd data is missing on this machine"
     }
@@ -66,7 +66,7 @@ final class KubeadmDriver: DatastoreDriver {
     }
 
     /// A running kubelet does not register its Node again.
-    func lossOfAgent(_ record: HostRecord) -> String? {
+    func agentLossReason(_ record: HostRecord) -> String? {
         guard kubeadm.isFinished, let nodes = try? nodes(record),
             !nodes.contains(where: { isOwn($0, record) })
         else { return nil }
@@ -115,13 +115,13 @@ final class KubeadmDriver: DatastoreDriver {
 
     func hasJoined(_ record: HostRecord) -> Bool { kubeadm.isFinished }
 
-    func mayHoldVoidGrant(_ record: HostRecord) -> Bool {
+    func mayHoldStaleGrant(_ record: HostRecord) -> Bool {
         !kubeadm.isFinished && !kubeadm.mustResumeJoin(record)
     }
 
     func discardJoin() throws(HostFailure) { try kubeadm.discardJoin() }
 
-    /// Nothing to change: the kubelet starts only after ``lossOfMember(_:)`` has found the data.
+    /// Nothing to change: the kubelet starts only after ``memberLossReason(_:)`` has found the data.
     func settle(_ record: HostRecord) {}
 
     // MARK: - Running
@@ -196,7 +196,7 @@ final class KubeadmDriver: DatastoreDriver {
         guard result.succeeded else { throw HostFailure("delete node: \(result.problem)") }
     }
 
-    func takesConnections(_ node: K3sNode) -> Bool {
+    func acceptsConnections(_ node: K3sNode) -> Bool {
         node.ipv4.map { answers($0, port: UInt16(K3sPlan.apiPort)) } ?? true
     }
 

@@ -39,7 +39,7 @@ final class KubeletService: InitSystem {
         self.interface = interface
     }
 
-    func start(_ order: ServiceOrder) throws(HostFailure) {
+    func start(_ order: ServiceSpec) throws(HostFailure) {
         if let child { return try child.start(order) }
         let text = "[Unit]\nConditionPathExists=\(Self.permit)\n"
         if try updateFile(Self.dropIn, Array(text.utf8)) {

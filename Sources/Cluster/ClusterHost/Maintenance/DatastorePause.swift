@@ -45,7 +45,7 @@ package struct DatastorePause: Hashable, Sendable {
     /// While paused, replaces a start command with one that stops any process left by an earlier
     /// run of the daemon, and reports the reason to the coordinator.
     static func substitute(
-        for letter: CommandMailbox.Letter, in directory: String,
+        for letter: CommandMailbox.MailboxMessage, in directory: String,
         report: @escaping @Sendable (HostReport) -> Void
     ) -> CommandMailbox.Substitute? {
         guard case .command(.restartExisting) = letter, let pause = DatastorePause(in: directory)
@@ -64,7 +64,7 @@ extension ClusterExecutor {
     package func pause(_ pause: DatastorePause) async throws(HostFailure) {
         try pause.store(in: directory)
         execute(.stop(reason: pause.reason))
-        await passQueue()
+        await drainQueue()
         // The coordinator then attempts a restart, which fails with the reason for the pause.
         report(.exited(reason: pause.reason))
     }
@@ -75,7 +75,7 @@ extension ClusterExecutor {
     }
 
     /// Waits until all queued commands have finished.
-    func passQueue() async {
+    func drainQueue() async {
         await withCheckedContinuation { continuation in
             post { continuation.resume() }
         }

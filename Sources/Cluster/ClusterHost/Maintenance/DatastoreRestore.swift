@@ -6,7 +6,7 @@ import NetAddress
 /// The part of `cluster restore` that differs between datastores. Calls block, and may be repeated
 /// after a crash at any step.
 ///
-///     STATE/cluster.restore     the progress of the last restore; see RestoreNote
+///     STATE/cluster.restore     the progress of the last restore; see RestoreCheckpoint
 ///     STATE/cluster/paused      keeps the datastore from starting meanwhile
 ///     STATE/cluster/reset/      what is needed to undo a reset that is not committed
 package protocol DatastoreRestore: Sendable {
@@ -46,11 +46,11 @@ extension DatastoreRestore {
     private var noteFile: String { directory + ".restore" }
     var resetDirectory: String { directory + "/reset" }
 
-    package var note: RestoreNote? {
-        (try? readText(noteFile)).flatMap { RestoreNote($0) }
+    package var note: RestoreCheckpoint? {
+        (try? readText(noteFile)).flatMap { RestoreCheckpoint($0) }
     }
 
-    package func remember(_ note: RestoreNote) throws(HostFailure) {
+    package func remember(_ note: RestoreCheckpoint) throws(HostFailure) {
         try writeFile(noteFile, Array(note.text.utf8))
     }
 
@@ -73,12 +73,12 @@ extension DatastoreRestore {
     ) throws(HostFailure) -> Bytes32 {
         var secret = try serversSecret()
         defer { zeroize(&secret) }
-        return RestoreOrder.proof(
+        return ClusterRestoreRequest.proof(
             cluster: cluster, number: number, restorer: restorer, secret: secret)
     }
 
     /// Whether an order's owner knows the servers' secret. Any member can publish an order.
-    package func isOfServer(_ order: RestoreOrder, owner: NodeID) -> Bool {
+    package func isOfServer(_ order: ClusterRestoreRequest, owner: NodeID) -> Bool {
         (try? proof(order.cluster, number: order.number, restorer: owner)) == order.proof
     }
 
@@ -86,7 +86,7 @@ extension DatastoreRestore {
     ///
     /// A small number counts without a proof, because rotating the servers' secret invalidates proofs.
     /// A large number needs one, or any member could exhaust the numbers.
-    package func lastNumber(among orders: [NodeID: RestoreOrder]) -> UInt32 {
+    package func lastNumber(among orders: [NodeID: ClusterRestoreRequest]) -> UInt32 {
         orders.filter { $1.number <= UInt16.max || isOfServer($1, owner: $0) }
             .map(\.value.number).reduce(note?.number ?? 0, max)
     }

@@ -40,7 +40,7 @@ struct SnapshotFile {
     private func read(
         _ descriptor: Int32, size: Int, signatures: [[UInt8]]
     ) throws(HostFailure) -> (isWhole: Bool, hasSignature: Bool) {
-        var hash = RunningSHA256()
+        var hash = IncrementalSHA256()
         var hasSignature = false
         // Keep the end of the previous chunk, to find a signature that spans two chunks.
         var kept: [UInt8] = []

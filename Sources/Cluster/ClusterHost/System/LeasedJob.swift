@@ -51,28 +51,28 @@ package final class LeasedJob {
     package func hasEnded() -> End? {
         if end == nil {
             let code = cprocess_collect(keeper)
-            if code >= 0 { end = wordOfKeeper == CPROCESS_ENDED ? .ended(code) : .lost }
+            if code >= 0 { end = lastWatchdogMessage == CPROCESS_ENDED ? .ended(code) : .lost }
         }
         return end
     }
 
     /// The type of the last message from the watchdog, which has exited.
-    private var wordOfKeeper: Int {
+    private var lastWatchdogMessage: Int {
         var message = [UInt8](repeating: 0, count: 9)
         let count = cprocess_receive(control, &message, message.count, Int32(MSG_DONTWAIT))
         return count > 0 ? Int(message[0]) : 0
     }
 
     package func extend(to deadline: BootInstant) {
-        tell("D", deadline.nanoseconds)
+        sendMessage("D", deadline.nanoseconds)
     }
 
     /// Sends SIGTERM to the job's process group.
-    package func terminate() { tell("T", 0) }
+    package func terminate() { sendMessage("T", 0) }
 
-    package func kill() { tell("K", 0) }
+    package func kill() { sendMessage("K", 0) }
 
-    private func tell(_ kind: Unicode.Scalar, _ number: UInt64) {
+    private func sendMessage(_ kind: Unicode.Scalar, _ number: UInt64) {
         var message: [UInt8] = [UInt8(ascii: kind)]
         for shift in stride(from: 0, to: 64, by: 8) {
             message.append(UInt8(truncatingIfNeeded: number >> UInt64(shift)))
@@ -88,8 +88,8 @@ package struct LeasedJobFailure: Error, CustomStringConvertible {
 }
 
 /// Records SIGTERM, SIGINT and SIGHUP instead of letting them terminate the process.
-package enum EndingSignals {
-    package static func catchThem() { cprocess_catch_ending() }
+package enum TerminationSignals {
+    package static func installHandlers() { cprocess_catch_ending() }
     /// The last signal received, or `nil`.
     package static var last: Int32? {
         let number = cprocess_ending()

@@ -70,7 +70,7 @@ struct TrustedExecutable: ~Copyable {
     private static func hash(
         _ source: Int32, size: Int, name: String, copyingTo output: Int32?
     ) throws(HostFailure) -> Bytes32 {
-        var hash = RunningSHA256()
+        var hash = IncrementalSHA256()
         var buffer = [UInt8](repeating: 0, count: chunkSize)
         var remaining = size
         while remaining > 0 {

@@ -15,7 +15,7 @@ package struct CloudConfigInput {
     /// - Throws: all errors in the files, with their line numbers.
     package init(_ files: [CloudConfigFile]) throws(CommandFailure) {
         boot = .present
-        do throws(ConfigProblems) {
+        do throws(ConfigErrors) {
             var settings = try KairosSettings(
                 try CloudConfig(files),
                 on: KairosMachine(
@@ -63,7 +63,7 @@ package struct CloudConfigInput {
             ])
         }
         throw .mistakes([
-            ConfigProblem(
+            ConfigError(
                 path: path, line: 1, message: "the cloud-config header is missing",
                 fix: "begin the file with the line #cloud-config")
         ])
@@ -95,7 +95,7 @@ package struct CloudConfigInput {
         let bytes = try readFile(path, limit: limit)
         guard bytes.count < limit else { throw ReadFailure(reason: "the file is 2 MiB or larger") }
         return CloudConfigFile(
-            name: path, text: String(decoding: savedText(bytes), as: UTF8.self))
+            name: path, text: String(decoding: normalizedText(bytes), as: UTF8.self))
     }
 }
 
@@ -119,7 +119,7 @@ extension CloudConfigInput {
     }
 
     /// Writes what the cluster of `up --cloud-config` needs from the cloud-config.
-    func storeSettings(for config: NodeConfig) throws(CommandFailure) {
+    func storeSettings(for config: DaemonOptions) throws(CommandFailure) {
         do throws(HostFailure) {
             if config.clusterKind == Datastore.k3s.kind {
                 try storeK3sSettings(directory: config.k3sConfigDirectory)
@@ -133,7 +133,7 @@ extension CloudConfigInput {
     }
 
     /// Only K3s' service reads the files that hold `k3s.env` and `k3s-agent.env`.
-    private func warnOfUnusedVariables(_ config: NodeConfig) {
+    private func warnOfUnusedVariables(_ config: DaemonOptions) {
         guard settings.k3s.environment.values.contains(where: { !$0.isEmpty }) else { return }
         let setup = DatastoreSetup(
             config: config, stateDirectory: nil, apiNames: { _ in [] }, gate: [])
@@ -173,7 +173,7 @@ extension CloudConfigInput {
 
     /// After a recovery or live boot, forces a temporary identity and no cluster, regardless of
     /// other settings. The machine's regular identity may have voted.
-    func restrain(_ config: inout NodeConfig) {
+    func restrictForLiveBoot(_ config: inout DaemonOptions) {
         guard boot != .installed else { return }
         config.clusterKind = .none
         config.clusterRole = .none

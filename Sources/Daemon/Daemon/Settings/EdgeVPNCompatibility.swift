@@ -11,12 +11,12 @@ package enum EdgeVPNCompatibility {
         guard
             let translated = EdgeVPNArguments(input.arguments, environment: input.environment)
         else { return input.arguments }
-        warn(ofIdle: translated.idle)
+        warn(aboutIgnored: translated.idle)
         switch translated.request {
         case .run(let arguments): return arguments
         case .newNetwork(let isToken, let interval):
             var random = SystemRandomNumberGenerator()
-            let file = PredecessorToken.newFile(interval: interval, random: &random)
+            let file = EdgevpnToken.newFile(interval: interval, random: &random)
             print(isToken ? Array(file.utf8).base64 : file, terminator: isToken ? "\n" : "")
             printError(
                 "note: anyone who has this token has full control of the mesh; `edgevpn-swift "
@@ -26,7 +26,7 @@ package enum EdgeVPNCompatibility {
     }
 
     /// Prints one warning for all edgevpn settings that have no effect.
-    package static func warn(ofIdle names: [String]) {
+    package static func warn(aboutIgnored names: [String]) {
         guard !names.isEmpty else { return }
         printError(
             "warning: edgevpn's \(names.joined(separator: ", ")) "
@@ -35,7 +35,7 @@ package enum EdgeVPNCompatibility {
 
     package static func newToken() -> String {
         var random = SystemRandomNumberGenerator()
-        return Array(PredecessorToken.newFile(random: &random).utf8).base64
+        return Array(EdgevpnToken.newFile(random: &random).utf8).base64
     }
 
     /// Returns the token for an edgevpn configuration file, or `nil` for any other file.
@@ -45,8 +45,8 @@ package enum EdgeVPNCompatibility {
         let isNetwork = text.split(separator: "\n").contains { $0.hasPrefix("otp:") }
         guard isNetwork else { return nil }
         let token = Array(text.utf8).base64
-        guard (try? PredecessorToken.token(from: token)) != nil else {
-            throw .mistake(
+        guard (try? EdgevpnToken.token(from: token)) != nil else {
+            throw .usageError(
                 path, "this edgevpn configuration file has missing or truncated keys",
                 fix: "copy the whole file that `edgevpn -g` printed")
         }

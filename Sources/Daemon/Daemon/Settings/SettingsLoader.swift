@@ -16,22 +16,22 @@ package struct SettingsLoader: Sendable {
     }
 
     /// Returns the options and the token to start a node with.
-    package func prepareStart() throws -> (config: NodeConfig, token: NetworkToken) {
+    package func prepareStart() throws -> (config: DaemonOptions, token: NetworkToken) {
         var (config, cloud) = try resolveAll()
         var token = try readToken(config)
         if let cloud {
             cloud.warn()
-            cloud.restrain(&config)
+            cloud.restrictForLiveBoot(&config)
             if cloud.boot != .installed { token = token.grown() }
             try cloud.storeSettings(for: config)
         }
         if let address = config.fixedIPv4 {
-            guard token.ipv4Plan.contains(address),
-                config.addressLength.map({ $0 >= token.ipv4Plan.length }) ?? true
+            guard token.ipv4Range.contains(address),
+                config.addressLength.map({ $0 >= token.ipv4Range.length }) ?? true
             else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "--address",
-                    "the address is outside the mesh's address range \(token.ipv4Plan)",
+                    "the address is outside the mesh's address range \(token.ipv4Range)",
                     fix: "choose an address in that range, or remove --address")
             }
         }
@@ -43,7 +43,7 @@ package struct SettingsLoader: Sendable {
                     + "the mesh through a proxy"
             )
         }
-        if config.api == NodeConfig.defaultAPI { config.api = UsualAPI.ofNode }
+        if config.api == DaemonOptions.defaultAPI { config.api = DefaultAPIAddress.forNode }
         if let file = config.proxy.loginFile {
             let text = try readConfig(file, "--proxy-login")
             config.proxy.login = RedactedText(
@@ -53,9 +53,9 @@ package struct SettingsLoader: Sendable {
     }
 
     /// Resolves the configuration from the flags, the environment and the files.
-    package func resolve() throws -> NodeConfig { try resolveAll().config }
+    package func resolve() throws -> DaemonOptions { try resolveAll().config }
 
-    private func resolveAll() throws -> (config: NodeConfig, cloud: CloudConfigInput?) {
+    private func resolveAll() throws -> (config: DaemonOptions, cloud: CloudConfigInput?) {
         let environment = ProcessInput.current.environment
         var sources = ConfigSources(environment: environment, flags: flags)
         var network: Setting?
@@ -77,9 +77,9 @@ package struct SettingsLoader: Sendable {
         let cloud = try sources.cloudConfig.map { try CloudConfigInput($0) }
         sources.presets = cloud?.presets ?? [:]
         if let network { sources.presets[.token] = network }
-        EdgeVPNCompatibility.warn(ofIdle: EnvironmentSettings(environment).idle)
-        do throws(ConfigProblems) {
-            let config = try NodeConfig.resolve(
+        EdgeVPNCompatibility.warn(aboutIgnored: EnvironmentSettings(environment).idle)
+        do throws(ConfigErrors) {
+            let config = try DaemonOptions.resolve(
                 sources, machineHostname: machineHostname(), datastores: Datastore.kinds)
             return (config, cloud)
         } catch {
@@ -90,9 +90,9 @@ package struct SettingsLoader: Sendable {
     private func readConfig(_ path: String, _ place: String) throws -> String {
         do throws(ReadFailure) {
             let bytes = try readFile(path, limit: 1 << 20)
-            return String(decoding: savedText(bytes), as: UTF8.self)
+            return String(decoding: normalizedText(bytes), as: UTF8.self)
         } catch {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 place, "cannot read \(path): \(error.reason)", fix: "specify a readable file")
         }
     }
@@ -100,7 +100,7 @@ package struct SettingsLoader: Sendable {
     /// Reads the token from the configuration, or else from the systemd credential `edgevpn-token`
     /// (systemd.exec(5), LoadCredential=), or else from the installed file. systemd before 247 and
     /// some containers do not provide credentials.
-    private func readToken(_ config: NodeConfig) throws -> NetworkToken {
+    private func readToken(_ config: DaemonOptions) throws -> NetworkToken {
         if let text = config.token { return try parseToken(text.text, path: "token") }
         if let file = config.tokenFile { return try parseToken(inFile: file, path: "token-file") }
         if let directory = ProcessInput.current.environment["CREDENTIALS_DIRECTORY"] {
@@ -111,7 +111,7 @@ package struct SettingsLoader: Sendable {
             return try parseToken(
                 inFile: InstalledService.tokenFile, path: InstalledService.tokenFile)
         }
-        throw CommandFailure.mistake(
+        throw CommandFailure.usageError(
             "--token-file", "no token was provided",
             fix: "pass --token-file FILE or set EDGEVPN_TOKEN; to create a token, run "
                 + "`edgevpn-swift token new --nodes 3 > token`")

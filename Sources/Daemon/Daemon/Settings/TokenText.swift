@@ -8,10 +8,10 @@ package func parseToken(
     _ text: String, path: String, fix: String = "copy the whole line that `token new` printed"
 ) throws(CommandFailure) -> NetworkToken {
     do throws(TokenProblem) {
-        if let seeded = try PredecessorToken.token(from: text) { return seeded }
+        if let seeded = try EdgevpnToken.token(from: text) { return seeded }
         return try NetworkToken(parsing: text)
     } catch {
-        throw .mistake(path, "\(error)", fix: fix)
+        throw .usageError(path, "\(error)", fix: fix)
     }
 }
 
@@ -28,14 +28,14 @@ package func parseToken(inFile file: String, path: String) throws(CommandFailure
 /// in error messages.
 package func tokenText(inFile file: String, path: String) throws(CommandFailure) -> String {
     do throws(ReadFailure) {
-        return String(decoding: savedText(try readFile(file, limit: 65_536)), as: UTF8.self)
+        return String(decoding: normalizedText(try readFile(file, limit: 65_536)), as: UTF8.self)
     } catch {
         if (try? parseToken(file, path: path)) != nil || file.contains(NetworkToken.prefix) {
-            throw .mistake(
+            throw .usageError(
                 path, "expected a file name, but this is a token",
                 fix: "save the token in a file and pass its path, or set EDGEVPN_TOKEN")
         }
-        throw .mistake(
+        throw .usageError(
             path, "\(file) cannot be read: \(error.reason)", fix: "specify a readable file")
     }
 }

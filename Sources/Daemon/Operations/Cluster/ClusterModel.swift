@@ -90,7 +90,7 @@ extension RunningNode {
 }
 
 extension ClusterModel {
-    /// - Parameter status: has findings only if it comes from `judgedStatus()`.
+    /// - Parameter status: has findings only if it comes from `statusWithFindings()`.
     package init(_ status: NodeStatus) {
         let founding = status.founding
         let cluster = status.cluster

@@ -31,26 +31,26 @@ package struct CommandFounding: NodeOperation, Codable {
         resetBase64 = signedReset.base64
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> ClusterStatusModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
         let command = try operatorCommand()
-        do throws(FoundingRefusal) {
-            try await node.runtime.perform { state, now, actions throws(FoundingRefusal) in
+        do throws(FoundingCommandError) {
+            try await node.runtime.perform { state, now, actions throws(FoundingCommandError) in
                 try state.execute(command, at: now, into: &actions)
             }
         } catch {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "\(error)", fix: "run `edgevpn-swift cluster explain` for the next steps")
         }
         return await ShowCluster().perform(on: node)
     }
 
-    private func operatorCommand() throws(ControlFailure) -> OperatorCommand {
+    private func operatorCommand() throws(APIError) -> OperatorCommand {
         switch order {
         case .found: return .found
         case .takeover: return .takeOver
         case .reset:
             guard let bytes = resetBase64.flatMap(decodeBase64) else {
-                throw ControlFailure(
+                throw APIError(
                     .invalid, "resetBase64 is missing or invalid",
                     fix: "send the signed reset in resetBase64")
             }

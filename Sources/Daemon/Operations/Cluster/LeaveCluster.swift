@@ -7,13 +7,13 @@ package struct LeaveCluster: NodeOperation {
 
     package init(_ arguments: Arguments = Arguments()) {}
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> ClusterStatusModel {
-        do throws(ClusterLeaveProblem) {
-            try await node.runtime.perform { state, now, actions throws(ClusterLeaveProblem) in
+    package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
+        do throws(ClusterLeaveError) {
+            try await node.runtime.perform { state, now, actions throws(ClusterLeaveError) in
                 try state.leaveCluster(at: now, into: &actions)
             }
         } catch {
-            throw ControlFailure(
+            throw APIError(
                 .refused, error.text,
                 fix: "run `edgevpn-swift cluster status` to list the cluster's members")
         }

@@ -7,9 +7,9 @@ package struct RejoinCluster: NodeOperation {
 
     package init(_ arguments: Arguments = Arguments()) {}
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> ClusterStatusModel {
-        do throws(ClusterRejoinProblem) {
-            try await node.runtime.perform { state, now, actions throws(ClusterRejoinProblem) in
+    package func perform(on node: RunningNode) async throws(APIError) -> ClusterStatusModel {
+        do throws(ClusterRejoinError) {
+            try await node.runtime.perform { state, now, actions throws(ClusterRejoinError) in
                 try state.rejoinCluster(at: now, into: &actions)
             }
         } catch {
@@ -18,7 +18,7 @@ package struct RejoinCluster: NodeOperation {
                 case .notInside: "run `edgevpn-swift cluster status` to see what it is doing"
                 case .noQuorum: "start or repair the other servers first; nothing was changed"
                 }
-            throw ControlFailure(.refused, error.text, fix: fix)
+            throw APIError(.refused, error.text, fix: fix)
         }
         return await ShowCluster().perform(on: node)
     }

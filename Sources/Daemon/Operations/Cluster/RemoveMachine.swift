@@ -18,16 +18,16 @@ package struct RemoveMachine: NodeOperation {
         package var name: String
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> Answer {
+    package func perform(on node: RunningNode) async throws(APIError) -> Answer {
         let machine = machine
-        do throws(ClusterRemoveProblem) {
+        do throws(ClusterRemoveError) {
             let name = try await node.runtime.perform {
-                state, now, actions throws(ClusterRemoveProblem) in
+                state, now, actions throws(ClusterRemoveError) in
                 try state.removeFromCluster(machine, at: now, into: &actions)
             }
             return Answer(name: name)
         } catch {
-            let (kind, fix): (ControlFailure.Kind, String) =
+            let (kind, fix): (APIError.Kind, String) =
                 switch error {
                 case .notServing: (.unavailable, "run the command on a healthy server")
                 case .unknown:
@@ -37,7 +37,7 @@ package struct RemoveMachine: NodeOperation {
                 case .alive:
                     (.refused, "run `edgevpn-swift cluster leave` on that machine, or stop it")
                 }
-            throw ControlFailure(kind, error.text, fix: fix)
+            throw APIError(kind, error.text, fix: fix)
         }
     }
 }

@@ -26,7 +26,7 @@ package struct RequestLease: NodeOperation {
         work = Work(session: session, isOver: isOver)
     }
 
-    package init(_ arguments: Arguments) throws(ControlFailure) {
+    package init(_ arguments: Arguments) throws(APIError) {
         name = arguments.path[0]
         work = try arguments.decodeBody(as: Work.self)
     }
@@ -35,9 +35,9 @@ package struct RequestLease: NodeOperation {
         get throws { Arguments(path: [name], body: try encodeJSON(work)) }
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> LeaseModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> LeaseModel {
         guard LeaseRecord.isName(name), let session = UInt64(work.session, radix: 16) else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid,
                 "a lease name must be 1 to 64 bytes without spaces, and the session must "
                     + "be hexadecimal", fix: "choose another name")

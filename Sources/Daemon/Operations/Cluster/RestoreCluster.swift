@@ -18,9 +18,9 @@ package struct RestoreCluster: NodeOperation, Codable {
         self.allowForeign = allowForeign
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> ProgressModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> ProgressModel {
         guard let restore = node.restore else {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "this node does not run a datastore that can be restored",
                 fix: "run the command on a server of an etcd or K3s cluster")
         }
@@ -63,9 +63,9 @@ package struct K3sServices: Sendable {
 }
 
 extension RunningNode {
-    func requireK3s() throws(ControlFailure) -> K3sServices {
+    func requireK3s() throws(APIError) -> K3sServices {
         guard let k3s else {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "this node does not run K3s", fix: "run the command on a K3s server")
         }
         return k3s

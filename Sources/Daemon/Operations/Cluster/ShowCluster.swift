@@ -10,7 +10,7 @@ package struct ShowCluster: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> ClusterStatusModel {
-        let status = await node.runtime.judgedStatus()
+        let status = await node.runtime.statusWithFindings()
         return ClusterStatusModel(status, cluster: await node.clusterModel(status))
     }
 }

@@ -7,9 +7,9 @@ package struct ShowEtcdClient: NodeOperation {
 
     package init(_ arguments: Arguments = Arguments()) {}
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> EtcdClientModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> EtcdClientModel {
         guard let directory = node.etcdDirectory else {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "this node does not run with `--cluster etcd`",
                 fix: "for a Kubernetes cluster, run `edgevpn-swift cluster kubeconfig`")
         }
@@ -19,7 +19,7 @@ package struct ShowEtcdClient: NodeOperation {
             }
             return EtcdClientModel(access)
         } catch {
-            throw ControlFailure(
+            throw APIError(
                 .unavailable, error.description, fix: "run `edgevpn-swift wait-for cluster` first")
         }
     }

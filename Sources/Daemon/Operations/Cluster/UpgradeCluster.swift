@@ -15,7 +15,7 @@ package struct UpgradeCluster: NodeOperation, Codable {
         self.anyVersion = anyVersion
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> ProgressModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> ProgressModel {
         try await node.requireK3s().upgrade.begin(self)
     }
 }

@@ -51,7 +51,7 @@ extension RunningNode {
     }
 }
 
-extension AddressDoubt {
+extension AddressWarning {
     fileprivate var words: String {
         switch self {
         case .local:
@@ -64,40 +64,40 @@ extension AddressDoubt {
     }
 }
 
-extension ControlFailure {
+extension APIError {
     /// Creates the API error for a failure to publish or delete a record.
     init(_ problem: NameProblem, zone: String) {
         self =
             switch problem {
             case .owner(let text):
-                ControlFailure(
+                APIError(
                     .invalid, "\(text.prefix(100)) is neither a name in \(zone) nor a pattern",
                     fix: "use a name in \(zone), @, *.NAME or /PATTERN/")
-            case .record(let problem): ControlFailure(.invalid, problem.message, fix: problem.fix)
+            case .record(let problem): APIError(.invalid, problem.message, fix: problem.fix)
             case .ttl:
-                ControlFailure(
+                APIError(
                     .invalid, "the TTL must be at most 86,400 seconds", fix: "use a smaller TTL")
             case .hostName(let name):
-                ControlFailure(
+                APIError(
                     .invalid, "\(name) is the name of another machine or of the control plane",
                     fix: "choose another name, or publish it on that machine")
             case .alias(let name):
-                ControlFailure(
+                APIError(
                     .invalid,
                     "a CNAME record cannot be combined with other records for \(name)",
                     fix: "delete the existing records first, or choose another name")
             case .full:
-                ControlFailure(
+                APIError(
                     .invalid,
                     "a node can publish at most \(PublishedName.maximumRecords) records for "
                         + "one name",
                     fix: "delete some records, or use another name")
             case .missing:
-                ControlFailure(
+                APIError(
                     .notFound, "this node has not published a matching record",
                     fix: "run `edgevpn-swift dns list` to see each record's owner; only the owner "
                         + "can delete a record")
-            case .ledger(let problem): ControlFailure(problem)
+            case .ledger(let problem): APIError(problem)
             }
     }
 }

@@ -20,13 +20,13 @@ package struct PublishRecord: NodeOperation, Codable {
     }
 
     /// - Returns: all records that this node publishes for the name.
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> [NameRecordModel] {
+    package func perform(on node: RunningNode) async throws(APIError) -> [NameRecordModel] {
         let (name, type, data, ttl) = (name, type, data, ttl)
         let records = try await node.write { state, now, actions throws(NameProblem) in
             try state.publish(
                 name: name, type: type, data: data, ttl: ttl, at: now, into: &actions)
         } refusing: {
-            ControlFailure($0, zone: node.zone)
+            APIError($0, zone: node.zone)
         }
         return await node.models(of: records)
     }

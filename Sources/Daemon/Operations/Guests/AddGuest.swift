@@ -20,9 +20,9 @@ package struct AddGuest: NodeOperation, Codable {
         self.allowExit = allowExit ? true : nil
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> GuestAccessModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> GuestAccessModel {
         guard let bytes = decodeBase64(publicKey), let key = Bytes32(bytes) else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "the public key must be 32 bytes in standard base64",
                 fix: "use the output of `wg pubkey`")
         }
@@ -31,7 +31,7 @@ package struct AddGuest: NodeOperation, Codable {
             try state.addGuest(
                 name, key: StaticPublicKey(key), allowsExit: allowsExit, at: now, into: &actions)
         } refusing: {
-            ControlFailure($0)
+            APIError($0)
         }
         return try await node.guestAccess(guest, via: nil)
     }

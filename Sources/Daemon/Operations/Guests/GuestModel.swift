@@ -75,10 +75,10 @@ package struct GuestAccessModel: Codable, Hashable, Sendable {
 }
 
 extension RunningNode {
-    func guestAccess(_ guest: GuestStatus, via name: String?) async throws(ControlFailure)
+    func guestAccess(_ guest: GuestStatus, via name: String?) async throws(APIError)
         -> GuestAccessModel
     {
-        let hasNames = await nameCounters() != nil
+        let hasNames = await dnsCounters() != nil
         let zone = zone
         let model = await runtime.read { node -> GuestAccessModel? in
             let member = name.flatMap { node.member(named: $0) }
@@ -100,7 +100,7 @@ extension RunningNode {
                 openExits: access.openExits.map { names[$0] ?? $0.short })
         }
         guard let model else {
-            throw ControlFailure(
+            throw APIError(
                 .notFound, "unknown node \((name ?? "").prefix(80))",
                 fix: "run `edgevpn-swift peers` to list the nodes")
         }
@@ -108,42 +108,42 @@ extension RunningNode {
     }
 }
 
-extension ControlFailure {
+extension APIError {
     /// Creates the API error for a failure to add or remove a guest.
     init(_ problem: GuestProblem) {
         self =
             switch problem {
             case .name(let name):
-                ControlFailure(
+                APIError(
                     .invalid, "\(name.prefix(80)) is not a valid hostname",
                     fix: "use at most 63 letters, digits and hyphens")
             case .taken(let name):
-                ControlFailure(
+                APIError(
                     .invalid, "the name \(name) is already used by a node or another guest",
                     fix: "choose another name, or remove that guest first")
             case .key:
-                ControlFailure(
+                APIError(
                     .invalid, "this public key cannot be used for a new guest",
                     fix: "generate a new key")
             case .full:
-                ControlFailure(
+                APIError(
                     .unavailable, "the mesh has reached its guest limit",
                     fix: "remove a guest; `edgevpn-swift guest list` lists them")
             case .hostFull:
-                ControlFailure(
+                APIError(
                     .unavailable, "this node has reached its guest limit",
                     fix: "add the guest on another node")
             case .noExit:
-                ControlFailure(
+                APIError(
                     .invalid, "this machine is not an exit node, so a guest cannot use it as one",
                     fix:
                         "start this node with `--offer-exit`, or add the guest on an exit node "
                         + "(`edgevpn-swift peers` lists them)")
             case .missing(let name):
-                ControlFailure(
+                APIError(
                     .notFound, "unknown guest \(name.prefix(80))",
                     fix: "run `edgevpn-swift guest list` to list the guests")
-            case .ledger(let problem): ControlFailure(problem)
+            case .ledger(let problem): APIError(problem)
             }
     }
 }

@@ -12,12 +12,12 @@ package struct RemoveGuest: NodeOperation {
     package init(_ arguments: Arguments) { name = arguments.path[0] }
     package var arguments: Arguments { Arguments(path: [name]) }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> GuestModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> GuestModel {
         let name = name
         let guest = try await node.write { state, now, actions throws(GuestProblem) in
             try state.removeGuest(name, at: now, into: &actions)
         } refusing: {
-            ControlFailure($0)
+            APIError($0)
         }
         return GuestModel(guest, names: await node.runtime.status().names)
     }

@@ -14,10 +14,10 @@ package struct ShowGuest: NodeOperation {
     package init(_ arguments: Arguments) { path = arguments.path }
     package var arguments: Arguments { Arguments(path: path) }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> GuestAccessModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> GuestAccessModel {
         let name = path[0].lowercased()
         guard let guest = await node.runtime.status().guests.first(where: { $0.name == name })
-        else { throw ControlFailure(.missing(path[0])) }
+        else { throw APIError(.missing(path[0])) }
         return try await node.guestAccess(guest, via: path.dropFirst().first)
     }
 }

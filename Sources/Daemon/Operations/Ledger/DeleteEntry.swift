@@ -20,19 +20,19 @@ package struct DeleteEntry: NodeOperation {
 
     package var arguments: Arguments { Arguments(path: [bucket, key]) }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> EmptyAnswer {
-        try checkUsersMayWrite(into: bucket)
+    package func perform(on node: RunningNode) async throws(APIError) -> EmptyAnswer {
+        try requireUserWritable(into: bucket)
         guard await node.ownEntry(bucket, key) != nil else {
-            throw ControlFailure(
+            throw APIError(
                 .notFound, "this node has no entry \(bucket)/\(key)",
                 fix: "run `edgevpn-swift ledger get` to list entries; only an entry's owner "
                     + "can delete it")
         }
         let (bucket, key) = (bucket, key)
-        try await node.write { state, now, actions throws(LedgerProblem) in
+        try await node.write { state, now, actions throws(LedgerWriteError) in
             try state.delete(bucket: bucket, key: key, at: now, into: &actions)
         } refusing: {
-            ControlFailure($0)
+            APIError($0)
         }
         return EmptyAnswer()
     }

@@ -19,10 +19,10 @@ package struct ListEntries: NodeOperation {
     package init(_ arguments: Arguments) { path = arguments.path }
     package var arguments: Arguments { Arguments(path: path) }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> [LedgerEntryModel] {
+    package func perform(on node: RunningNode) async throws(APIError) -> [LedgerEntryModel] {
         let entries = await node.runtime.entries(at: path)
         guard path.count < 2 || !entries.isEmpty else {
-            throw ControlFailure(
+            throw APIError(
                 .notFound, "no entry \(path.joined(separator: "/"))",
                 fix: "run `edgevpn-swift ledger get` without a key to list entries")
         }

@@ -23,7 +23,7 @@ package struct PutEntry: NodeOperation {
         self.value = value
     }
 
-    package init(_ arguments: Arguments) throws(ControlFailure) {
+    package init(_ arguments: Arguments) throws(APIError) {
         let body = try arguments.decodeBody(as: Body.self)
         let value: [UInt8]? =
             switch (body.value, body.valueBase64) {
@@ -32,7 +32,7 @@ package struct PutEntry: NodeOperation {
             default: nil
             }
         guard let value else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "the request body has no valid value",
                 fix: "send exactly one of value (text) and valueBase64 (standard base64)")
         }
@@ -47,16 +47,16 @@ package struct PutEntry: NodeOperation {
         }
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> LedgerEntryModel {
-        try checkUsersMayWrite(into: bucket)
+    package func perform(on node: RunningNode) async throws(APIError) -> LedgerEntryModel {
+        try requireUserWritable(into: bucket)
         let (bucket, key, value) = (bucket, key, value)
-        try await node.write { state, now, actions throws(LedgerProblem) in
+        try await node.write { state, now, actions throws(LedgerWriteError) in
             try state.put(bucket: bucket, key: key, value: value, at: now, into: &actions)
         } refusing: {
-            ControlFailure($0)
+            APIError($0)
         }
         guard let entry = await node.ownEntry(bucket, key) else {
-            throw ControlFailure(
+            throw APIError(
                 .unavailable, "the entry was deleted while it was being written",
                 fix: "write it again")
         }
@@ -72,50 +72,50 @@ extension RunningNode {
 }
 
 /// Throws unless users may write to `bucket`.
-func checkUsersMayWrite(into bucket: String) throws(ControlFailure) {
+func requireUserWritable(into bucket: String) throws(APIError) {
     switch BucketPolicy.of(bucket).writer {
     case .user: return
     case .node:
-        throw ControlFailure(
+        throw APIError(
             .refused, "the bucket \(bucket) is reserved for the node",
             fix: "choose another bucket; you can read this one with `edgevpn-swift ledger "
                 + "get \(bucket)`")
     case .root:
-        throw ControlFailure(
+        throw APIError(
             .refused, "writing to the bucket \(bucket) requires the admin key",
             fix: "use `edgevpn-swift revoke --admin-key FILE`")
     }
 }
 
-extension ControlFailure {
+extension APIError {
     /// Creates the API error for a failure to write or delete an entry.
-    init(_ problem: LedgerProblem) {
+    init(_ problem: LedgerWriteError) {
         self =
             switch problem {
             case .bucket:
-                ControlFailure(
+                APIError(
                     .invalid, "a bucket name must be 1 to 32 bytes without control characters",
                     fix: "choose another name")
             case .key:
-                ControlFailure(
+                APIError(
                     .invalid, "a key must be 1 to 128 bytes without control characters",
                     fix: "choose another key")
             case .value:
-                ControlFailure(
+                APIError(
                     .invalid, "a value must be at most 4,096 bytes", fix: "use a smaller value")
             case .policy:
-                ControlFailure(
+                APIError(
                     .invalid, "the value is larger than its bucket allows",
                     fix: "use a smaller value: egress and healthcheck allow 256 bytes; routes, "
                         + "users, services and files allow 1,024")
             case .ownerFull:
-                ControlFailure(
+                APIError(
                     .unavailable, "this node has reached its limit of 64 entries or 64 KiB",
                     fix: "delete some of its entries")
             case .ledgerFull:
-                ControlFailure(.unavailable, "the ledger is full", fix: "delete some entries")
+                APIError(.unavailable, "the ledger is full", fix: "delete some entries")
             case .certificate, .versionsExhausted:
-                ControlFailure(
+                APIError(
                     .unavailable, "this node can no longer write to the ledger",
                     fix: "check the node's log")
             }

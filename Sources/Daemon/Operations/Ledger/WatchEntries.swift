@@ -20,13 +20,13 @@ package struct WatchEntries: NodeOperation {
         self.timeoutMilliseconds = timeoutMilliseconds
     }
 
-    package init(_ arguments: Arguments) throws(ControlFailure) {
+    package init(_ arguments: Arguments) throws(APIError) {
         path = arguments.path
         let numbers = try arguments.numbers(["after", "timeoutMs"])
         revision = numbers["after"]
         timeoutMilliseconds = numbers["timeoutMs"] ?? 30_000
         guard timeoutMilliseconds <= 60_000 else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "timeoutMs is out of range: \(timeoutMilliseconds)",
                 fix: "use 0 to 60000 milliseconds")
         }

@@ -13,9 +13,9 @@ package struct BypassExit: NodeOperation, Codable {
         self.seconds = seconds
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> ExitModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> ExitModel {
         guard Self.durations.contains(seconds) else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "a bypass cannot last \(seconds) seconds",
                 fix: "pass a number from 1 to \(Self.durations.upperBound)")
         }
@@ -24,7 +24,7 @@ package struct BypassExit: NodeOperation, Codable {
             state.bypassExit(for: duration, at: now, into: &actions)
         }
         guard isBypassed, let exit = await node.runtime.status().exit else {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "the kill switch is not blocking any traffic",
                 fix: "run `edgevpn-swift doctor` to see the state of the exit node")
         }

@@ -21,33 +21,33 @@ package struct ExposePort: NodeOperation, Codable {
         transport = "\(port.port.transport)"
         self.port = port.port.number
         target = port.target
-        proxyProtocol = port.announcesClients ? true : nil
+        proxyProtocol = port.usesProxyProtocol ? true : nil
     }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> ExposedPortModel {
+    package func perform(on node: RunningNode) async throws(APIError) -> ExposedPortModel {
         let target = target ?? port
         guard let transport = ServicePort.Transport(name: transport), port > 0, target > 0 else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "invalid transport or port",
                 fix: "use tcp or udp, and ports from 1 to 65535")
         }
         let port = ServicePort(transport: transport, number: port)
         var exposed = ExposedPort(port, target: target)
-        exposed.announcesClients = proxyProtocol ?? false
-        guard transport == .tcp || !exposed.announcesClients else {
-            throw ControlFailure(
+        exposed.usesProxyProtocol = proxyProtocol ?? false
+        guard transport == .tcp || !exposed.usesProxyProtocol else {
+            throw APIError(
                 .invalid, "the PROXY protocol requires TCP, but \(port.text) is UDP",
                 fix: "expose the port without the PROXY protocol")
         }
         let exposure = try node.exposure()
-        do throws(PortExposureProblem) {
+        do throws(PortExposureError) {
             try await exposure.expose(exposed)
         } catch {
-            throw ControlFailure(error, port)
+            throw APIError(error, port)
         }
         let present = node.exposedPorts(await node.runtime.status())
         guard let model = present.first(where: { $0.isAbout(port) }) else {
-            throw ControlFailure(.missing, port)
+            throw APIError(.missing, port)
         }
         return model
     }

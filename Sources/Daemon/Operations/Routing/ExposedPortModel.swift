@@ -60,7 +60,7 @@ extension RunningNode {
             let transport = "\(exposed.port.transport)"
             var model = ExposedPortModel(
                 transport: transport, port: exposed.port.number, target: exposed.target,
-                proxyProtocol: exposed.announcesClients ? true : nil,
+                proxyProtocol: exposed.usesProxyProtocol ? true : nil,
                 address: "\(status.hostname).\(zone):\(exposed.port.number)", state: .open)
             if let problem = problems[exposed.port] {
                 model.state = problem.isAddressInUse ? .taken : .failed
@@ -73,9 +73,9 @@ extension RunningNode {
     }
 
     /// - Throws: if the node has no interface.
-    func exposure() throws(ControlFailure) -> PortExposure {
+    func exposure() throws(APIError) -> PortExposure {
         guard let exposure = runtime.exposure else {
-            throw ControlFailure(
+            throw APIError(
                 .unavailable, "cannot expose ports because this node has no mesh interface",
                 fix: "restart the node without --interface none")
         }
@@ -83,20 +83,20 @@ extension RunningNode {
     }
 }
 
-extension ControlFailure {
+extension APIError {
     /// Creates the API error for a failure to expose or remove a port.
-    init(_ problem: PortExposureProblem, _ port: ServicePort) {
+    init(_ problem: PortExposureError, _ port: ServicePort) {
         self =
             switch problem {
             case .tooMany:
-                ControlFailure(
+                APIError(
                     .invalid, "the limit of \(PortExposure.limit) exposed ports is reached",
                     fix: "remove one with `edgevpn-swift expose rm`")
             case .missing:
-                ControlFailure(
+                APIError(
                     .notFound, "\(port.text) is not exposed",
                     fix: "run `edgevpn-swift expose list` to list the exposed ports")
-            case .storage(let error): ControlFailure(.unavailable, "\(error)", fix: error.fix)
+            case .storage(let error): APIError(.unavailable, "\(error)", fix: error.fix)
             }
     }
 }

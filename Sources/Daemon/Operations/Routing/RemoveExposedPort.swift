@@ -15,18 +15,18 @@ package struct RemoveExposedPort: NodeOperation {
     package init(_ arguments: Arguments) { path = arguments.path }
     package var arguments: Arguments { Arguments(path: path) }
 
-    package func perform(on node: RunningNode) async throws(ControlFailure) -> EmptyAnswer {
+    package func perform(on node: RunningNode) async throws(APIError) -> EmptyAnswer {
         let text = path.joined(separator: "/")
         guard let port = ServicePort(text) else {
-            throw ControlFailure(
+            throw APIError(
                 .invalid, "invalid port \(text.prefix(40))",
                 fix: "use TRANSPORT/PORT, such as tcp/8080")
         }
         let exposure = try node.exposure()
-        do throws(PortExposureProblem) {
+        do throws(PortExposureError) {
             try await exposure.remove(port)
         } catch {
-            throw ControlFailure(error, port)
+            throw APIError(error, port)
         }
         return EmptyAnswer()
     }

@@ -20,8 +20,8 @@ extension NodeRuntime {
     func publish(_ key: String, _ value: [UInt8], _ logger: Logger) {
         let own = status().id
         if clusterFacts(key).contains(where: { $0.owner == own && $0.value == value }) { return }
-        do throws(LedgerProblem) {
-            try perform { state, now, actions throws(LedgerProblem) in
+        do throws(LedgerWriteError) {
+            try perform { state, now, actions throws(LedgerWriteError) in
                 try state.put(
                     bucket: LedgerBucket.cluster, key: key, value: value, at: now, into: &actions)
             }

@@ -15,7 +15,7 @@ package actor FirewallService: Service {
     private let runtime: NodeRuntime
     private let probe: InputProbe
     private let interface: String
-    private let config: NodeConfig
+    private let config: DaemonOptions
     private let logger: Logger
     /// The policies that have not been tried yet, narrowest first.
     private var openings: [OpeningPolicy] = [.defaultDeny, .possibleDrop]
@@ -31,7 +31,7 @@ package actor FirewallService: Service {
     private static let openingInterval: Duration = .seconds(2)
 
     /// `nil` without an interface.
-    package init?(_ config: NodeConfig, _ service: NodeService, _ logger: Logger) {
+    package init?(_ config: DaemonOptions, _ service: NodeService, _ logger: Logger) {
         guard let interface = config.interfaceName, let probe = service.inputProbe else {
             return nil
         }

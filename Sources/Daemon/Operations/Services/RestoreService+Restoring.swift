@@ -20,16 +20,16 @@ extension RestoreService {
     }
 
     /// Runs every check that is possible before anything stops, then starts the restore.
-    func begin(_ request: RestoreCluster) async throws(ControlFailure) -> ProgressModel {
+    func begin(_ request: RestoreCluster) async throws(APIError) -> ProgressModel {
         guard !isChecking else {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "another restore request is being validated", fix: "wait for it to finish"
             )
         }
         isChecking = true
         defer { isChecking = false }
         if let current, current.stage == .resetting || current.stage == .starting {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "a restore is already in progress on this machine",
                 fix: "run `edgevpn-swift cluster status` to see its progress")
         }
@@ -39,20 +39,20 @@ extension RestoreService {
                     snapshot: request.snapshot, allowsForeign: request.allowForeign ?? false)
             }
         } catch {
-            throw ControlFailure(
+            throw APIError(
                 .refused, error.description,
                 fix: "nothing was stopped or changed")
         }
         let machines = try await machines(without: request.without)
-        try await checkRivals(machines)
-        var orders: [NodeID: RestoreOrder] = [:]
+        try await checkConcurrentRestores(machines)
+        var orders: [NodeID: ClusterRestoreRequest] = [:]
         for fact in await facts(RestoreKey.order) {
-            orders[fact.owner] = try? RestoreOrder(decoding: fact.value)
+            orders[fact.owner] = try? ClusterRestoreRequest(decoding: fact.value)
         }
         let number = host.lastNumber(among: orders)
         // Real restores never reach the maximum, but a bad entry must not crash the node.
         guard number < .max else {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "the restore counter is exhausted", fix: "bootstrap a new cluster")
         }
         // An interrupted restore that already modified the data must be completed.
@@ -65,7 +65,7 @@ extension RestoreService {
                 machines, number: number + 1, snapshot: request.snapshot ?? "",
                 mustFinish: mustFinish)
         } catch {
-            throw ControlFailure(.unavailable, error.description, fix: "check the node's log")
+            throw APIError(.unavailable, error.description, fix: "check the node's log")
         }
         return state
     }
@@ -79,11 +79,11 @@ extension RestoreService {
         let own = await runtime.status().id
         let proof = try host.proof(cluster, number: number, restorer: own)
         try host.remember(
-            RestoreNote(
+            RestoreCheckpoint(
                 number: number, restorer: own, stage: mustFinish ? .resetting : .stopping,
                 snapshot: snapshot,
                 excluded: machines.filter(\.isExcluded).compactMap { $0.node.map { "\($0)" } }))
-        order = RestoreOrder(
+        order = ClusterRestoreRequest(
             cluster: cluster, number: number, phase: .stop, members: machines.compactMap(\.node),
             proof: proof)
         current = RestoreRun(
@@ -94,7 +94,7 @@ extension RestoreService {
     /// Returns the datastore's other servers.
     private func machines(
         without names: [String]
-    ) async throws(ControlFailure) -> [RestoreRun.Machine] {
+    ) async throws(APIError) -> [RestoreRun.Machine] {
         let status = await runtime.status()
         var members = status.cluster.members.map { (node: $0.node, name: $0.name, ipv4: $0.ipv4) }
         for address in host.servers where !members.contains(where: { $0.ipv4 == address }) {
@@ -118,20 +118,20 @@ extension RestoreService {
                     host.serves(address)
                 }
                 guard serves != true else {
-                    throw ControlFailure(
+                    throw APIError(
                         .refused, "the datastore still runs on \(matching[0])",
                         fix: "stop it there, or remove --without \(matching[0])")
                 }
             }
         }
         if let stranger = unused.sorted().first {
-            throw ControlFailure(
+            throw APIError(
                 .notFound, "no other server is named \(stranger.prefix(80))",
                 fix: "the other servers are: \(machines.map(\.name).joined(separator: ", "))")
         }
         let away = RestoreRun.unreachable(machines)
         guard away.isEmpty else {
-            throw ControlFailure(
+            throw APIError(
                 .refused,
                 "\(away.joined(separator: ", ")) cannot be reached, and the datastore "
                     + "may still be running there",
@@ -142,13 +142,14 @@ extension RestoreService {
     }
 
     /// Throws if another machine is restoring the cluster and is not excluded.
-    private func checkRivals(_ machines: [RestoreRun.Machine]) async throws(ControlFailure) {
+    private func checkConcurrentRestores(_ machines: [RestoreRun.Machine]) async throws(APIError) {
         for fact in await facts(RestoreKey.order) {
-            guard let order = try? RestoreOrder(decoding: fact.value), order.phase == .stop,
+            guard let order = try? ClusterRestoreRequest(decoding: fact.value),
+                order.phase == .stop,
                 order.cluster == host.cluster,
                 let rival = machines.first(where: { $0.node == fact.owner }), !rival.isExcluded
             else { continue }
-            throw ControlFailure(
+            throw APIError(
                 .refused, "\(rival.name) is already restoring the cluster",
                 fix: "wait for it to finish, or stop that machine and pass --without \(rival.name)")
         }
@@ -157,11 +158,11 @@ extension RestoreService {
     // MARK: - Steps
 
     /// Resumes or rolls back a restore after a crash.
-    func goOn() async {
+    func recoverAfterCrash() async {
         let own = await runtime.status().id
         guard let note = host.note, note.restorer == own else { return }
         let last = await facts(RestoreKey.order).first { $0.owner == own }
-        order = last.flatMap { try? RestoreOrder(decoding: $0.value) }
+        order = last.flatMap { try? ClusterRestoreRequest(decoding: $0.value) }
         switch note.stage {
         case .stopping:
             logger.warning("canceling a restore that was interrupted before it changed anything")
@@ -175,7 +176,8 @@ extension RestoreService {
 
     /// Persists the stage before announcing it, so that it is announced again after a crash.
     private func finish(
-        _ note: RestoreNote, _ stage: RestoreNote.Stage, _ phase: RestoreOrder.Phase
+        _ note: RestoreCheckpoint, _ stage: RestoreCheckpoint.Stage,
+        _ phase: ClusterRestoreRequest.Phase
     ) async {
         if stage == .resumed, let heldFor {
             // Return to the earlier hold: another machine decides when the datastore starts here.
@@ -198,7 +200,7 @@ extension RestoreService {
         }
     }
 
-    private func repeatReset(_ note: RestoreNote) async {
+    private func repeatReset(_ note: RestoreCheckpoint) async {
         guard let order, note.number < .max else {
             return logger.error(
                 "a restore was interrupted; run `edgevpn-swift cluster restore` again")
@@ -223,7 +225,7 @@ extension RestoreService {
         switch run.stage {
         case .stopping:
             for fact in await facts(RestoreKey.answer) {
-                guard let answer = try? RestoreAnswer(decoding: fact.value),
+                guard let answer = try? ClusterRestoreResponse(decoding: fact.value),
                     answer.restorer == (await runtime.status().id)
                 else { continue }
                 current?.answered(answer, by: fact.owner)
@@ -267,7 +269,7 @@ extension RestoreService {
         }
     }
 
-    private func reset(_ note: RestoreNote) async {
+    private func reset(_ note: RestoreCheckpoint) async {
         var problem: String?
         do throws(HostFailure) {
             try await runBlocking { [host] () throws(HostFailure) in

@@ -18,9 +18,9 @@ package actor RestoreService: Service {
     /// The restore that was started on this machine.
     var current: RestoreRun?
     /// The request last published to the other servers; only its phase changes.
-    var order: RestoreOrder?
+    var order: ClusterRestoreRequest?
     /// The other server's restore that had stopped the datastore when this one started.
-    var heldFor: RestoreNote?
+    var heldFor: RestoreCheckpoint?
     /// Whether a request is being validated.
     var isChecking = false
     private var seenRevision: UInt64?
@@ -41,7 +41,7 @@ package actor RestoreService: Service {
 
     package func run() async throws {
         await cancelWhenGracefulShutdown {
-            await self.goOn()
+            await self.recoverAfterCrash()
             while true {
                 await self.look()
                 do {
@@ -58,7 +58,7 @@ package actor RestoreService: Service {
         // Ignore other servers' requests while the local data is being reset.
         if revision != seenRevision, current?.stage != .resetting {
             seenRevision = revision
-            await obeyOthers()
+            await handlePeerRequests()
         }
         await advance()
     }
@@ -69,7 +69,7 @@ package actor RestoreService: Service {
         await runtime.publish(key, value, logger)
     }
 
-    func remember(_ note: RestoreNote) {
+    func remember(_ note: RestoreCheckpoint) {
         do throws(HostFailure) {
             try host.remember(note)
         } catch {
@@ -79,10 +79,10 @@ package actor RestoreService: Service {
 
     // MARK: - Requests from other servers
 
-    private func obeyOthers() async {
+    private func handlePeerRequests() async {
         let own = await runtime.status().id
         for fact in await facts(RestoreKey.order) where fact.owner != own {
-            guard let order = try? RestoreOrder(decoding: fact.value) else { continue }
+            guard let order = try? ClusterRestoreRequest(decoding: fact.value) else { continue }
             let owner = fact.owner
             let step = RestoreStep.next(
                 order, of: owner, note: host.note, node: own, cluster: host.cluster)
@@ -92,20 +92,23 @@ package actor RestoreService: Service {
                     "ignoring a restore request from \(owner.short), which is not a server")
                 continue
             }
-            await obey(step, order, of: owner)
+            await handleRequest(step, order, of: owner)
         }
     }
 
-    private func obey(_ step: RestoreStep, _ order: RestoreOrder, of owner: NodeID) async {
+    private func handleRequest(
+        _ step: RestoreStep, _ order: ClusterRestoreRequest, of owner: NodeID
+    ) async {
         let name = await runtime.status().names[owner] ?? owner.short
-        var note = RestoreNote(number: order.number, restorer: owner, stage: .held)
+        var note = RestoreCheckpoint(number: order.number, restorer: owner, stage: .held)
         do throws(HostFailure) {
             switch step {
             case .ignore: return
             case .hold:
-                await giveWay(to: name)
-                let answer = { (state: RestoreAnswer.State) in
-                    RestoreAnswer(restorer: owner, number: order.number, state: state).encoded
+                await yieldToRestore(to: name)
+                let answer = { (state: ClusterRestoreResponse.State) in
+                    ClusterRestoreResponse(restorer: owner, number: order.number, state: state)
+                        .encoded
                 }
                 if heldNumber != order.number {
                     logger.warning("stopping the datastore: \(name) is restoring the cluster")
@@ -121,7 +124,7 @@ package actor RestoreService: Service {
                 }
                 await publish(RestoreKey.answer, answer(.stopped))
             case .join:
-                await giveWay(to: name)
+                await yieldToRestore(to: name)
                 logger.warning(
                     "\(name) restored the cluster; moving the local data to a backup directory")
                 try await executor.pause(
@@ -139,12 +142,12 @@ package actor RestoreService: Service {
         }
     }
 
-    private func giveWay(to name: String) async {
-        if current?.giveWay(to: name) == .cancel { await announce(.cancelled) }
+    private func yieldToRestore(to name: String) async {
+        if current?.yieldToRestore(to: name) == .cancel { await announce(.cancelled) }
     }
 
     /// Publishes the phase of this machine's restore to the other servers.
-    func announce(_ phase: RestoreOrder.Phase) async {
+    func announce(_ phase: ClusterRestoreRequest.Phase) async {
         guard var order else { return }
         order.phase = phase
         self.order = order

@@ -25,37 +25,37 @@ extension UpgradeService {
     }
 
     /// Runs the local checks, acquires the lease and asks the other machines to verify the file.
-    func begin(_ request: UpgradeCluster) async throws(ControlFailure) -> ProgressModel {
+    func begin(_ request: UpgradeCluster) async throws(APIError) -> ProgressModel {
         guard !isChecking, current?.isOver ?? true else {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "an upgrade is already in progress on this machine",
                 fix: "wait for it to finish")
         }
         isChecking = true
         defer { isChecking = false }
-        guard request.file.utf8.count <= UpgradeOrder.pathLimit else {
-            throw ControlFailure(
+        guard request.file.utf8.count <= ClusterUpgradeRequest.pathLimit else {
+            throw APIError(
                 .invalid, "the file's path is too long", fix: "move the file to a shorter path")
         }
         let hash = try await check(request)
         let machines = try await machines()
         let session = UInt64.random(in: 1 ... .max)
-        try await takeLease(session)
+        try await acquireLease(session)
         self.session = session
         let own = await runtime.status().id
-        var order = UpgradeOrder(
+        var order = ClusterUpgradeRequest(
             number: session, phase: .check, hash: hash, path: request.file)
         order.proof = (try? cluster.proof(of: order, owner: own)) ?? .zero
         self.order = order
         current = UpgradeRun(
             number: session, machines: machines, own: own, at: SystemClock.boot())
-        await runtime.publish(UpgradeOrder.key, order.encoded, logger)
+        await runtime.publish(ClusterUpgradeRequest.key, order.encoded, logger)
         return state
     }
 
-    private func check(_ request: UpgradeCluster) async throws(ControlFailure) -> Bytes32 {
+    private func check(_ request: UpgradeCluster) async throws(APIError) -> Bytes32 {
         guard cluster.cluster != nil else {
-            throw ControlFailure(
+            throw APIError(
                 .refused, "this machine is not a server of the cluster",
                 fix: "run the command on a server")
         }
@@ -69,13 +69,13 @@ extension UpgradeService {
                 return found.hash
             }
         } catch {
-            throw ControlFailure(
+            throw APIError(
                 .refused, error.description, fix: "nothing was changed; specify another file")
         }
     }
 
     /// Returns all machines of the datastore. Throws unless all are ready.
-    private func machines() async throws(ControlFailure) -> [UpgradeRun.Machine] {
+    private func machines() async throws(APIError) -> [UpgradeRun.Machine] {
         let status = await runtime.status()
         let ready = await readyMachines()
         var machines: [UpgradeRun.Machine] = []
@@ -96,14 +96,14 @@ extension UpgradeService {
         }
         guard problems.isEmpty, machines.contains(where: { $0.node == status.id }) else {
             let names = problems.isEmpty ? "this machine" : problems.joined(separator: ", ")
-            throw ControlFailure(
+            throw APIError(
                 .refused, "the cluster is not healthy: \(names) is not ready",
                 fix: "start it, or remove it with `edgevpn-swift cluster remove`")
         }
         return machines
     }
 
-    private func takeLease(_ session: UInt64) async throws(ControlFailure) {
+    private func acquireLease(_ session: UInt64) async throws(APIError) {
         let end = SystemClock.boot() + UpgradeService.leaseLimit
         var reason = ""
         while SystemClock.boot() < end {
@@ -120,22 +120,23 @@ extension UpgradeService {
             try? await Task.sleep(for: .milliseconds(500))
         }
         _ = await runtime.lease(UpgradeService.lease, session: session, isOver: true)
-        throw ControlFailure(
+        throw APIError(
             .unavailable, "cannot acquire the upgrade lease: \(reason)",
             fix: "run `edgevpn-swift cluster explain` to see which nodes vote on leases")
     }
 
     /// Closes an upgrade that a previous run of this node left open. Otherwise, machines would
     /// execute it again after a later upgrade.
-    func endFormerOrder() async {
+    func closeInterruptedUpgrade() async {
         let own = await runtime.status().id
-        let fact = await runtime.clusterFacts(UpgradeOrder.key).first { $0.owner == own }
-        guard current == nil, var former = fact.flatMap({ try? UpgradeOrder(decoding: $0.value) }),
+        let fact = await runtime.clusterFacts(ClusterUpgradeRequest.key).first { $0.owner == own }
+        guard current == nil,
+            var former = fact.flatMap({ try? ClusterUpgradeRequest(decoding: $0.value) }),
             former.phase != .over
         else { return }
         logger.warning("an upgrade was interrupted; run `edgevpn-swift cluster upgrade` again")
         former.phase = .over
-        await runtime.publish(UpgradeOrder.key, former.encoded, logger)
+        await runtime.publish(ClusterUpgradeRequest.key, former.encoded, logger)
     }
 
     func advance() async {
@@ -143,9 +144,9 @@ extension UpgradeService {
         let lease = await runtime.lease(
             UpgradeService.lease, session: session, isOver: false
         ).status
-        var answers: [NodeID: UpgradeAnswer] = [:]
-        for fact in await runtime.clusterFacts(UpgradeAnswer.key) {
-            answers[fact.owner] = try? UpgradeAnswer(decoding: fact.value)
+        var answers: [NodeID: ClusterUpgradeResponse] = [:]
+        for fact in await runtime.clusterFacts(ClusterUpgradeResponse.key) {
+            answers[fact.owner] = try? ClusterUpgradeResponse(decoding: fact.value)
         }
         let view = UpgradeRun.View(
             answers: answers, ready: await readyMachines(), holdsLease: lease.phase == .held)
@@ -153,7 +154,7 @@ extension UpgradeService {
         order.phase = next.phase
         order.target = next.target ?? NodeID(.zero)
         self.order = order
-        await runtime.publish(UpgradeOrder.key, order.encoded, logger)
+        await runtime.publish(ClusterUpgradeRequest.key, order.encoded, logger)
         if next.phase == .over {
             _ = await runtime.lease(UpgradeService.lease, session: session, isOver: true)
         }

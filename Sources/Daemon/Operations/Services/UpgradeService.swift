@@ -19,16 +19,16 @@ package actor UpgradeService: Service {
     let cluster: K3sRestore
     let logger: Logger
     var current: UpgradeRun?
-    var order: UpgradeOrder?
+    var order: ClusterUpgradeRequest?
     /// The session of the upgrade lease.
     var session: UInt64 = 0
     var isChecking = false
     private var seenRevision: UInt64?
     /// The request that this process is handling or has responded to.
-    private var answered: (number: UInt64, phase: UpgradeOrder.Phase)?
+    private var answered: (number: UInt64, phase: ClusterUpgradeRequest.Phase)?
 
     /// How long K3s may take to become ready again; shorter than the coordinator's timeout.
-    private static let serveLimit = Duration.seconds(840)
+    private static let readyTimeout = Duration.seconds(840)
 
     package init(runtime: NodeRuntime, executor: ClusterExecutor, k3s: K3sSettings, logger: Logger)
     {
@@ -41,7 +41,7 @@ package actor UpgradeService: Service {
 
     package func run() async throws {
         await cancelWhenGracefulShutdown {
-            await self.endFormerOrder()
+            await self.closeInterruptedUpgrade()
             while true {
                 await self.look()
                 let isBusy = await self.current.map { !$0.isOver } ?? false
@@ -58,20 +58,20 @@ package actor UpgradeService: Service {
         let revision = await runtime.ledgerRevision(after: nil, timeout: .zero)
         if revision != seenRevision {
             seenRevision = revision
-            await obey()
+            await handleRequest()
         }
         await advance()
     }
 
     // MARK: - Handling upgrade requests
 
-    private func obey() async {
+    private func handleRequest() async {
         let status = await runtime.status()
         let own = status.id
-        let last = await runtime.clusterFacts(UpgradeAnswer.key).first { $0.owner == own }
-            .flatMap { try? UpgradeAnswer(decoding: $0.value) }
-        for fact in await runtime.clusterFacts(UpgradeOrder.key) {
-            guard let order = try? UpgradeOrder(decoding: fact.value),
+        let last = await runtime.clusterFacts(ClusterUpgradeResponse.key).first { $0.owner == own }
+            .flatMap { try? ClusterUpgradeResponse(decoding: $0.value) }
+        for fact in await runtime.clusterFacts(ClusterUpgradeRequest.key) {
+            guard let order = try? ClusterUpgradeRequest(decoding: fact.value),
                 order.phase == .check || order.phase == .replace && order.target == own
             else { continue }
             let key = (number: order.number, phase: order.phase)
@@ -85,14 +85,14 @@ package actor UpgradeService: Service {
             }
             answered = key
             // Not awaited: K3s may take minutes to start.
-            Task { await self.carryOut(order) }
+            Task { await self.executeUpgradeStep(order) }
             return
         }
     }
 
     /// Whether a server sent the request. Servers verify it with their shared secret, and agents by
     /// the sender's address.
-    private func isOfServer(_ order: UpgradeOrder, _ owner: NodeID) async -> Bool {
+    private func isOfServer(_ order: ClusterUpgradeRequest, _ owner: NodeID) async -> Bool {
         if let proof = try? cluster.proof(of: order, owner: owner) { return proof == order.proof }
         let status = await runtime.status()
         guard let address = status.peers.first(where: { $0.id == owner })?.ipv4 else {
@@ -101,9 +101,10 @@ package actor UpgradeService: Service {
         return cluster.servers.contains(address)
     }
 
-    private func carryOut(_ order: UpgradeOrder) async {
-        var answer = UpgradeAnswer(number: order.number, phase: order.phase, state: .working)
-        await runtime.publish(UpgradeAnswer.key, answer.encoded, logger)
+    private func executeUpgradeStep(_ order: ClusterUpgradeRequest) async {
+        var answer = ClusterUpgradeResponse(
+            number: order.number, phase: order.phase, state: .working)
+        await runtime.publish(ClusterUpgradeResponse.key, answer.encoded, logger)
         do throws(HostFailure) {
             answer.text = try await runBlocking { [host] () throws(HostFailure) -> String in
                 if order.phase == .replace {
@@ -122,11 +123,11 @@ package actor UpgradeService: Service {
             answer.state = .failed
             answer.text = error.description
         }
-        await runtime.publish(UpgradeAnswer.key, answer.encoded, logger)
+        await runtime.publish(ClusterUpgradeResponse.key, answer.encoded, logger)
     }
 
     private func waitUntilReady() async throws(HostFailure) {
-        let end = SystemClock.boot() + UpgradeService.serveLimit
+        let end = SystemClock.boot() + UpgradeService.readyTimeout
         let own = await runtime.status().id
         while SystemClock.boot() < end {
             try? await Task.sleep(for: .seconds(2))

@@ -10,7 +10,7 @@ extension Cluster {
     @discardableResult
     mutating func stepCoordinator(
         _ input: ClusterInput, _ context: inout StepContext
-    ) -> Result<String?, ClusterRefusal> {
+    ) -> Result<String?, ClusterCommandError> {
         var results: [ClusterAction] = []
         let outcome = loggedStep(input, into: &results, &context)
         for result in results { apply(result, &context) }
@@ -62,14 +62,14 @@ extension Cluster {
     }
 
     /// Starts leaving the datastore permanently. The node stays in the mesh.
-    mutating func leave(_ context: inout StepContext) throws(ClusterLeaveProblem) {
+    mutating func leave(_ context: inout StepContext) throws(ClusterLeaveError) {
         if case .failure(.leaving(let problem)) = stepCoordinator(.leave, &context) {
             throw problem
         }
     }
 
     /// Starts to replace this machine's data with a copy from the other servers.
-    mutating func rejoin(_ context: inout StepContext) throws(ClusterRejoinProblem) {
+    mutating func rejoin(_ context: inout StepContext) throws(ClusterRejoinError) {
         if case .failure(.rejoining(let problem)) = stepCoordinator(.rejoin, &context) {
             throw problem
         }
@@ -80,7 +80,7 @@ extension Cluster {
     /// - Returns: the machine's name in the datastore.
     mutating func remove(
         _ machine: String, _ context: inout StepContext
-    ) throws(ClusterRemoveProblem) -> String {
+    ) throws(ClusterRemoveError) -> String {
         switch stepCoordinator(.remove(machine: machine), &context) {
         case .success(let name): return name ?? machine
         case .failure(.removing(let problem)): throw problem

@@ -11,9 +11,9 @@ extension Cluster {
     @discardableResult
     mutating func stepFounding(
         _ input: FoundingInput, _ context: inout StepContext
-    ) -> FoundingRefusal? {
+    ) -> FoundingCommandError? {
         var results: [FoundingAction] = []
-        let refusal = holdBack(input) ? nil : loggedStep(input, into: &results, &context)
+        let refusal = deferIfHeld(input) ? nil : loggedStep(input, into: &results, &context)
         for result in results { apply(result, &context) }
         context.emit(.foundingAdvanced)
         return refusal
@@ -67,7 +67,7 @@ extension Cluster {
 
     var election: ElectionState {
         ElectionState(
-            isOver: summary?.phase == .ready, isProven: founding.readyAuthority != nil,
+            isOver: summary?.phase == .ready, isProven: founding.readyCAHash != nil,
             isCandidate: founding.isCandidate)
     }
 
@@ -75,8 +75,8 @@ extension Cluster {
     mutating func recordCapabilities(
         _ capabilities: UInt32, of node: NodeID, _ context: inout StepContext
     ) {
-        guard capabilities & Cluster.namesVoters != 0, founding.readyAuthority == nil,
-            !founding.knowsNamingVoter(node)
+        guard capabilities & Cluster.namesVoters != 0, founding.readyCAHash == nil,
+            !founding.sendsVoterList(node)
         else { return }
         stepFounding(.namesVoters(node), &context)
     }
@@ -111,7 +111,7 @@ extension Cluster {
         context.emit(.clusterFact(key: key, value: reset.encoded))
     }
 
-    private func publish(_ choice: FoundingChoice, _ context: inout StepContext) {
+    private func publish(_ choice: SplitBrainChoice, _ context: inout StepContext) {
         context.log(
             .warning,
             "an operator chose to keep the cluster that \(choice.founder.short) bootstrapped")
@@ -144,18 +144,18 @@ extension Cluster {
 }
 
 extension FoundingConfiguration {
-    init(_ configuration: NodeConfiguration) {
-        let takesPart =
+    init(_ configuration: NodeParameters) {
+        let isParticipating =
             configuration.clusterKind != .none && configuration.clusterRole != .none
             && configuration.clusterRole != .agent
         self.init(
             meshID: configuration.token.meshID, policy: configuration.token.policy,
             node: configuration.identity.node,
             isVoter: configuration.certificate.roles.contains(.voter),
-            isDurable: configuration.isDurable, mayFound: takesPart,
-            hasLocalData: configuration.hasClusterData, isAmnesiac: configuration.isAmnesiac,
+            isDurable: configuration.isDurable, mayFound: isParticipating,
+            hasLocalData: configuration.hasClusterData, hasLostVotes: configuration.hasLostVotes,
             root: configuration.token.root)
-        mayBecomeVoter = takesPart && configuration.token.grantsVoters
+        mayBecomeVoter = isParticipating && configuration.token.grantsVoters
     }
 }
 
@@ -166,7 +166,7 @@ extension FoundingSummary {
         self.init(
             phase: Phase(rawValue: phase.rawValue) ?? .none, generation: founding.generation,
             owner: founding.owner, startDeadline: founding.startDeadline,
-            caHash: founding.readyAuthority,
+            caHash: founding.readyCAHash,
             facts: GenesisFacts(certified: founding.readyFacts),
             isOwner: founding.owner == founding.configuration.node, reason: reason)
         isChosen = founding.isChosen

@@ -11,7 +11,7 @@ struct ClusterHold: Sendable {
 
 extension Cluster {
     mutating func beginHold() {
-        hold = ClusterHold(foundingInputs: founding.readyAuthority == nil ? [] : nil)
+        hold = ClusterHold(foundingInputs: founding.readyCAHash == nil ? [] : nil)
     }
 
     mutating func endHold(_ context: inout StepContext) {
@@ -24,7 +24,7 @@ extension Cluster {
     var holdsFounding: Bool { hold?.foundingInputs != nil }
 
     /// Defers or drops `input` during a hold. Returns `false` if the caller must handle it now.
-    mutating func holdBack(_ input: FoundingInput) -> Bool {
+    mutating func deferIfHeld(_ input: FoundingInput) -> Bool {
         guard holdsFounding else { return false }
         switch input {
         case .operatorInit, .operatorTakeover, .operatorReset:

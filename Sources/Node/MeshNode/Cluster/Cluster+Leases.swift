@@ -56,7 +56,7 @@ extension Cluster {
         var alive: Set<NodeID> = [node]
         for (node, member) in members where member.state == .alive { alive.insert(node) }
         var results: [LeaseAction] = []
-        leases.electorateChanged(
+        leases.voterCandidatesChanged(
             candidates: servers.sorted(), alive: alive, at: context.now.boot,
             random: &context.random, into: &results)
         apply(results, &context)

@@ -11,7 +11,7 @@ import MeshBase
 ///          |  FoundingSummary
 ///     ClusterCoordinator   drives the local datastore             Cluster+Datastore
 ///          |  its servers
-///     LeaseBoard           grants leases                          Cluster+Leases
+///     LeaseManager           grants leases                          Cluster+Leases
 ///          |
 ///     frames, ledger entries, host commands
 struct Cluster: Sendable {
@@ -22,7 +22,7 @@ struct Cluster: Sendable {
     let wantedServers: Int?
     var founding: Founding
     var coordinator: ClusterCoordinator
-    var leases: LeaseBoard
+    var leases: LeaseManager
     /// Records the steps of `founding` and `coordinator`, if the bootstrap log is enabled.
     let log: NodeLog?
     /// The bootstrap summary last passed to the coordinator.
@@ -32,7 +32,7 @@ struct Cluster: Sendable {
     /// Set while the node checks whether it is a clone.
     var hold: ClusterHold?
 
-    init(_ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant) {
+    init(_ configuration: NodeParameters, restored: RestoredState, at now: BootInstant) {
         node = configuration.identity.node
         kind = configuration.clusterKind
         role = configuration.clusterRole
@@ -48,10 +48,10 @@ struct Cluster: Sendable {
                 staticPublicKey: configuration.identity.staticKey.publicKey,
                 serverLimit: configuration.token.policy?.servers ?? 1,
                 hostname: configuration.hostname, zone: configuration.zone))
-        leases = LeaseBoard(
+        leases = LeaseManager(
             configuration: LeaseConfiguration(
                 meshID: configuration.token.meshID, node: node,
-                mayVote: configuration.isDurable && !configuration.isAmnesiac),
+                mayVote: configuration.isDurable && !configuration.hasLostVotes),
             record: restored.leases, voters: restored.leaseVoters, at: now,
             signer: NodeKeySigner(configuration.identity.signingKey))
     }
@@ -62,5 +62,5 @@ struct Cluster: Sendable {
     }
 
     /// Whether this machine may run a datastore, as a server or an agent.
-    var hasPart: Bool { kind != .none && role != .none }
+    var runsDatastore: Bool { kind != .none && role != .none }
 }

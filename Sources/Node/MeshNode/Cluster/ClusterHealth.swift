@@ -11,7 +11,7 @@ extension Node {
             presence: members.mapValues { presence(of: $0, at: now) }, revoked: revoked, at: now)
         if let alarm = foundingView.alarm {
             evidence.detail = alarm
-            evidence.machines[id]?.standing = ClusterStanding(
+            evidence.machines[id]?.standing = ClusterJoinStatus(
                 preference: configuration.clusterRole, obstacle: .alarm)
         }
         return evidence.findings
@@ -20,7 +20,7 @@ extension Node {
     /// Operators often check the status before a suspicion has expired.
     private static let silenceLimit = Duration.seconds(5)
     /// Running members are discovered within this time after startup.
-    private static let meetingLimit = Duration.seconds(10)
+    private static let discoveryTimeout = Duration.seconds(10)
 
     private func presence(of member: Member, at now: BootInstant) -> MachinePresence {
         switch member.state {
@@ -28,7 +28,7 @@ extension Node {
         case .suspect: now - member.lastPresent > Node.silenceLimit ? .silent : .here
         case .dead: .silent
         case .left: .stopped
-        case .unknown: now - member.lastPresent > Node.meetingLimit ? .unheard : .here
+        case .unknown: now - member.lastPresent > Node.discoveryTimeout ? .unheard : .here
         }
     }
 }

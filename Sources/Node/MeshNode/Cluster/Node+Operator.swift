@@ -19,7 +19,7 @@ extension Node {
     /// - Throws: the reason for a rejection, in which case nothing has changed.
     package mutating func execute(
         _ command: OperatorCommand, at now: Now, into actions: inout [NodeAction]
-    ) throws(FoundingRefusal) {
+    ) throws(FoundingCommandError) {
         let input: FoundingInput =
             switch command {
             case .found: .operatorInit
@@ -35,8 +35,8 @@ extension Node {
     /// Starts leaving the datastore permanently. The node stays in the mesh.
     package mutating func leaveCluster(
         at now: Now, into actions: inout [NodeAction]
-    ) throws(ClusterLeaveProblem) {
-        try step(at: now, into: &actions) { node throws(ClusterLeaveProblem) in
+    ) throws(ClusterLeaveError) {
+        try step(at: now, into: &actions) { node throws(ClusterLeaveError) in
             try node.cluster.leave(&node.context)
         }
     }
@@ -44,8 +44,8 @@ extension Node {
     /// Starts to replace this machine's data with a copy from the other servers.
     package mutating func rejoinCluster(
         at now: Now, into actions: inout [NodeAction]
-    ) throws(ClusterRejoinProblem) {
-        try step(at: now, into: &actions) { node throws(ClusterRejoinProblem) in
+    ) throws(ClusterRejoinError) {
+        try step(at: now, into: &actions) { node throws(ClusterRejoinError) in
             try node.cluster.rejoin(&node.context)
         }
     }
@@ -55,8 +55,8 @@ extension Node {
     /// - Returns: the machine's name in the datastore.
     package mutating func removeFromCluster(
         _ machine: String, at now: Now, into actions: inout [NodeAction]
-    ) throws(ClusterRemoveProblem) -> String {
-        try step(at: now, into: &actions) { node throws(ClusterRemoveProblem) in
+    ) throws(ClusterRemoveError) -> String {
+        try step(at: now, into: &actions) { node throws(ClusterRemoveError) in
             try node.cluster.remove(machine, &node.context)
         }
     }

@@ -22,8 +22,8 @@ extension Node {
     /// A machine without `--cluster`, such as an operator's laptop, routes it too, unless it is
     /// assigned to a machine.
     package var serviceAddress: IPAddress? {
-        guard cluster.kind == .none else { return cluster.serviceAddress(in: ipv4Plan) }
-        return Node.serviceAddress(in: ipv4Plan).flatMap { address in
+        guard cluster.kind == .none else { return cluster.serviceAddress(in: ipv4Range) }
+        return Node.serviceAddress(in: ipv4Range).flatMap { address in
             members.values.contains { $0.ipv4 == address } ? nil : address
         }
     }

@@ -22,7 +22,7 @@ import NetAddress
 ///     1        layout version, 1
 ///     each     size of the rest (1, 16); first 8 bytes of the public key; move number (8)
 enum GuestEntry: Hashable, Sendable {
-    case letIn(name: String, ipv4: IPAddress?, allowsExit: Bool)
+    case added(name: String, ipv4: IPAddress?, allowsExit: Bool)
     case removed
 
     static let bucket = "guest"
@@ -43,7 +43,7 @@ enum GuestEntry: Hashable, Sendable {
         writer.write(Self.layoutVersion)
         switch self {
         case .removed: writer.write(UInt8(2))
-        case .letIn(let name, let ipv4, let allowsExit):
+        case .added(let name, let ipv4, let allowsExit):
             writer.write(UInt8(1))
             writer.write(shortText: name)
             writer.write(UInt8(ipv4 == nil ? 0 : 4))
@@ -63,7 +63,7 @@ enum GuestEntry: Hashable, Sendable {
             let hasIPv4 = try reader.readByte() == 4
             let ipv4 = hasIPv4 ? IPAddress(bytes: try reader.readBytes(4)) : nil
             let flags = (try? reader.readByte()) ?? 0
-            self = .letIn(name: name, ipv4: ipv4, allowsExit: flags & Self.exitFlag != 0)
+            self = .added(name: name, ipv4: ipv4, allowsExit: flags & Self.exitFlag != 0)
         case 2: self = .removed
         default: throw .field("kind")
         }

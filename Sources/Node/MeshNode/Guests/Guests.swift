@@ -5,7 +5,7 @@ import WireGuard
 
 /// The node component that serves guests: non-member devices with the standard WireGuard app.
 ///
-///     the ledger lists the guests and their serving members     GuestEntry, GuestBook
+///     the ledger lists the guests and their serving members     GuestEntry, GuestTable
 ///          |
 ///     a guest completes a handshake with this node              Guests
 ///          |
@@ -15,7 +15,7 @@ import WireGuard
 /// in the app.
 struct Guests: Sendable {
     private let node: NodeID
-    private(set) var book = GuestBook()
+    private(set) var book = GuestTable()
     /// The tunnels of guests that connected here and have not moved since.
     private(set) var tunnels: [StaticPublicKey: GuestTunnel] = [:]
     /// Moves to this member that are not in the ledger yet.
@@ -51,7 +51,8 @@ struct Guests: Sendable {
     /// Replaces the guest table with the ledger's current state.
     ///
     /// - Returns: new guests, and guests whose tunnels here end because they were removed or moved.
-    mutating func update(_ new: GuestBook) -> (letIn: [StaticPublicKey], ended: [StaticPublicKey]) {
+    mutating func update(_ new: GuestTable) -> (added: [StaticPublicKey], ended: [StaticPublicKey])
+    {
         let former = book
         let wereHere = tunnels.keys.filter { server(of: $0) == node }
         book = new
@@ -107,7 +108,7 @@ struct Guests: Sendable {
         case .useSession(let key, let session):
             guard let guest = book.guests[key] else { return }
             tunnels[key, default: GuestTunnel()].sending = session
-            come(guest, &context)
+            recordArrival(guest, &context)
         case .removeSession(let key, let index):
             guard tunnels[key] != nil else { return }
             tunnels[key]?.retire(sessionWithIndex: index)
@@ -121,7 +122,7 @@ struct Guests: Sendable {
     }
 
     /// Records that a guest has used a session with this member and is now served here.
-    private mutating func come(_ guest: Guest, _ context: inout StepContext) {
+    private mutating func recordArrival(_ guest: Guest, _ context: inout StepContext) {
         guard server(of: guest.key) != node else { return }
         context.log(.notice, "guest \(guest.name) connected")
         arrivals[guest.key] = .next(after: latestMove(of: guest.key), to: node)

@@ -18,7 +18,7 @@ extension Node {
     private static let spareEntries = 8
 
     /// Writes the entries that remove `guest`.
-    mutating func recordRemoval(of guest: StaticPublicKey) throws(LedgerProblem) {
+    mutating func recordRemoval(of guest: StaticPublicKey) throws(LedgerWriteError) {
         if guests.book.hosts[guest] == [id] {
             try records.delete(bucket: GuestEntry.bucket, key: GuestEntry.key(of: guest), &context)
         } else {
@@ -41,7 +41,7 @@ extension Node {
         }
         let entries = records.ledger.entries(bucket: GuestEntry.bucket)
         let addedByOthers = pending.filter { book.hosts[$0] != [id] }
-        let recorded = GuestBook.removals(in: entries)
+        let recorded = GuestTable.removals(in: entries)
         inheritRemovals(addedByOthers.map(GuestEntry.handle).filter { !recorded.contains($0) })
         repeatRemovalsForOlderMembers(addedByOthers, in: entries)
     }
@@ -75,7 +75,7 @@ extension Node {
         for key in missing.sorted().prefix(max(0, room)) { try? putRemoval(of: key) }
     }
 
-    private mutating func putRemoval(of guest: StaticPublicKey) throws(LedgerProblem) {
+    private mutating func putRemoval(of guest: StaticPublicKey) throws(LedgerWriteError) {
         try records.put(
             bucket: GuestEntry.bucket, key: GuestEntry.key(of: guest),
             value: GuestEntry.removed.encoded, &context)

@@ -19,7 +19,7 @@ package enum GuestProblem: Error, Hashable, Sendable {
     case noExit
     /// No guest has this name.
     case missing(String)
-    case ledger(LedgerProblem)
+    case ledger(LedgerWriteError)
 }
 
 /// A guest as this member sees it.
@@ -88,14 +88,14 @@ extension Node {
             guests.book.guests[key] == nil, !guests.book.isRemoved(key)
         else { throw .key }
         guard !allowsExit || records.facts.offeredExit != nil else { throw .noExit }
-        guard guests.book.guests.count < GuestBook.limit else { throw .full }
+        guard guests.book.guests.count < GuestTable.limit else { throw .full }
         let own = guests.book.guests.values.count { $0.host == id }
-        guard own < GuestBook.hostLimit else { throw .hostFull }
+        guard own < GuestTable.hostLimit else { throw .hostFull }
         let ipv4 = records.freeAddress(forGuest: NodeID(key.bytes), mesh, at: context.now.boot)
-        do throws(LedgerProblem) {
+        do throws(LedgerWriteError) {
             try records.put(
                 bucket: GuestEntry.bucket, key: GuestEntry.key(of: key),
-                value: GuestEntry.letIn(name: name, ipv4: ipv4, allowsExit: allowsExit).encoded,
+                value: GuestEntry.added(name: name, ipv4: ipv4, allowsExit: allowsExit).encoded,
                 &context)
         } catch {
             throw .ledger(error)
@@ -109,7 +109,7 @@ extension Node {
     ) throws(GuestProblem) -> GuestStatus {
         guard let status = guest(named: name, at: now.boot) else { throw .missing(name) }
         try step(at: now, into: &actions) { node throws(GuestProblem) in
-            do throws(LedgerProblem) {
+            do throws(LedgerWriteError) {
                 try node.recordRemoval(of: status.guest.key)
             } catch {
                 throw .ledger(error)
@@ -150,7 +150,7 @@ extension Node {
     /// Returns the settings to connect via `other` (default: this node), or `nil` if it is unknown.
     package func guestAccess(via other: NodeID?) -> GuestAccess? {
         let member = other ?? id
-        let record = member == id ? records.formerRecord : members[member]?.record
+        let record = member == id ? records.storedRecord : members[member]?.record
         let key = member == id ? records.staticKey : members[member]?.certificate.staticKey
         guard let key else { return nil }
         let endpoints = record?.endpoints ?? []
@@ -175,7 +175,7 @@ extension Node {
         let accepted = facts(of: member).acceptedNetworks
         let others = members.keys.filter { $0 != member && members[$0]?.isPresent == true } + [id]
         let carried = others.flatMap { facts(of: $0).offeredNetworks }.filter(accepted.cover)
-        return meshBlocks + Set(facts(of: member).offeredNetworks + carried).sorted()
+        return meshPrefixes + Set(facts(of: member).offeredNetworks + carried).sorted()
     }
 
     /// A guest tries these in order, so DNS keeps working if the first one is down.
@@ -184,13 +184,13 @@ extension Node {
             members[other]?.isPresent == true && facts(of: other).release >= .knowsGuests
         }
         let all = [member] + (others + [id]).filter { $0 != member }
-        return all.prefix(Node.nameServersOfGuests).compactMap { server in
+        return all.prefix(Node.guestNameServerLimit).compactMap { server in
             server == id ? ipv4 ?? ipv6 : members[server].map { $0.ipv4 ?? $0.certificate.ipv6 }
         }
     }
 
     /// The maximum that resolvers use (resolv.conf(5)).
-    private static let nameServersOfGuests = 3
+    private static let guestNameServerLimit = 3
 }
 
 extension IPAddress {

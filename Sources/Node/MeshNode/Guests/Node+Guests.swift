@@ -11,20 +11,20 @@ extension Node {
         guard records.guestsAreStale else { return }
         records.guestsAreStale = false
         let entries = records.ledger.entries(bucket: GuestEntry.bucket)
-        let book = GuestBook(
+        let book = GuestTable(
             entries, knownRemovals: guests.book.removed.union(records.removalsBeforeRevocation),
             meshID: configuration.token.meshID, isMemberKey: isMemberKey)
         records.removalsBeforeRevocation = []
-        if book != guests.book { replaceGuestBook(with: book) }
+        if book != guests.book { replaceGuestTable(with: book) }
         recordGuestRemovals()
     }
 
-    private mutating func replaceGuestBook(with book: GuestBook) {
+    private mutating func replaceGuestTable(with book: GuestTable) {
         let changes = guests.update(book)
-        for key in changes.ended { membership.endGuest(key, &context) }
+        for key in changes.ended { membership.disconnectGuest(key, &context) }
         // Guests that moved to another member may come back.
-        for key in changes.letIn + changes.ended where book.guests[key] != nil {
-            membership.takeGuest(key)
+        for key in changes.added + changes.ended where book.guests[key] != nil {
+            membership.acceptGuest(key)
         }
         updateGuestAddresses()
         records.zoneContent.membersChanged = true
@@ -53,8 +53,8 @@ extension Node {
         let former = guests.addresses
         let machines: [IPAddress?] =
             [ipv4, ipv6] + members.values.flatMap { [$0.ipv4, $0.certificate.ipv6] }
-        let reserved = machines + [Node.serviceAddress(in: ipv4Plan)]
-        guests.updateAddresses(besides: Set(reserved.compactMap { $0 }), in: meshBlocks)
+        let reserved = machines + [Node.serviceAddress(in: ipv4Range)]
+        guests.updateAddresses(besides: Set(reserved.compactMap { $0 }), in: meshPrefixes)
         if guests.addresses != former { context.act(.forwardingChanged) }
     }
 
@@ -69,7 +69,7 @@ extension Node {
     /// Updates a guest's endpoint after an authenticated packet from a new address.
     mutating func guestMoved(_ key: StaticPublicKey, to address: SocketAddress) {
         guard guests.tunnels[key] != nil, !address.isVirtual,
-            !reachability.leadsThroughMesh(address)
+            !reachability.isRoutedThroughMesh(address)
         else { return }
         membership.tunnels.endpointMoved(key, to: address)
         guests.follow(.endpointChanged(key, address), &context)
@@ -79,7 +79,7 @@ extension Node {
     var guestForwarding: [ForwardingPeer] {
         guard !guests.tunnels.isEmpty else { return [] }
         // Routes in use, not accepted blocks: those may cover this machine's LAN or the Internet.
-        let networks = meshBlocks + records.facts.offeredNetworks + carriedNetworks
+        let networks = meshPrefixes + records.facts.offeredNetworks + routedSubnets
         let withExit = networks + (records.facts.offeredExit?.blocks ?? [])
         return guests.tunnels.sorted { $0.key < $1.key }.map { key, tunnel in
             // The guest may use its addresses here only once this node is its serving member.
@@ -99,13 +99,13 @@ extension Node {
 
 extension Members {
     /// Starts accepting handshakes from a guest.
-    mutating func takeGuest(_ key: StaticPublicKey) {
+    mutating func acceptGuest(_ key: StaticPublicKey) {
         guard nodesByKey[key] == nil else { return }
         tunnels.setPeer(TunnelPeerConfiguration(publicKey: key))
     }
 
     /// Closes a guest's sessions and rejects its handshakes.
-    mutating func endGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
+    mutating func disconnectGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
         guard nodesByKey[key] == nil else { return }
         var results: [TunnelAction] = []
         tunnels.removePeer(key, into: &results)
@@ -113,7 +113,7 @@ extension Members {
     }
 
     /// Starts a handshake with a guest whose session expired while packets are queued for it.
-    mutating func callGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
+    mutating func connectGuest(_ key: StaticPublicKey, _ context: inout StepContext) {
         guard nodesByKey[key] == nil, tunnels.contains(peer: key) else { return }
         var results: [TunnelAction] = []
         tunnels.connect(key, at: context.now, random: &context.random, into: &results)

@@ -46,7 +46,7 @@ struct IdentityCheck: Hashable, Sendable {
     /// Bounds the check, and with it the inputs that wait for its end.
     private static let longestWait = Duration.seconds(30)
 
-    init(_ configuration: NodeConfiguration, previous: MachineRecord?, at now: BootInstant) {
+    init(_ configuration: NodeParameters, previous: MachineRecord?, at now: BootInstant) {
         phase = configuration.identityOrigin == .generated ? .passed : .checking
         previousEndpoints = previous?.endpoints ?? []
         startedAt = now

@@ -44,7 +44,7 @@ package struct ControlFrame: Hashable, Sendable {
     package var body: [UInt8]
 
     /// Returns the handler for this frame.
-    func receiver(from sender: NodeID) -> Node.Hearer {
+    func receiver(from sender: NodeID) -> Node.EventHandler {
         switch kind {
         case .ledger:
             { $0.records.receive(body, from: sender, &$0.context) }

@@ -19,9 +19,9 @@ package struct Member: Sendable {
     /// The cipher suites that the member supports; `nil` until its introduction.
     var suites: PacketSuites?
     /// Whether the member reassembles packets that are split into two fragments.
-    package var joinsPieces = false
+    package var reassemblesFragments = false
     /// Whether the member copies ECN marks from outer datagrams to inner packets.
-    var propagatesMarks = false
+    var propagatesECN = false
     /// Whether the member's hello advertises support for pod routes.
     var routesPods = false
 
@@ -121,8 +121,8 @@ extension Member {
         fingerprint.mix(endpoint?.description ?? "-")
         pathMTU?.fingerprint(into: &fingerprint)
         segmentation.fingerprint(into: &fingerprint)
-        fingerprint.mix(joinsPieces)
-        fingerprint.mix(propagatesMarks)
+        fingerprint.mix(reassemblesFragments)
+        fingerprint.mix(propagatesECN)
         fingerprint.mix(routesPods)
         fingerprint.mix(ipv4?.description ?? "-")
         fingerprint.mix(address?.provenAt)
@@ -135,13 +135,13 @@ extension [NodeID: Member] {
     ///
     /// Absent members do not count, so the result can revert to `false` when one returns. Check
     /// before each write, and use the older format if it is `false`.
-    func allUnderstand(_ release: ProtocolRelease, at now: BootInstant) -> Bool {
+    func allSupport(_ release: ProtocolRelease, at now: BootInstant) -> Bool {
         values.allSatisfy { member in
             if member.facts.release >= release { return true }
             return switch member.state {
             case .alive, .suspect: false
             case .dead, .left: true
-            case .unknown: now - member.lastPresent > Members.meetingTime
+            case .unknown: now - member.lastPresent > Members.discoveryTimeout
             }
         }
     }

@@ -8,7 +8,7 @@ extension Members {
     /// Bounds memory use. A mesh hits other limits before it reaches this size.
     static let memberLimit = 4_096
     /// Bounds the certificates awaiting proof of their tunnel key. Honest machines never share one.
-    private static let keyRivalLimit = 64
+    private static let keyClaimantLimit = 64
 
     /// Adds the holder of a verified certificate. A known member keeps its sessions.
     ///
@@ -28,7 +28,7 @@ extension Members {
             known[member]?.certificate = certificate
         } else {
             guard
-                known.count < Members.memberLimit || isHeard && forgetUnheardMember(&context)
+                known.count < Members.memberLimit || isHeard && evictUnseenMember(&context)
             else {
                 context.drop("too many members")
                 return
@@ -44,7 +44,7 @@ extension Members {
     }
 
     /// Evicts the oldest member that is known only by its certificate.
-    private mutating func forgetUnheardMember(_ context: inout StepContext) -> Bool {
+    private mutating func evictUnseenMember(_ context: inout StepContext) -> Bool {
         let unheard = known.filter { _, member in
             member.state == .unknown && member.suites == nil && member.endpoint == nil
         }
@@ -112,7 +112,7 @@ extension Members {
         else { return false }
         context.drop("tunnel key of another member")
         if let holder, known[certificate.nodeID] == nil,
-            !keyRivals.contains(where: { $0.nodeID == certificate.nodeID })
+            !keyClaimants.contains(where: { $0.nodeID == certificate.nodeID })
         {
             context.emit(.keyContested(certificate, holder: holder))
         }
@@ -122,24 +122,25 @@ extension Members {
     /// Adds a certificate that contests a member's unproven tunnel key.
     ///
     /// - Returns: the claimant that was evicted to make room, if any.
-    mutating func addKeyRival(_ certificate: MembershipCertificate) -> NodeID? {
-        keyRivals.append(certificate)
-        return keyRivals.count > Members.keyRivalLimit ? keyRivals.removeFirst().nodeID : nil
+    mutating func addKeyClaimant(_ certificate: MembershipCertificate) -> NodeID? {
+        keyClaimants.append(certificate)
+        return keyClaimants.count > Members.keyClaimantLimit
+            ? keyClaimants.removeFirst().nodeID : nil
     }
 
     /// Handles a message from `rival` that was sealed under the key derived from both tunnel keys,
     /// which proves possession. Removes the member that falsely claimed the key first.
     mutating func keyProven(by rival: NodeID, _ context: inout StepContext) {
         guard known[rival] == nil,
-            let index = keyRivals.firstIndex(where: { $0.nodeID == rival })
+            let index = keyClaimants.firstIndex(where: { $0.nodeID == rival })
         else { return }
-        let certificate = keyRivals.remove(at: index)
+        let certificate = keyClaimants.remove(at: index)
         if let holder = nodesByKey[certificate.staticKey] {
             context.log(
                 .warning, "member \(holder.short) presented the tunnel key of \(rival.short)")
             forget(holder, &context)
         }
-        context.emit(.keyRivalWon(certificate))
+        context.emit(.keyClaimProven(certificate))
     }
 
     // MARK: - Revocation

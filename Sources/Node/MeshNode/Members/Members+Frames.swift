@@ -62,7 +62,7 @@ extension Members {
         context.act(.pong(id: id, roundTrip: roundTrip))
     }
 
-    mutating func endOverduePings(_ context: inout StepContext) {
+    mutating func expirePings(_ context: inout StepContext) {
         for (id, ping) in pings where ping.deadline <= context.now.boot { pings[id] = nil }
     }
 }

@@ -16,9 +16,9 @@ extension Members {
             }
         }
         // Peers reported nodes that this node does not know.
-        for stranger in swim.takeLivingStrangers() where known[stranger] == nil && stranger != node
+        for stranger in swim.takeUnadmittedAlive() where known[stranger] == nil && stranger != node
         {
-            context.emit(.strangerAlive(stranger))
+            context.emit(.unadmittedNodeAlive(stranger))
         }
     }
 
@@ -106,7 +106,7 @@ extension Members {
     }
 
     /// Announces this node's departure.
-    mutating func sayGoodbye(_ context: inout StepContext) {
+    mutating func announceDeparture(_ context: inout StepContext) {
         context.act(.persist(.peerCache(peerCache)))
         var results: [SwimAction] = []
         swim.leave(at: context.now.boot, into: &results)

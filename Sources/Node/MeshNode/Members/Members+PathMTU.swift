@@ -6,7 +6,9 @@ import WireGuard
 extension Members {
     /// Restarts the search for a new or changed path.
     mutating func searchPathMTU(of member: NodeID, _ context: inout StepContext) {
-        guard let found = known[member], found.sending != nil, found.joinsPieces else { return }
+        guard let found = known[member], found.sending != nil, found.reassemblesFragments else {
+            return
+        }
         let full = Int(token.mtu) + SessionHandle.overhead
         // Larger probes do not fit the packet threads' ring buffer, so such a mesh trusts its
         // links.

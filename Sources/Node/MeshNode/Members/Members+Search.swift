@@ -9,14 +9,14 @@ extension Members {
     func wantsSession(with member: NodeID) -> Bool {
         guard let found = known[member], !isLeaving else { return false }
         let size = known.count + 1
-        if size <= SessionGraph.completeUpTo || decidesFounding(with: found)
-            || SessionGraph.areDrawn(node, member, members: size)
+        if size <= SessionGraph.fullMeshLimit || needsFoundingSession(with: found)
+            || SessionGraph.areLinkedByHash(node, member, members: size)
         {
             return true
         }
         let ring = known.lazy.filter { $0.value.state != .left }.map(\.key)
         return found.state != .left
-            && SessionGraph.areRingNeighbours(node, member, among: ring)
+            && SessionGraph.areRingNeighbors(node, member, among: ring)
     }
 
     /// All members for which ``wantsSession(with:)`` is true.
@@ -24,23 +24,23 @@ extension Members {
         guard !isLeaving else { return [] }
         let size = known.count + 1
         let ring = known.keys.filter { known[$0]?.state != .left }.sorted()
-        let neighbours = SessionGraph.ringNeighbours(of: node, in: ring)
+        let neighbours = SessionGraph.ringNeighbors(of: node, in: ring)
         return Set(
             known.lazy.filter { [self] member, found in
-                size <= SessionGraph.completeUpTo || decidesFounding(with: found)
+                size <= SessionGraph.fullMeshLimit || needsFoundingSession(with: found)
                     || neighbours.contains(member)
-                    || SessionGraph.areDrawn(node, member, members: size)
+                    || SessionGraph.areLinkedByHash(node, member, members: size)
             }.map(\.key))
     }
 
     /// Voters connect to all other voters until the bootstrap ends, because a quorum can exceed a
     /// node's neighbors. The policy bounds their number. If voters are not yet chosen and the
     /// quorum is that large, all nodes interconnect, in a mesh of up to four times the voter limit.
-    private func decidesFounding(with member: Member) -> Bool {
+    private func needsFoundingSession(with member: Member) -> Bool {
         guard let policy = token.policy, !election.isOver else { return false }
         let votes = certificate.roles.contains(.voter)
         if votes, member.certificate.roles.contains(.voter) { return true }
-        return policy.quorum >= SessionGraph.completeUpTo
+        return policy.quorum >= SessionGraph.fullMeshLimit
             && known.count < 4 * policy.voterLimit && (votes || election.isCandidate)
     }
 
@@ -88,7 +88,7 @@ extension Members {
     /// Whether to keep querying the LAN. Queries back off to one per hour, but a node that is alone
     /// or is missing bootstrap voters may have started inside a partition, and must not wait an
     /// hour after it heals.
-    var missesSomebody: Bool {
+    var isMissingPeers: Bool {
         if isLeaving { return false }
         guard known.values.contains(where: \.isConnected) else { return true }
         guard let policy = token.policy, !election.isProven else { return false }

@@ -9,7 +9,7 @@ extension Members {
     /// Handles a report of bulk traffic to a member.
     mutating func bulkSent(to key: StaticPublicKey, _ context: inout StepContext) {
         guard let member = nodesByKey[key], let found = known[member], found.sending != nil,
-            found.joinsPieces
+            found.reassemblesFragments
         else { return }
         var results: [SegmentationAction] = []
         known[member]?.segmentation.bulkSent(at: context.now.boot, into: &results)
@@ -51,8 +51,8 @@ extension Members {
     ) {
         for result in results {
             switch result {
-            case .probe(let first, let isJoined):
-                probe(member, first: first, isJoined: isJoined, &context)
+            case .probe(let first, let isBatched):
+                probe(member, first: first, isBatched: isBatched, &context)
             case .changed:
                 context.act(.forwardingChanged)
                 logSegmentation(of: member, &context)
@@ -63,7 +63,7 @@ extension Members {
     }
 
     private func probe(
-        _ member: NodeID, first: UInt32, isJoined: Bool, _ context: inout StepContext
+        _ member: NodeID, first: UInt32, isBatched: Bool, _ context: inout StepContext
     ) {
         let full = min(Int(token.mtu), ControlFrame.probeBodyLimit) + SessionHandle.overhead
         let size = known[member]?.pathMTU?.limit ?? full
@@ -71,8 +71,8 @@ extension Members {
             pathProbe(to: member, size: size, number: first &+ $0, &context)
         }
         guard let endpoint = probes.first?.endpoint else { return }
-        if isJoined {
-            context.emit(.sendJoined(probes.map(\.datagram), to: endpoint))
+        if isBatched {
+            context.emit(.sendSegmented(probes.map(\.datagram), to: endpoint))
         } else {
             for probe in probes { context.emit(.send(probe.datagram, to: endpoint)) }
         }

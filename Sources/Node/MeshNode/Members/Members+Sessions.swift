@@ -33,7 +33,7 @@ extension Members {
         guard let key = known[member]?.certificate.staticKey else { return }
         var results: [TunnelAction] = []
         tunnels.connect(
-            key, isWayConfirmed: isPathConfirmed, at: context.now, random: &context.random,
+            key, isPathVerified: isPathConfirmed, at: context.now, random: &context.random,
             into: &results)
         apply(results, &context)
     }
@@ -113,7 +113,7 @@ extension Members {
                 disconnect(member, &context)
             }
         case .endpointChanged(let key, let address):
-            tunnelHeard(key, from: address, &context)
+            tunnelPacketReceived(key, from: address, &context)
         case .unreachable(let key):
             guard let member = nodesByKey[key] else { return }
             known[member]?.waiting.removeAll()
@@ -147,11 +147,11 @@ extension Members {
     // MARK: - Paths
 
     /// Handles an authenticated tunnel packet from `address`.
-    func tunnelHeard(
+    func tunnelPacketReceived(
         _ key: StaticPublicKey, from address: SocketAddress, _ context: inout StepContext
     ) {
         guard let member = nodesByKey[key] else { return }
-        context.emit(.tunnelHeard(member, from: address))
+        context.emit(.tunnelPacketReceived(member, from: address))
     }
 
     /// Resets the endpoint to the selected path, overriding the tunnel's own roaming.
@@ -265,9 +265,9 @@ extension Members {
     private mutating func recordCapabilities(
         _ capabilities: UInt32, of member: NodeID, _ context: inout StepContext
     ) {
-        let propagates = capabilities & Members.propagatesMarks != 0
-        if let found = known[member], found.propagatesMarks != propagates {
-            known[member]?.propagatesMarks = propagates
+        let propagates = capabilities & Members.propagatesECN != 0
+        if let found = known[member], found.propagatesECN != propagates {
+            known[member]?.propagatesECN = propagates
             context.act(.forwardingChanged)
         }
         let routesPods = capabilities & Members.routesPods != 0
@@ -275,18 +275,18 @@ extension Members {
             known[member]?.routesPods = routesPods
             context.emit(.machinesChanged)
         }
-        let joins = capabilities & Members.joinsPieces != 0
-        guard known[member]?.joinsPieces != joins else { return }
-        known[member]?.joinsPieces = joins
+        let joins = capabilities & Members.reassemblesFragments != 0
+        guard known[member]?.reassemblesFragments != joins else { return }
+        known[member]?.reassemblesFragments = joins
         if !joins { known[member]?.pathMTU = nil }
         context.act(.forwardingChanged)
         searchPathMTU(of: member, &context)
     }
 
     /// The capability bit of a node that reassembles fragments and responds to path probes.
-    static let joinsPieces: UInt32 = 1
+    static let reassemblesFragments: UInt32 = 1
     /// The capability bit of a node that propagates ECN marks to inner packets (RFC 6040).
-    static let propagatesMarks: UInt32 = 16
+    static let propagatesECN: UInt32 = 16
     /// The capability bit of a node that supports pod routes. Its facts also report this, but the
     /// bootstrap may be decided before they arrive.
     static let routesPods: UInt32 = 32

@@ -26,7 +26,7 @@ struct Members: Sendable {
     var known: [NodeID: Member] = [:]
     var nodesByKey: [StaticPublicKey: NodeID] = [:]
     /// Certificates that contest a member's unproven tunnel key, oldest first.
-    var keyRivals: [MembershipCertificate] = []
+    var keyClaimants: [MembershipCertificate] = []
     /// All known revocations.
     var revoked = RevocationList()
     var tunnels: TunnelDevice
@@ -46,9 +46,9 @@ struct Members: Sendable {
     static let searchInterval = Duration.seconds(20)
     /// Every running member is discovered within this time. The ledger also lists machines that
     /// were wiped long ago.
-    static let meetingTime = searchInterval * 15
+    static let discoveryTimeout = searchInterval * 15
 
-    init(_ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant) {
+    init(_ configuration: NodeParameters, restored: RestoredState, at now: BootInstant) {
         node = configuration.identity.node
         token = configuration.token
         identity = configuration.identity

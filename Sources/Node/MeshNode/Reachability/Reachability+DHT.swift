@@ -5,7 +5,7 @@ import NetAddress
 import PathDiscovery
 
 /// A node's DHT settings.
-package struct DHTChoice: Hashable, Sendable {
+package struct DHTSettings: Hashable, Sendable {
     package var mode: DHTMode
     /// Whether a private DHT serves unencrypted KRPC to other clients.
     package var isPlain: Bool
@@ -18,11 +18,11 @@ package struct DHTChoice: Hashable, Sendable {
         self.announces = announces
     }
 
-    package static let off = DHTChoice(mode: .off)
+    package static let off = DHTSettings(mode: .off)
 }
 
 /// The node's participation in a DHT: the public one, or an encrypted one among members.
-struct DHTPresence: Sendable {
+struct DHTParticipant: Sendable {
     let mode: DHTMode
     var agent: DHTAgent
     /// `nil` if KRPC is unencrypted.
@@ -33,7 +33,7 @@ struct DHTPresence: Sendable {
     /// Contacts go stale slowly, and each save writes a disk block.
     static let saveInterval = Duration.seconds(600)
 
-    init?(_ configuration: NodeConfiguration, at now: BootInstant, random: inout SeededGenerator) {
+    init?(_ configuration: NodeParameters, at now: BootInstant, random: inout SeededGenerator) {
         let choice = configuration.dht
         guard choice.mode != .off else { return nil }
         mode = choice.mode
@@ -89,7 +89,7 @@ extension Reachability {
         dht?.agent.timeout(at: now, random: &context.random, into: &results)
         apply(results, &context)
         if let due = dht?.saveAt, due <= now.boot {
-            dht?.saveAt = now.boot + DHTPresence.saveInterval
+            dht?.saveAt = now.boot + DHTParticipant.saveInterval
             saveDHT(&context)
         }
     }
@@ -118,8 +118,8 @@ extension Reachability {
     }
 
     /// Queries the DHT more often while this node has no sessions.
-    mutating func updateSearchPace(at now: BootInstant) {
-        dht?.agent.setAlone(connected.isEmpty, at: now)
+    mutating func updateDHTQueryRate(at now: BootInstant) {
+        dht?.agent.setIsolated(connected.isEmpty, at: now)
     }
 
     /// Publishes this machine's endpoints in the DHT.
@@ -151,7 +151,7 @@ extension Reachability {
         var hasCandidates = false
         for result in results {
             switch result {
-            case .send(_, let target, _) where paths.leadsThroughMesh(target):
+            case .send(_, let target, _) where paths.isRoutedThroughMesh(target):
                 context.drop("through the mesh itself")
             case .send(let message, let target, let room):
                 let datagram =
@@ -172,7 +172,7 @@ extension Reachability {
                 updateRendezvous(at: now)
             case .dropped(let reason):
                 context.drop("dht \(reason.rawValue)")
-            case .walked, .stored, .foundEarly:
+            case .lookupFinished, .stored, .earlyResult:
                 break
             }
         }
@@ -202,7 +202,7 @@ extension Reachability {
     /// Any node that responds inside the envelope is a member. Only the first few get a hello,
     /// because they know the others.
     private mutating func addCandidate(_ contact: NodeContact, at now: BootInstant) -> Bool {
-        guard dht?.envelope != nil, members.count < SessionGraph.completeUpTo else { return false }
+        guard dht?.envelope != nil, members.count < SessionGraph.fullMeshLimit else { return false }
         paths.addCandidate(contact.address, source: .member, at: now)
         return true
     }

@@ -91,12 +91,12 @@ extension Reachability {
     }
 
     /// Sends an extra query on all links.
-    mutating func askLinks(_ context: inout StepContext) {
-        localDiscovery?.askAgain(at: context.now.boot)
+    mutating func queryLocalLinks(_ context: inout StepContext) {
+        localDiscovery?.queryNow(at: context.now.boot)
     }
 
     /// Sends an mDNS goodbye on all links.
-    mutating func leaveLinks(_ context: inout StepContext) {
+    mutating func stopLocalDiscovery(_ context: inout StepContext) {
         var results: [LocalDiscoveryAction] = []
         localDiscovery?.shutDown(into: &results)
         apply(results, &context)

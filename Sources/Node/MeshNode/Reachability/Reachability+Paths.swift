@@ -18,8 +18,8 @@ extension Reachability {
             switch result {
             case .send(let datagram, let target):
                 send(datagram, to: target, &context)
-            case .sendShort(let datagram, let target, let hops):
-                context.act(.sendShort(datagram, to: target, hops: hops))
+            case .sendWithTTL(let datagram, let target, let hops):
+                context.act(.sendWithTTL(datagram, to: target, hops: hops))
             case .socket(let command):
                 context.act(.socket(command))
             case .selected(let member, let address):
@@ -89,11 +89,11 @@ extension Reachability {
     }
 
     /// Handles an authenticated tunnel packet from a member at `address`.
-    mutating func tunnelHeard(
+    mutating func tunnelPacketReceived(
         _ member: NodeID, from address: SocketAddress, _ activity: PathActivity?,
         _ context: inout StepContext
     ) {
-        guard !paths.leadsThroughMesh(address) else { return }
+        guard !paths.isRoutedThroughMesh(address) else { return }
         recordActivity(of: member, activity)
         var results: [PathAction] = []
         paths.recordPacket(
@@ -108,7 +108,9 @@ extension Reachability {
     }
 
     /// Whether packets to the address would be routed into the mesh.
-    func leadsThroughMesh(_ address: SocketAddress) -> Bool { paths.leadsThroughMesh(address) }
+    func isRoutedThroughMesh(_ address: SocketAddress) -> Bool {
+        paths.isRoutedThroughMesh(address)
+    }
 
     /// Returns the current path to a member.
     func selectedPath(to member: NodeID) -> SelectedPath? {
@@ -144,16 +146,16 @@ extension Reachability {
 
     mutating func admit(_ certificate: MembershipCertificate) {
         members.insert(certificate.nodeID)
-        openMessages(of: certificate)
+        acceptMessages(of: certificate)
     }
 
     /// Accepts messages from a certificate's holder, which need not be a member.
-    mutating func openMessages(of certificate: MembershipCertificate) {
+    mutating func acceptMessages(of certificate: MembershipCertificate) {
         paths.admit(PeerCredential(certificate))
     }
 
     /// Whether a member has proven possession of the tunnel key in its certificate.
-    func provesKey(_ member: NodeID) -> Bool { paths.provesKey(member) }
+    func hasProvenKey(_ member: NodeID) -> Bool { paths.hasProvenKey(member) }
 
     /// Rejects the revoked certificates from now on.
     mutating func revoke(_ revoked: RevocationList, _ context: inout StepContext) {
@@ -163,7 +165,7 @@ extension Reachability {
     }
 
     /// Sets the certificate that this node presents in introductions.
-    mutating func introduceWith(_ certificate: MembershipCertificate) {
+    mutating func setIntroductionCertificate(_ certificate: MembershipCertificate) {
         paths.setCredential(certificate.encode())
     }
 

@@ -81,7 +81,7 @@ extension Reachability {
     }
 
     /// Releases the port mapping, and saves and stops the DHT.
-    mutating func leaveOutside(_ context: inout StepContext) {
+    mutating func stopPortMappingAndDHT(_ context: inout StepContext) {
         saveDHT(&context)
         var results: [PortMappingAction] = []
         portMapper?.leave(into: &results)

@@ -20,7 +20,7 @@ struct Reachability {
     let token: NetworkToken
     var paths: PathFinder
     var localDiscovery: LocalDiscovery?
-    var dht: DHTPresence?
+    var dht: DHTParticipant?
     var portMapper: PortMapper?
     var interfaces: [LocalInterface] = []
     /// All admitted members. `connected` is the subset with a session.
@@ -31,7 +31,7 @@ struct Reachability {
 
     /// Draws this run's nonce from `random` first, then the values for each service.
     init(
-        _ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant,
+        _ configuration: NodeParameters, restored: RestoredState, at now: BootInstant,
         random: inout SeededGenerator
     ) {
         node = configuration.identity.node
@@ -46,7 +46,7 @@ struct Reachability {
         if configuration.mapsPorts {
             portMapper = PortMapper(internalPort: listenPort, random: &random)
         }
-        dht = DHTPresence(configuration, at: now, random: &random)
+        dht = DHTParticipant(configuration, at: now, random: &random)
         if let contacts = restored.dhtContacts { dht?.agent.restore(contacts, at: now) }
     }
 
@@ -64,7 +64,7 @@ struct Reachability {
         _ bytes: [UInt8], from source: SocketAddress, _ context: inout StepContext
     ) {
         // A response would also go through the mesh, and the peer would mistake that for a path.
-        guard !paths.leadsThroughMesh(source) else {
+        guard !paths.isRoutedThroughMesh(source) else {
             context.drop("through the mesh itself")
             return
         }
@@ -123,7 +123,7 @@ struct Reachability {
             context.drop("relay is gone")
             return nil
         }
-        guard !paths.leadsThroughMesh(target) else {
+        guard !paths.isRoutedThroughMesh(target) else {
             context.drop("through the mesh itself")
             return nil
         }
@@ -144,17 +144,17 @@ struct Reachability {
     }
 
     /// Sends equal-sized datagrams in one call with UDP GSO.
-    func sendJoined(
+    func sendSegmented(
         _ datagrams: [[UInt8]], to address: SocketAddress, _ context: inout StepContext
     ) {
         let routed = datagrams.compactMap { route($0, to: address, &context) }
         guard let target = routed.first?.target, routed.count == datagrams.count else { return }
-        context.act(.sendJoined(routed.map(\.datagram), to: target))
+        context.act(.sendSegmented(routed.map(\.datagram), to: target))
     }
 }
 
 extension PathConfiguration {
-    fileprivate init(_ configuration: NodeConfiguration, bootNonce: UInt64) {
+    fileprivate init(_ configuration: NodeParameters, bootNonce: UInt64) {
         let token = configuration.token
         let identity = configuration.identity
         self.init(
@@ -162,7 +162,7 @@ extension PathConfiguration {
             admissionSecret: token.admissionSecret, signingKey: identity.signingKey,
             staticKey: identity.staticKey, credential: configuration.certificate.encode(),
             suites: configuration.suites.rawValue,
-            capabilities: Members.joinsPieces | Members.propagatesMarks | Members.routesPods
+            capabilities: Members.reassemblesFragments | Members.propagatesECN | Members.routesPods
                 | Cluster.namesVoters | PathCapability.sendsClaims
                 | (configuration.relay == .off ? 0 : PathCapability.relays)
                 | (configuration.guessesPorts ? PathCapability.guessesPorts : 0),

@@ -26,7 +26,7 @@ extension Records {
 
     /// Resolves duplicate guest names. Machine names take precedence.
     func guestNames(
-        _ book: GuestBook, besides hostnames: [NodeID: String]
+        _ book: GuestTable, besides hostnames: [NodeID: String]
     ) -> [StaticPublicKey: String] {
         guard !book.guests.isEmpty else { return [:] }
         var taken = Set(hostnames.values.map { $0.lowercased() } + [Records.controlPlaneName])
@@ -44,14 +44,16 @@ extension Records {
         var attempt = 0
         while !taken.insert(candidate.lowercased()).inserted {
             attempt += 1
-            candidate = furtherName(name, of: node, attempt: attempt)
+            candidate = fallbackHostname(name, of: node, attempt: attempt)
         }
         return candidate
     }
 
     /// Returns a fallback name with more ID digits on each attempt. If members have claimed all of
     /// those too, appends the attempt number.
-    private static func furtherName(_ hostname: String, of node: NodeID, attempt: Int) -> String {
+    private static func fallbackHostname(_ hostname: String, of node: NodeID, attempt: Int)
+        -> String
+    {
         let digits = 6 * attempt
         guard digits <= 60 else { return "\(node.description.prefix(50))-\(attempt)" }
         return "\(hostname.prefix(max(1, 62 - digits)))-\(node.description.prefix(digits))"

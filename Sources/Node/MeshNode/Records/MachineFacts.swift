@@ -13,9 +13,9 @@ package struct MachineFacts: Hashable, Sendable {
     package enum Tag: UInt8, Sendable, CaseIterable {
         /// A ``ProtocolRelease``, in two bytes.
         case release = 1
-        /// The address ranges that the machine cannot use; see ``AddressPlans``. Default: none.
+        /// The address ranges that the machine cannot use; see ``MeshAddressRanges``. Default: none.
         case unusablePlans = 2
-        /// An ``AddressPlanChoice``. If absent, the address range does not change.
+        /// An ``AddressRangeChoice``. If absent, the address range does not change.
         case addressPlan = 3
         /// The subnet routes that the machine advertises. Default: none.
         case offeredNetworks = 4

@@ -12,8 +12,8 @@ struct PublishedNames: Sendable {
     /// The budget for all other machines. A token holder can create any number of them.
     static let absentBytes = 2 << 20
 
-    /// The authors whose records did not fit at the last ``allot``.
-    private(set) var leftOut: Set<NodeID> = []
+    /// The authors whose records did not fit at the last ``allocateBudget``.
+    private(set) var overBudgetAuthors: Set<NodeID> = []
     /// The decoded size of every valid entry, by author and key.
     private var footprints: [NodeID: [String: Int]] = [:]
     private var decoded: [NodeID: [String: PublishedName]] = [:]
@@ -31,18 +31,20 @@ struct PublishedNames: Sendable {
     }
 
     /// Allocates the budget to the smallest authors first, and decodes their records.
-    mutating func allot(from ledger: LedgerState, zone: DNSName, isPresent: (NodeID) -> Bool) {
+    mutating func allocateBudget(
+        from ledger: LedgerState, zone: DNSName, isPresent: (NodeID) -> Bool
+    ) {
         let needs = footprints.map { (bytes: $0.value.values.reduce(0, +), author: $0.key) }
         var (present, absent) = (0, 0)
         var kept: [NodeID: [String: PublishedName]] = [:]
-        leftOut = []
+        overBudgetAuthors = []
         for (bytes, author) in needs.sorted(by: <) {
             let isAlive = isPresent(author)
             if isAlive { present += bytes } else { absent += bytes }
             if isAlive ? present <= Self.presentBytes : absent <= Self.absentBytes {
                 kept[author] = content(of: author, in: ledger, zone: zone)
             } else {
-                leftOut.insert(author)
+                overBudgetAuthors.insert(author)
             }
         }
         decoded = kept
@@ -50,7 +52,7 @@ struct PublishedNames: Sendable {
 
     var authors: [NodeID] { footprints.keys.sorted() }
 
-    /// The author's records that fit at the last ``allot`` and have not changed since, by key.
+    /// The author's records that fit at the last ``allocateBudget`` and have not changed since, by key.
     subscript(author: NodeID) -> [String: PublishedName] { decoded[author] ?? [:] }
 
     /// Returns all records of `author` by key, regardless of the budget.

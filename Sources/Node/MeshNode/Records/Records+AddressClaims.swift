@@ -50,7 +50,7 @@ private struct ClaimRank: Comparable {
 extension Records {
     /// The probation period of a claim. Machines that start together or are briefly partitioned
     /// resolve conflicts within it. A machine that holds an address longer keeps it.
-    static let addressTrial = Duration.seconds(120)
+    static let addressProbation = Duration.seconds(120)
     /// The address range counts as full if this many candidates are taken.
     private static let candidateLimit = 4_096
 
@@ -108,11 +108,11 @@ extension Records {
                 .addressAssigned(
                     member,
                     assigned.map {
-                        AssignedAddress(ipv4: $0, provenAt: now + Records.addressTrial)
+                        AssignedAddress(ipv4: $0, provenAt: now + Records.addressProbation)
                     }))
         }
         if let ipv4 = address.ipv4 {
-            if owners[ipv4] != node { leaveAddress(mesh, &context) }
+            if owners[ipv4] != node { yieldAddress(mesh, &context) }
         } else if lacksFreeAddress, freeCandidate(of: node, from: 0, mesh, at: now) != nil {
             renewAddress(mesh, &context)
         }
@@ -134,7 +134,7 @@ extension Records {
     /// Keeps the address from the previous run, or claims a new one.
     mutating func chooseAddress(_ mesh: MeshView, _ context: inout StepContext) {
         address.isChosen = true
-        let former = formerRecord
+        let former = storedRecord
         address.priority = hasClusterData ? .used : min(former?.priority ?? .requested, .promised)
         guard fixedIPv4 == nil, let kept = former?.ipv4, isUsable(kept) else {
             return claimAddress(mesh, &context)
@@ -216,7 +216,7 @@ extension Records {
             context.log(.notice, "this machine's address is \(ipv4)")
         }
         if mesh.members.values.contains(where: \.isConnected) {
-            beginAddressTrial(at: context.now.boot)
+            beginAddressProbation(at: context.now.boot)
         }
         context.act(.addressesChanged(ipv4: address.ipv4, ipv6: certificate.ipv6))
         context.emit(.machinesChanged)
@@ -229,7 +229,7 @@ extension Records {
     }
 
     /// Moves to the next free candidate after losing the address to another member.
-    private mutating func leaveAddress(_ mesh: MeshView, _ context: inout StepContext) {
+    private mutating func yieldAddress(_ mesh: MeshView, _ context: inout StepContext) {
         guard let own = address.ipv4, fixedIPv4 == nil else { return }
         context.log(.notice, "address \(own) belongs to another node; choosing a new one")
         address.priority = .requested
@@ -238,25 +238,25 @@ extension Records {
     }
 
     /// Starts the probation period, now that there is a peer to detect conflicts with.
-    mutating func beginAddressTrial(at now: BootInstant) {
-        address.provenAt = address.provenAt ?? now + Records.addressTrial
+    mutating func beginAddressProbation(at now: BootInstant) {
+        address.provenAt = address.provenAt ?? now + Records.addressProbation
     }
 
     /// Ends the probation period. If another member still claims the address, that member has held
     /// it longer, so this node moves.
-    mutating func endAddressTrial(_ mesh: MeshView, _ context: inout StepContext) {
+    mutating func endAddressProbation(_ mesh: MeshView, _ context: inout StepContext) {
         guard !address.isSettled, let provenAt = address.provenAt, provenAt <= context.now.boot
         else { return }
         address.isSettled = true
-        guard addressRival(in: mesh.members) != nil, let ipv4 = address.ipv4,
+        guard conflictingClaimant(in: mesh.members) != nil, let ipv4 = address.ipv4,
             !mesh.cluster.coordinator.lists(node, at: ipv4)
         else { return }
-        leaveAddress(mesh, &context)
+        yieldAddress(mesh, &context)
     }
 
     /// Returns a present member that also claims this machine's address, as happens when both
     /// claims passed probation on opposite sides of a partition.
-    func addressRival(in members: [NodeID: Member]) -> NodeID? {
+    func conflictingClaimant(in members: [NodeID: Member]) -> NodeID? {
         guard let ipv4 = address.ipv4 else { return nil }
         return members.filter { $0.value.isPresent && $0.value.record?.ipv4 == ipv4 }.keys.min()
     }
@@ -275,7 +275,7 @@ extension Records {
     }
 
     /// Resets the priority because nothing depends on the address anymore.
-    mutating func weakenClaim(_ context: inout StepContext) {
+    mutating func resetClaimPriority(_ context: inout StepContext) {
         address.priority = .requested
         publishRecord(&context)
     }

@@ -15,10 +15,10 @@ import NetAddress
 /// is present.
 extension Records {
     /// Returns the index of the range that the bootstrap selected, or `nil` if there is none yet.
-    private func agreedPlan(_ mesh: MeshView) -> Int? {
+    private func agreedRange(_ mesh: MeshView) -> Int? {
         let founding = mesh.cluster.founding
         let index: Int?
-        if founding.readyAuthority != nil {
+        if founding.readyCAHash != nil {
             index = GenesisFacts(certified: founding.readyFacts).addressPlan ?? 0
         } else {
             let choice = founding.owner.flatMap { owner in
@@ -30,12 +30,12 @@ extension Records {
     }
 
     /// Restores the address range of the previous run.
-    mutating func restorePlan(_ mesh: MeshView) {
+    mutating func restoreAddressRange(_ mesh: MeshView) {
         let former = ledger.entry(bucket: MachineFacts.bucket, key: MachineFacts.key, owner: node)
         if let former, !former.isTombstone {
             facts.addressPlan = MachineFacts(decoding: former.value).addressPlan
         }
-        if let agreed = agreedPlan(mesh) { plans.index = agreed }
+        if let agreed = agreedRange(mesh) { plans.index = agreed }
     }
 
     /// The machine's routes or addresses changed.
@@ -43,24 +43,24 @@ extension Records {
         _ networks: [OutsideNetwork], _ context: inout StepContext
     ) {
         guard plans.update(networks) else { return }
-        context.emit(.planObstaclesChanged)
+        context.emit(.rangeConflictsChanged)
     }
 
     /// Selects the address range if this node owns the claim, and otherwise follows the selection.
-    mutating func updatePlan(_ mesh: MeshView, _ context: inout StepContext) {
+    mutating func updateAddressRange(_ mesh: MeshView, _ context: inout StepContext) {
         // There is no address to move yet.
         guard address.isChosen else { return }
-        if mesh.cluster.founding.readyAuthority == nil, mesh.cluster.hasPart {
-            publishPlan(mesh, &context)
+        if mesh.cluster.founding.readyCAHash == nil, mesh.cluster.runsDatastore {
+            publishRangeFacts(mesh, &context)
         }
         // An address that a datastore depends on must not change.
-        if let agreed = agreedPlan(mesh), agreed != plans.index, address.priority == .requested {
+        if let agreed = agreedRange(mesh), agreed != plans.index, address.priority == .requested {
             plans.index = agreed
             context.log(.notice, "the mesh's IPv4 address range changed to \(plans.current)")
             resolveClaims(mesh, &context)
             renewAddress(mesh, &context)
         }
-        let isPossible = address.ipv4 != nil || suitablePlan(mesh, at: context.now) != nil
+        let isPossible = address.ipv4 != nil || suitableRange(mesh, at: context.now) != nil
         guard isPossible != isAddressable else { return }
         isAddressable = isPossible
         context.emit(.addressable(isPossible))
@@ -69,27 +69,27 @@ extension Records {
     private var unusablePlans: UInt8 { plans.unusable(fixed: fixedIPv4) }
 
     /// Publishes the ranges that this machine cannot use and, if it owns the claim, its selection.
-    private mutating func publishPlan(_ mesh: MeshView, _ context: inout StepContext) {
+    private mutating func publishRangeFacts(_ mesh: MeshView, _ context: inout StepContext) {
         let founding = mesh.cluster.founding
         var present = facts
         present.unusablePlans = unusablePlans
         if founding.owner == node, address.priority == .requested {
-            present.addressPlan = AddressPlanChoice(
+            present.addressPlan = AddressRangeChoice(
                 generation: founding.generation,
-                index: suitablePlan(mesh, at: context.now) ?? plans.index)
+                index: suitableRange(mesh, at: context.now) ?? plans.index)
         }
         guard present != facts else { return }
         updateFacts(&context) { $0 = present }
     }
 
     /// Returns a range that suits every present machine, or `nil` if this machine can use none.
-    private func suitablePlan(_ mesh: MeshView, at now: Now) -> Int? {
+    private func suitableRange(_ mesh: MeshView, at now: Now) -> Int? {
         let others = mesh.members.values.filter(\.isPresent).reduce(UInt8(0)) {
             $0 | $1.facts.unusablePlans
         }
         return plans.choice(
             own: unusablePlans, others: others,
-            canMove: mesh.members.allUnderstand(.movesAddresses, at: now.boot))
+            canMove: mesh.members.allSupport(.movesAddresses, at: now.boot))
     }
 
     /// Describes why this machine has no IPv4 address or cannot reach members, and how to fix it.
@@ -124,11 +124,11 @@ extension Records {
     }
 
     private func otherRemedy(_ mesh: MeshView) -> String {
-        if mesh.cluster.founding.readyAuthority != nil {
+        if mesh.cluster.founding.readyCAHash != nil {
             return " (the mesh has a cluster, so its address range cannot change)"
         }
         // Non-cluster machines do not affect the range, since they may move to another network.
-        guard mesh.cluster.hasPart else {
+        guard mesh.cluster.runsDatastore else {
             return ", or create a new mesh by running `edgevpn-swift token new` on this machine"
         }
         let earlier = mesh.members.filter {
@@ -142,9 +142,9 @@ extension Records {
 }
 
 /// The address range that the owner of the bootstrap claim selected.
-package struct AddressPlanChoice: Hashable, Sendable {
+package struct AddressRangeChoice: Hashable, Sendable {
     package var generation: UInt32
-    /// An index into ``AddressPlans/candidates``.
+    /// An index into ``MeshAddressRanges/candidates``.
     package var index: Int
 
     package init(generation: UInt32, index: Int) {
@@ -154,18 +154,18 @@ package struct AddressPlanChoice: Hashable, Sendable {
 }
 
 extension MachineFacts {
-    /// One bit for each of ``AddressPlans/candidates`` that the machine cannot use.
+    /// One bit for each of ``MeshAddressRanges/candidates`` that the machine cannot use.
     package var unusablePlans: UInt8 {
         get { self[.unusablePlans]?.first ?? 0 }
         set { self[.unusablePlans] = newValue == 0 ? nil : [newValue] }
     }
 
-    package var addressPlan: AddressPlanChoice? {
+    package var addressPlan: AddressRangeChoice? {
         get {
             var reader = ByteReader(self[.addressPlan] ?? [])
             guard let generation = try? reader.readUInt32(), let index = try? reader.readByte()
             else { return nil }
-            return AddressPlanChoice(generation: generation, index: Int(index))
+            return AddressRangeChoice(generation: generation, index: Int(index))
         }
         set {
             self[.addressPlan] = newValue.map { choice in

@@ -12,7 +12,7 @@ extension Records {
 
     /// Applies a received entry. If the entry crashes the process, the next run skips it.
     mutating func readNew(_ entry: LedgerEntry, _ mesh: MeshView, _ context: inout StepContext) {
-        if entry.owner != node { notesEntry?(sha256(entry.encode())) }
+        if entry.owner != node { onApplyEntry?(sha256(entry.encode())) }
         read(entry, mesh, &context)
     }
 
@@ -79,7 +79,7 @@ extension Records {
     /// Looks up the certificate of an unknown node that peers report as alive. If the tables are
     /// full, it displaces a node that no peer reports.
     mutating func findCertificate(of stranger: NodeID, _ context: inout StepContext) {
-        ledger.noteNamed(stranger)
+        ledger.markReportedAlive(stranger)
         guard let bytes = ledger.certificate(of: stranger),
             let certificate = try? MembershipCertificate(decoding: bytes)
         else { return }

@@ -59,7 +59,7 @@ extension Records {
 
     /// Starts syncing the ledger with a newly connected member.
     mutating func connected(_ peer: NodeID, _ context: inout StepContext) {
-        beginAddressTrial(at: context.now.boot)
+        beginAddressProbation(at: context.now.boot)
         var results: [LedgerAction] = []
         ledger.peerConnected(
             peer, at: context.now.boot, random: &context.random, into: &results)
@@ -70,13 +70,13 @@ extension Records {
 
     /// Handles a change in a member's liveness.
     mutating func presenceChanged(of member: NodeID, to state: MemberState) {
-        if state == .alive { ledger.noteHeard(member) }
+        if state == .alive { ledger.markSeenAlive(member) }
         zoneContent.membersChanged = true
     }
 
     /// Handles a new member or a member's new certificate.
     mutating func memberAdmitted(_ member: NodeID, isHeard: Bool) {
-        if isHeard { ledger.noteHeard(member) }
+        if isHeard { ledger.markSeenAlive(member) }
         zoneContent.membersChanged = true
     }
 
@@ -87,7 +87,7 @@ extension Records {
     /// - Throws: if the entry exceeds a ledger limit, in which case nothing has changed.
     mutating func put(
         bucket: String, key: String, value: [UInt8], _ context: inout StepContext
-    ) throws(LedgerProblem) {
+    ) throws(LedgerWriteError) {
         var results: [LedgerAction] = []
         defer { apply(results, &context) }
         try ledger.put(
@@ -99,7 +99,7 @@ extension Records {
     mutating func publish(
         bucket: String, key: String, value: [UInt8], _ context: inout StepContext
     ) {
-        do throws(LedgerProblem) {
+        do throws(LedgerWriteError) {
             try put(bucket: bucket, key: key, value: value, &context)
         } catch {
             context.log(.warning, "rejected ledger entry \(bucket)/\(key): \(error)")
@@ -109,7 +109,7 @@ extension Records {
     /// Deletes an entry owned by this node.
     mutating func delete(
         bucket: String, key: String, _ context: inout StepContext
-    ) throws(LedgerProblem) {
+    ) throws(LedgerWriteError) {
         var results: [LedgerAction] = []
         defer { apply(results, &context) }
         try ledger.delete(
@@ -137,7 +137,7 @@ extension Records {
         let verify = token.certificateVerifier(revoked)
         self.verify = verify
         removalsBeforeRevocation.formUnion(
-            GuestBook.removals(in: ledger.entries(bucket: GuestEntry.bucket)))
+            GuestTable.removals(in: ledger.entries(bucket: GuestEntry.bucket)))
         var results: [LedgerAction] = []
         ledger.reverify(with: { verify($0)?.nodeID }, into: &results)
         // A revoked machine's cluster facts are still needed to identify it in the datastore.

@@ -18,17 +18,17 @@ struct ZoneContent: Sendable {
         membersChanged ? membersReadAt + Self.pause : nil
     }
 
-    /// The minimum time between scans in a mesh larger than ``crowd``, where updates come in
+    /// The minimum time between scans in a mesh larger than ``largeMeshSize``, where updates come in
     /// bursts.
     private static let pause = Duration.milliseconds(100)
-    private static let crowd = 64
+    private static let largeMeshSize = 64
 
     /// Returns whether to scan all members now: once per input, and at most ten times per second in
     /// a large mesh.
     ///
     /// - Parameter count: the number of members.
     mutating func beginReading(members count: Int, at now: BootInstant) -> Bool {
-        guard let due = membersDue, due <= now || count <= Self.crowd else { return false }
+        guard let due = membersDue, due <= now || count <= Self.largeMeshSize else { return false }
         membersReadAt = now
         membersChanged = false
         return true
@@ -36,24 +36,24 @@ struct ZoneContent: Sendable {
 
     /// The earliest time at which the next table may be built.
     var restsUntil: BootInstant {
-        tableRate.allowedFrom(interval: Self.restPerRecord, burst: Self.tableBurst)
+        tableRate.allowedFrom(interval: Self.delayPerRecord, burst: Self.tableBurst)
     }
     private var tableRate = RateLimit()
     var tableDue: BootInstant? { isStale ? restsUntil : nil }
 
     /// The rate limit's burst, in machines and records: one large table or many small ones.
     static let tableBurst = 4_096
-    private static let restPerRecord = Duration.microseconds(25)
+    private static let delayPerRecord = Duration.microseconds(25)
 
     /// Charges a rebuild to the rate limit. Past the burst, the pause is several times the build
     /// time, so that publishers cannot keep the node busy.
-    mutating func tableMade(of records: Int, at now: BootInstant) {
-        tableRate.charge(at: now, interval: Self.restPerRecord * records)
+    mutating func recordRebuild(of records: Int, at now: BootInstant) {
+        tableRate.charge(at: now, interval: Self.delayPerRecord * records)
     }
 
     // The latest table
     var serial: UInt32 = 1
-    var hosts: [HostNames] = []
+    var hosts: [HostEntry] = []
     var zone: PublishedZone?
     /// The addresses that ``Node/controlPlaneName`` resolves to.
     var controlPlane: [IPAddress] = []
@@ -76,7 +76,7 @@ extension Records {
     /// Reports that all received entries are applied, unless a member scan or DNS rebuild is
     /// pending.
     func finishReading() {
-        if zoneContent.membersDue == nil, !zoneContent.isStale { notesEntry?(nil) }
+        if zoneContent.membersDue == nil, !zoneContent.isStale { onApplyEntry?(nil) }
     }
 
     /// Records an entry of the `dns` bucket. ``updateNames`` rebuilds the table later.
@@ -105,7 +105,7 @@ extension Records {
                     isAlive: id == node || member?.isInZone == true)
             )
         }
-        zoneContent.published.allot(from: ledger, zone: names.zone) { [node] in
+        zoneContent.published.allocateBudget(from: ledger, zone: names.zone) { [node] in
             $0 == node || mesh.members[$0]?.isPresent == true
         }
         var publications: [Publication] = []
@@ -113,7 +113,7 @@ extension Records {
             publications += zoneContent.published[id].sorted { $0.key < $1.key }
                 .map { Publication(author: author, content: $0.value) }
         }
-        zoneContent.tableMade(
+        zoneContent.recordRebuild(
             of: publications.reduce(machines.count) { $0 + $1.content.records.count },
             at: context.now.boot)
         // Guests keep their names while idle. They go last, because authors are machine indexes.
@@ -126,11 +126,11 @@ extension Records {
         let published = PublishedZone(
             zone: names.zone, machines: all, publications: publications)
         var hosts = all.filter(\.isAlive)
-            .map { HostNames(name: $0.name, addresses: $0.addresses) }
+            .map { HostEntry(name: $0.name, addresses: $0.addresses) }
         zoneContent.controlPlane = controlPlane(mesh)
         if !zoneContent.controlPlane.isEmpty {
             hosts.append(
-                HostNames(
+                HostEntry(
                     name: Records.controlPlaneName, addresses: zoneContent.controlPlane,
                     isAlias: true))
         }

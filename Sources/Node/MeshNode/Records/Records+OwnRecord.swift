@@ -15,7 +15,7 @@ extension Records {
     }
 
     /// This node's record as stored in the ledger, possibly by a previous run.
-    var formerRecord: MachineRecord? {
+    var storedRecord: MachineRecord? {
         guard
             let entry = ledger.entry(
                 bucket: MachineRecord.bucket, key: MachineRecord.key, owner: node),

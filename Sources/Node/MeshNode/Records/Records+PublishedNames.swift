@@ -6,7 +6,7 @@ import MeshBase
 package enum NameProblem: Error, Hashable, Sendable {
     /// Neither a name in the zone nor a pattern between slashes.
     case owner(String)
-    case record(RecordTextProblem)
+    case record(RecordSyntaxError)
     /// The TTL exceeds ``PublishedName/maximumTTL``.
     case ttl
     /// The name is another machine's hostname.
@@ -17,7 +17,7 @@ package enum NameProblem: Error, Hashable, Sendable {
     case full
     /// This node publishes no such record.
     case missing
-    case ledger(LedgerProblem)
+    case ledger(LedgerWriteError)
 }
 
 /// A DNS record that a member publishes.
@@ -47,7 +47,7 @@ extension Records {
         let ttl = ttl ?? NameTable.positiveTTL
         guard ttl <= PublishedName.maximumTTL else { throw .ttl }
         let parsed: RecordData
-        do throws(RecordTextProblem) {
+        do throws(RecordSyntaxError) {
             parsed = try RecordData(type, text: data, zone: names.zone)
         } catch {
             throw .record(error)
@@ -61,7 +61,7 @@ extension Records {
         else { throw .alias(key) }
         guard content.records.count < PublishedName.maximumRecords else { throw .full }
         content.records.append(PublishedRecord(parsed, ttl: ttl))
-        do throws(LedgerProblem) {
+        do throws(LedgerWriteError) {
             try put(bucket: LedgerBucket.names, key: key, value: content.value, &context)
         } catch {
             throw .ledger(error)
@@ -87,7 +87,7 @@ extension Records {
     /// `data`.
     ///
     /// - Returns: the deleted records.
-    mutating func withdrawName(
+    mutating func deleteNameRecords(
         _ name: String, type: String?, data: String?, _ context: inout StepContext
     ) throws(NameProblem) -> [NameRecord] {
         guard let owner = PublishedName.owner(name, zone: names.zone) else { throw .owner(name) }
@@ -99,7 +99,7 @@ extension Records {
         }
         var parsed: RecordData?
         if let type, let data {
-            do throws(RecordTextProblem) {
+            do throws(RecordSyntaxError) {
                 parsed = try RecordData(type, text: data, zone: names.zone)
             } catch {
                 throw .record(error)
@@ -111,7 +111,7 @@ extension Records {
         let gone = content.records.filter(isMeant)
         guard !gone.isEmpty else { throw .missing }
         content.records.removeAll(where: isMeant)
-        do throws(LedgerProblem) {
+        do throws(LedgerWriteError) {
             if content.records.isEmpty {
                 try delete(bucket: LedgerBucket.names, key: key, &context)
             } else {
@@ -129,7 +129,7 @@ extension Records {
 
     /// A warning that lists whose records are not served because the zone is full.
     var zoneWarning: String? {
-        let authors = zoneContent.published.leftOut
+        let authors = zoneContent.published.overBudgetAuthors
         guard let example = authors.contains(node) ? node : authors.min() else { return nil }
         let others = authors.count > 1 ? " and of \(authors.count - 1) more" : ""
         return
@@ -143,7 +143,7 @@ extension Records {
         var result: [NameRecord] = []
         let served = zoneContent.zone?.served ?? [:]
         for author in zoneContent.published.authors
-        where author == node || !zoneContent.published.leftOut.contains(author) {
+        where author == node || !zoneContent.published.overBudgetAuthors.contains(author) {
             for (key, content) in publishedNames(of: author) {
                 result += content.records.map {
                     NameRecord(

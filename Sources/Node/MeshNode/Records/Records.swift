@@ -28,15 +28,15 @@ struct Records: Sendable {
     /// The static IPv4 address, if one is configured.
     let fixedIPv4: IPAddress?
     let hasClusterData: Bool
-    /// Called before each peer entry is applied; see ``NodeConfiguration/notesEntry``.
-    let notesEntry: (@Sendable (Bytes32?) -> Void)?
+    /// Called before each peer entry is applied; see ``NodeParameters/onApplyEntry``.
+    let onApplyEntry: (@Sendable (Bytes32?) -> Void)?
     /// This node's certificate.
     var certificate: MembershipCertificate
     /// Checks an encoded certificate.
     var verify: @Sendable ([UInt8]) -> MembershipCertificate?
     var ledger: LedgerState
 
-    var plans: AddressPlans
+    var plans: MeshAddressRanges
     var address = OwnAddress()
     /// Whether this machine has or can get an IPv4 address, as last reported to the bootstrap.
     var isAddressable = true
@@ -56,7 +56,7 @@ struct Records: Sendable {
     /// The latest DNS snapshot for the resolver.
     var names: NameTable
 
-    init(_ configuration: NodeConfiguration, restored: RestoredState, at now: BootInstant) {
+    init(_ configuration: NodeParameters, restored: RestoredState, at now: BootInstant) {
         node = configuration.identity.node
         token = configuration.token
         hostname = configuration.hostname
@@ -64,7 +64,7 @@ struct Records: Sendable {
         listenPort = configuration.listenPort
         fixedIPv4 = configuration.fixedIPv4
         hasClusterData = configuration.hasClusterData
-        notesEntry = configuration.notesEntry
+        onApplyEntry = configuration.onApplyEntry
         certificate = configuration.certificate
         let verify = token.certificateVerifier()
         self.verify = verify
@@ -77,7 +77,7 @@ struct Records: Sendable {
             configuration: ledgerConfiguration,
             restored: restored.ledgerEntries.compactMap { try? LedgerEntry(decoding: $0) },
             at: now)
-        plans = AddressPlans(token, outside: configuration.outsideNetworks)
+        plans = MeshAddressRanges(token, outside: configuration.outsideNetworks)
         names = NameTable(zone: DNSName(configuration.zone) ?? .root)
     }
 

@@ -2,7 +2,7 @@ import DNS
 import NetAddress
 
 /// The reason why members may be unable to reach an address in a DNS record.
-package enum AddressDoubt: Hashable, Sendable {
+package enum AddressWarning: Hashable, Sendable {
     /// The address has only local meaning, such as loopback or link-local.
     case local
     /// No present machine advertises a subnet that contains the address.
@@ -11,13 +11,13 @@ package enum AddressDoubt: Hashable, Sendable {
 
 extension Node {
     /// Returns why members may be unable to reach `address`, or `nil` if no problem is known.
-    package func doubt(about address: IPAddress) -> AddressDoubt? {
+    package func doubt(about address: IPAddress) -> AddressWarning? {
         if address.isLoopback || address.isLinkLocal || address.isUnspecified { return .local }
         let others = members.values.filter(\.isPresent).map(\.facts)
         let offered = routes.offered + others.flatMap(\.offeredNetworks)
         // Pod CIDRs are reachable from the cluster's own machines.
         let pods = routes.pods.local.networks + others.flatMap { $0.podNetworks ?? [] }
-        let isReached = (meshBlocks + offered + pods).contains { $0.contains(address) }
-        return isReached || !isLocalOnly(address) ? nil : .notOffered
+        let isReached = (meshPrefixes + offered + pods).contains { $0.contains(address) }
+        return isReached || !isPrivateAddress(address) ? nil : .notOffered
     }
 }

@@ -36,10 +36,10 @@ extension Node {
     /// Returns the prefixes routed via `member` as the exit node. Excludes the mesh's and the pods'
     /// ranges, so that it can neither spoof offline members nor receive their traffic. Also
     /// excludes this machine's own IPv6 networks; the packet filter protects the IPv4 ones.
-    func exitBlocks(through member: NodeID) -> [IPPrefix] {
+    func exitPrefixes(through member: NodeID) -> [IPPrefix] {
         guard routes.exit.machine == member else { return [] }
         let own = routes.outside.map(\.block).filter { !$0.address.isIPv4 }
-        let others = meshBlocks + routes.pods.routed + own
+        let others = meshPrefixes + routes.pods.routed + own
         return others.reduce(routes.exit.state.families.blocks) { blocks, other in
             blocks.flatMap { $0.without(other) }
         }

@@ -22,7 +22,7 @@ extension Node {
 
     /// Logs once that a machine must be upgraded to join the cluster. Its own release cannot report
     /// that.
-    mutating func tellOutdated(_ joiner: NodeID) {
+    mutating func warnOutdatedJoiner(_ joiner: NodeID) {
         guard routes.pods.outdated.insert(joiner).inserted else { return }
         context.log(
             .warning,
@@ -37,7 +37,7 @@ extension Node {
         else { return [] }
         return routes.pods.networks(
             claimed: claimed, at: [member.ipv4, member.certificate.ipv6].compactMap { $0 },
-            mesh: meshBlocks)
+            mesh: meshPrefixes)
     }
 
     /// The status of every pod CIDR that this machine must reach, sorted. Empty if it has no pods.

@@ -13,7 +13,7 @@ extension Node {
     var offeredResolvers: [ResolverRoute] {
         let routers = presentFacts.filter { $0[.networkResolvers] != nil }.map(SubnetResolvers.init)
         guard !routers.isEmpty else { return [] }
-        let carried = carriedNetworks
+        let carried = routedSubnets
         var found: [DNSName: ResolverRoute] = [:]
         // A /25 has 128 reverse zones, so bound the number of candidates.
         for network in carried where found.count < 16 * Self.suffixLimit {

@@ -6,7 +6,7 @@ import PathDiscovery
 /// Connects subnet routes to the node's other components.
 extension Node {
     /// The subnets that this machine currently routes through members, sorted.
-    package var carriedNetworks: [IPPrefix] { routes.carriers.keys.sorted() }
+    package var routedSubnets: [IPPrefix] { routes.nextHops.keys.sorted() }
 
     /// Publishes this machine's advertised and accepted subnets, and whether it is an exit node.
     mutating func publishNetworks() {
@@ -40,22 +40,22 @@ extension Node {
     /// Returns the member as a next-hop candidate, or nothing if it is absent.
     private func routeCandidate(_ node: NodeID, _ member: Member) -> [RouteCandidate] {
         guard member.isPresent else { return [] }
-        let path = reachability.paths.selectedView(of: node, at: context.now.boot)
+        let path = reachability.paths.selectedSnapshot(of: node, at: context.now.boot)
         return [
             RouteCandidate(
-                node, isSound: member.state == .alive && path?.state != .broken,
+                node, isResponsive: member.state == .alive && path?.state != .broken,
                 isDirect: path?.address.isDirect ?? false, roundTrip: path?.roundTrip)
         ]
     }
 
     /// The mesh's own IPv4 and IPv6 prefixes.
-    var meshBlocks: [IPPrefix] {
-        [ipv4Plan, MeshAddressing.prefix(meshID: configuration.token.meshID)]
+    var meshPrefixes: [IPPrefix] {
+        [ipv4Range, MeshAddressing.prefix(meshID: configuration.token.meshID)]
     }
 
     private var routeRules: RouteRules {
         RouteRules(
-            outside: routes.outside, mesh: meshBlocks, pods: routes.pods.routed,
+            outside: routes.outside, mesh: meshPrefixes, pods: routes.pods.routed,
             endpoints: members.keys.sorted().compactMap { node in
                 guard let member = members[node], member.isPresent, let address = member.endpoint,
                     !address.isRelayed
@@ -96,7 +96,7 @@ extension Node {
         if routes.offered.contains(network) {
             return routes.advertised.contains(network) ? .offeredHere : .detached
         }
-        if let carrier = routes.carriers[network] { return .carried(by: carrier.machine) }
+        if let carrier = routes.nextHops[network] { return .carried(by: carrier.machine) }
         if let refusal = routes.refusals[network] {
             let names = hostnames
             return .refused(refusal.text { names[$0] ?? $0.short })

@@ -52,7 +52,7 @@ struct PodRoutes: Sendable {
 
     /// All prefixes that Kubernetes routes to members, claimed or not. Excludes default routes.
     var routed: [IPPrefix] {
-        local.routes.map(\.network).filter { RouteRules.refusalEverywhere(of: $0) == nil }
+        local.routes.map(\.network).filter { RouteRules.unconditionalRejection(of: $0) == nil }
     }
 
     /// - Parameters:
@@ -64,7 +64,7 @@ struct PodRoutes: Sendable {
     ) -> [IPPrefix] {
         addresses.flatMap { networks[$0] ?? [] }.filter { network in
             claimed.contains(network) && !mesh.contains(where: network.overlaps)
-                && RouteRules.refusalEverywhere(of: network) == nil
+                && RouteRules.unconditionalRejection(of: network) == nil
         }
     }
 

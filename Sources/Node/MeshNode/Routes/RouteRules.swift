@@ -22,8 +22,8 @@ package struct RouteRules: Sendable {
         self.endpoints = endpoints
     }
 
-    package func refusal(of network: IPPrefix) -> RouteRefusal? {
-        if let refusal = RouteRules.refusalEverywhere(of: network) { return refusal }
+    package func refusal(of network: IPPrefix) -> RouteRejection? {
+        if let refusal = RouteRules.unconditionalRejection(of: network) { return refusal }
         if let block = mesh.first(where: network.overlaps) { return .mesh(block) }
         if let block = pods.first(where: network.overlaps) { return .pods(block) }
         if let own = outside.first(where: { $0.block.overlaps(network) }) {
@@ -34,7 +34,7 @@ package struct RouteRules: Sendable {
     }
 
     /// Returns why `network` is an invalid subnet route on any machine, or `nil`.
-    package static func refusalEverywhere(of network: IPPrefix) -> RouteRefusal? {
+    package static func unconditionalRejection(of network: IPPrefix) -> RouteRejection? {
         if defaults.contains(where: { network.length <= $0.length && network.contains($0.address) })
         {
             return .defaultRoute
@@ -55,7 +55,7 @@ package struct RouteRules: Sendable {
 }
 
 /// The reason why a subnet route is rejected.
-package enum RouteRefusal: Hashable, Sendable {
+package enum RouteRejection: Hashable, Sendable {
     case defaultRoute
     /// A block that routers do not forward, and its purpose.
     case special(IPPrefix, String)

@@ -8,12 +8,12 @@ import NetAddress
 ///          |
 ///     reject local networks, the mesh and peer endpoints        RouteRules
 ///          |
-///     select one of several routers                             RouteCarrier
+///     select one of several routers                             RouteNextHop
 ///          |
 ///     forwarding table prefixes and kernel routes               Node+Routes
 ///
 /// Pod traffic follows the routes that Kubernetes installs (`PodRoutes`, Node+Pods). All other
-/// traffic goes through the exit node, if one is configured (`ExitChoice`, Node+Exit).
+/// traffic goes through the exit node, if one is configured (`ExitNodeTracker`, Node+Exit).
 struct Routes: Sendable {
     /// The subnets that this machine is configured to advertise.
     let offered: [IPPrefix]
@@ -31,15 +31,15 @@ struct Routes: Sendable {
     var internet: InternetFamilies
     /// The families in which the host can forward safely.
     var forwardable: InternetFamilies = [.ipv4, .ipv6]
-    var exit: ExitChoice
+    var exit: ExitNodeTracker
     /// The next hop of each subnet.
-    private(set) var carriers: [IPPrefix: RouteCarrier] = [:]
-    /// The inverse of `carriers`.
+    private(set) var nextHops: [IPPrefix: RouteNextHop] = [:]
+    /// The inverse of `nextHops`.
     private var networks: [NodeID: [IPPrefix]] = [:]
     /// The subnets for which each member is a standby router. Their hosts may send through any
     /// router.
     private(set) var standbys: [NodeID: [IPPrefix]] = [:]
-    private(set) var refusals: [IPPrefix: RouteRefusal] = [:]
+    private(set) var refusals: [IPPrefix: RouteRejection] = [:]
     /// The DNS servers for the routed subnets.
     private(set) var resolvers: [ResolverRoute] = []
     /// When to reevaluate the next hops; `nil` while no route is accepted.
@@ -50,14 +50,14 @@ struct Routes: Sendable {
     /// Together with failure detection, this keeps failover under five seconds.
     private static let interval = Duration.seconds(1)
 
-    init(_ configuration: NodeConfiguration) {
+    init(_ configuration: NodeParameters) {
         offered = Set(configuration.offeredNetworks).sorted()
         mapped = configuration.mappedNetworks
         pods = PodRoutes(configuration.pods)
         accepted = configuration.acceptedNetworks
         outside = configuration.outsideNetworks
         internet = configuration.internet
-        exit = ExitChoice(configuration)
+        exit = ExitNodeTracker(configuration)
         attached = Set(offered.filter(reaches))
     }
 
@@ -105,24 +105,24 @@ struct Routes: Sendable {
         _ context: inout StepContext
     ) {
         let now = context.now.boot
-        let (former, formerStandbys, formerRefusals) = (carriers, standbys, refusals)
-        (carriers, standbys, refusals) = ([:], [:], [:])
+        let (former, formerStandbys, formerRefusals) = (nextHops, standbys, refusals)
+        (nextHops, standbys, refusals) = ([:], [:], [:])
         deadline = offers.isEmpty ? nil : now.nextMultiple(of: Self.interval)
         for (network, candidates) in offers.sorted(by: { $0.key < $1.key }) {
-            let refusal = carriers.count < Self.limit ? rules.refusal(of: network) : .tooMany
+            let refusal = nextHops.count < Self.limit ? rules.refusal(of: network) : .tooMany
             refusals[network] = refusal
             if let refusal, formerRefusals[network] != refusal {
                 let reason = refusal.text(name: name)
                 context.log(.notice, "rejected subnet route \(network): \(reason)")
             }
             guard refusal == nil else { continue }
-            carriers[network] = RouteCarrier.choose(
+            nextHops[network] = RouteNextHop.choose(
                 among: candidates, current: former[network], at: now)
-            for candidate in candidates where candidate.machine != carriers[network]?.machine {
+            for candidate in candidates where candidate.machine != nextHops[network]?.machine {
                 standbys[candidate.machine, default: []].append(network)
             }
         }
-        let machines = carriers.mapValues(\.machine)
+        let machines = nextHops.mapValues(\.machine)
         let formerMachines = former.mapValues(\.machine)
         guard machines != formerMachines || standbys != formerStandbys else { return }
         for network in Set(machines.keys).union(formerMachines.keys).sorted()
@@ -149,10 +149,10 @@ struct Routes: Sendable {
     }
 
     func fingerprint(into fingerprint: inout Fingerprint) {
-        for (network, carrier) in carriers.sorted(by: { $0.key < $1.key }) {
+        for (network, carrier) in nextHops.sorted(by: { $0.key < $1.key }) {
             fingerprint.mix("\(network)")
             fingerprint.mix(carrier.machine)
-            fingerprint.mix(carrier.isBeatenSince)
+            fingerprint.mix(carrier.outperformedSince)
         }
         pods.fingerprint(into: &fingerprint)
         for network in refusals.keys.sorted() { fingerprint.mix("\(network)") }

@@ -27,7 +27,7 @@ extension NodeStatus {
             text.next.append(
                 finding.remedy.prefix(1).uppercased() + finding.remedy.dropFirst() + ".")
         }
-        explainCourse(policy, into: &text)
+        explainProgress(policy, into: &text)
         explainVoters(policy, into: &text)
         if founding.phase != .ready { explainWhatIsMissing(policy, into: &text) }
         if let alarm = founding.alarm {
@@ -45,7 +45,7 @@ extension NodeStatus {
         nodes.map { name($0) }.joined(separator: ", ")
     }
 
-    private func explainCourse(_ policy: GenesisPolicy, into text: inout FoundingExplanation) {
+    private func explainProgress(_ policy: GenesisPolicy, into text: inout FoundingExplanation) {
         let owner = founding.owner.map { name($0) } ?? "an unknown node"
         switch founding.phase {
         case .ready:
@@ -165,7 +165,7 @@ extension NodeStatus {
 
     private func explainTakeover(_ policy: GenesisPolicy, into text: inout FoundingExplanation) {
         // The founder may just be rebooting, and both remedies discard its data.
-        guard let owner = founding.owner, owner != id, let silence = founding.ownerSilence,
+        guard let owner = founding.owner, owner != id, let silence = founding.timeSinceOwnerSeen,
             silence > .seconds(180)
         else { return }
         text.next.append(

@@ -9,7 +9,7 @@ extension Node {
         }
         if let twinWarning { result.append(twinWarning) }
         if let problem = records.addressProblem(mesh) { result.append(problem) }
-        if let rival = records.addressRival(in: members), let ipv4 {
+        if let rival = records.conflictingClaimant(in: members), let ipv4 {
             result.append(
                 "member \(rival.short) also claims this machine's address \(ipv4): assign a "
                     + "different address to one of the two")

@@ -29,7 +29,7 @@ package struct NodeStatus: Sendable {
     /// Control traffic sent since startup, in bytes by message type. Excludes tunneled packets.
     package var sentBytes: [String: UInt64]
     /// The behavior of the NAT in front of this node. `observed` has its public addresses.
-    package var natBehaviour: NATBehaviour
+    package var natBehavior: NATBehavior
     package var observed: [SocketAddress]
     /// The gateway's port mapping, if any. `mappedBy` is the protocol that created it.
     package var mapped: SocketAddress?
@@ -98,7 +98,7 @@ extension Node {
             leaseVoters: cluster.leases.voters, leaseEpoch: cluster.leases.voterEpoch,
             meshID: configuration.token.meshID, names: names, drops: drops,
             sentBytes: context.sentBytes.merging(paths.sentBytes, uniquingKeysWith: +),
-            natBehaviour: paths.natBehaviour, observed: paths.observedAddresses,
+            natBehavior: paths.natBehavior, observed: paths.observedAddresses,
             mapped: reachability.portMapper?.mapped,
             mappedBy: reachability.portMapper?.mappedBy, warnings: warnings,
             dht: DHTSummary(

@@ -58,14 +58,14 @@ package struct StartupProgress: Sendable {
     private var lastReport: BootInstant
     private var told: [Wait: (nextAt: BootInstant, pause: Duration)] = [:]
     /// When to call ``observe(_:at:)`` next.
-    package private(set) var nextLook: BootInstant
+    package private(set) var nextPoll: BootInstant
 
     /// - Parameter wantsCluster: whether this machine is configured to run a datastore.
     package init(wantsCluster: Bool, at now: BootInstant) {
         self.wantsCluster = wantsCluster
         began = now
         lastReport = now
-        nextLook = now
+        nextPoll = now
     }
 
     /// Whether startup is complete.
@@ -77,7 +77,7 @@ package struct StartupProgress: Sendable {
     /// - Returns: the new reports, in display order.
     package mutating func observe(_ status: NodeStatus, at now: BootInstant) -> [Report] {
         // Poll quickly at first, and back off for a node that waits a long time.
-        nextLook = now + max(.milliseconds(250), min((now - began) / 20, .seconds(5)))
+        nextPoll = now + max(.milliseconds(250), min((now - began) / 20, .seconds(5)))
         var reports: [Report] = []
         for step in Step.allCases where !reached.contains(step) {
             guard let line = line(for: step, status, after: now - began) else { continue }
@@ -103,7 +103,9 @@ package struct StartupProgress: Sendable {
             let addresses = [status.ipv4, status.ipv6].compactMap { $0.map { "\($0)" } }
             return "\(status.hostname) has \(addresses.joined(separator: " and "))"
         case .member:
-            guard let first = status.answeringPeers.first(where: \.isIntroduced) else { return nil }
+            guard let first = status.respondingPeers.first(where: \.isIntroduced) else {
+                return nil
+            }
             let route = first.endpoint.map { $0.isRelayed ? " through a relay" : " at \($0)" }
             return "connected to \(first.hostname ?? first.id.short)\(route ?? "")\(time)"
         case .founder:
@@ -123,7 +125,7 @@ package struct StartupProgress: Sendable {
                 wantsCluster
                 ? reached.contains(.datastore) && status.cluster.works : reached.contains(.member)
             guard isThere else { return nil }
-            let count = status.answeringPeers.count + 1
+            let count = status.respondingPeers.count + 1
             return count == 1
                 ? "ready\(time); start the other machines with the same token"
                 : "ready\(time): \(count) machines online"
@@ -152,7 +154,7 @@ package struct StartupProgress: Sendable {
     }
 
     private func wait(_ status: NodeStatus) -> Wait {
-        if status.answeringPeers.isEmpty, !wantsCluster || status.needsOthers {
+        if status.respondingPeers.isEmpty, !wantsCluster || status.needsOthers {
             return .members(known: status.peers.count)
         }
         let issues = status.cluster.findings.filter { $0.level > .note }.map(\.issue)
@@ -184,7 +186,7 @@ package struct StartupProgress: Sendable {
 }
 
 extension NodeStatus {
-    fileprivate var answeringPeers: [MemberStatus] { peers.filter { $0.state == .alive } }
+    fileprivate var respondingPeers: [MemberStatus] { peers.filter { $0.state == .alive } }
 
     /// Whether this node needs another machine to bootstrap or join a cluster.
     fileprivate var needsOthers: Bool {

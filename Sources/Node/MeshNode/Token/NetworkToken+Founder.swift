@@ -7,7 +7,7 @@ import MeshBase
 /// partition or number of machines can create a second cluster.
 extension NetworkToken {
     /// The default number of datastore servers.
-    package static let usualServers = 3
+    package static let defaultServerCount = 3
 
     /// Creates a mesh whose cluster `founder` bootstraps.
     ///

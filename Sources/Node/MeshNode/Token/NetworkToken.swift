@@ -23,7 +23,7 @@ package struct NetworkToken: Sendable {
     /// The mesh's name: the first label of its DNS zone.
     package var name: String
     /// The mesh's IPv4 address range.
-    package var ipv4Plan: IPPrefix
+    package var ipv4Range: IPPrefix
     /// In bytes. It is the same on every machine and never changes.
     package var mtu: UInt16
     package var dht: DHTMode
@@ -74,7 +74,7 @@ package struct TokenIssuer: Sendable {
 /// The options of `token new`.
 package struct TokenRequest: Sendable {
     package var name = "mesh"
-    package var ipv4Plan = IPPrefix(.v4(0x0A01_0000), length: 16)
+    package var ipv4Range = IPPrefix(.v4(0x0A01_0000), length: 16)
     package var mtu = NetworkToken.defaultMTU
     package var dht = DHTMode.public
     package var peerHints: [String] = []
@@ -120,7 +120,9 @@ extension NetworkToken {
         _ request: TokenRequest, random: inout some RandomNumberGenerator
     ) throws(TokenProblem) -> (token: NetworkToken, rootKey: SigningKey) {
         guard isValidName(request.name) else { throw .badField("name") }
-        guard let plan = request.ipv4Plan, isValidPlan(plan) else { throw .badField("IPv4 range") }
+        guard let plan = request.ipv4Range, isValidAddressRange(plan) else {
+            throw .badField("IPv4 range")
+        }
         guard (1_280...9_000).contains(request.mtu) else { throw .badField("MTU") }
         guard request.peerHints.count <= hintLimit,
             request.peerHints.allSatisfy({ splitHostPort($0) != nil && $0.utf8.count <= 255 })
@@ -143,7 +145,7 @@ extension NetworkToken {
         }
         var token = NetworkToken(
             meshID: meshID, root: rootKey.publicKey, discoverySecret: secret(),
-            admissionSecret: secret(), epoch: 0, name: request.name, ipv4Plan: plan,
+            admissionSecret: secret(), epoch: 0, name: request.name, ipv4Range: plan,
             mtu: request.mtu, dht: request.dht, peerHints: request.peerHints, issuers: issuers,
             policy: request.policy, policySignature: nil)
         if let policy = request.policy {
@@ -210,7 +212,7 @@ extension NetworkToken {
 
     /// Whether `plan` is a unicast IPv4 prefix from /8 to /28: large enough for a mesh, but not
     /// most of the address space.
-    package static func isValidPlan(_ plan: IPPrefix) -> Bool {
+    package static func isValidAddressRange(_ plan: IPPrefix) -> Bool {
         plan.address.isIPv4 && (8...28).contains(plan.length) && !plan.address.isMulticast
             && !plan.address.isLoopback && !plan.address.isLinkLocal
     }
@@ -234,8 +236,8 @@ extension NetworkToken {
         writer.write(raw: admissionSecret.exposedCopy())
         writer.write(epoch)
         writer.write(shortText: name)
-        writer.write(raw: ipv4Plan.address.bytes)
-        writer.write(UInt8(ipv4Plan.length))
+        writer.write(raw: ipv4Range.address.bytes)
+        writer.write(UInt8(ipv4Range.length))
         writer.write(mtu)
         writer.write(dht.rawValue)
         writer.write(UInt8(peerHints.count))
@@ -285,7 +287,7 @@ extension NetworkToken {
     /// Returns the text after the prefix, or `nil` if the prefix is missing or follows anything but
     /// a variable name.
     private static func digits(in text: String) -> Substring? {
-        let lines = String(decoding: savedText(text.utf8.prefix(4 * textLimit)), as: UTF8.self)
+        let lines = String(decoding: normalizedText(text.utf8.prefix(4 * textLimit)), as: UTF8.self)
             .split(separator: "\n").filter { !$0.hasPrefix("#") }
         let word = lines.joined().filter { !$0.isWhitespace && !"\"'`\\“”‘’".contains($0) }
         guard let start = word.firstRange(of: prefix) else { return nil }
@@ -306,7 +308,7 @@ extension NetworkToken {
         guard let address = IPAddress(bytes: try reader.readBytes(4)),
             let plan = IPPrefix(address, length: Int(try reader.readByte()))
         else { throw TokenProblem.badField("IPv4 range") }
-        ipv4Plan = plan
+        ipv4Range = plan
         mtu = try reader.readUInt16()
         guard let mode = DHTMode(rawValue: try reader.readByte()) else {
             throw TokenProblem.badField("DHT mode")
@@ -338,7 +340,7 @@ extension NetworkToken {
 
     private func verify() throws(TokenProblem) {
         guard Self.isValidName(name) else { throw .badField("name") }
-        guard Self.isValidPlan(ipv4Plan) else { throw .badField("IPv4 range") }
+        guard Self.isValidAddressRange(ipv4Range) else { throw .badField("IPv4 range") }
         guard (1_280...9_000).contains(mtu) else { throw .badField("MTU") }
         guard !issuers.isEmpty else { throw .badField("list of issuers") }
         for issuer in issuers {

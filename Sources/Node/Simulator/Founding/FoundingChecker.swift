@@ -5,13 +5,13 @@ import MeshBase
 /// Checks the bootstrap invariants with full knowledge of the simulation. The invariants are
 /// numbered as in docs/development/protocols/founding.md.
 final class FoundingChecker {
-    let course: FoundingScenario
+    let scenario: FoundingScenario
     /// The identity numbers that have a voter certificate.
     var voters: Set<Int> = []
     private(set) var violation: String?
     private(set) var generations: UInt32 = 1
     /// The founders and members whose disks were lost or rolled back.
-    private(set) var hurt: Set<NodeID> = []
+    private(set) var damagedIdentities: Set<NodeID> = []
     private var claims: [UInt32: NodeID] = [:]
     private var outcomes: [UInt32: RegisterValue] = [:]
     /// Generations that began with a reset.
@@ -25,24 +25,24 @@ final class FoundingChecker {
     private(set) var separateFoundings: String?
     private var knowledge: VoterKnowledge
 
-    init(course: FoundingScenario) {
-        self.course = course
-        knowledge = VoterKnowledge(quorum: course.policy.quorum)
+    init(scenario: FoundingScenario) {
+        self.scenario = scenario
+        knowledge = VoterKnowledge(quorum: scenario.policy.quorum)
     }
 
-    var hasHurtDisks: Bool { !hurt.isEmpty }
+    var hasDamagedDisks: Bool { !damagedIdentities.isEmpty }
 
     /// Whether the scenario has more disk faults and identities than the policy tolerates. Only
     /// alarms are then guaranteed.
-    var isBeyondPromise: Bool {
-        (course.electsVoters ? 0 : course.excess) + course.diskLosses + course.rollbacks
-            + course.clones > course.policy.diskLosses
+    var exceedsFaultBudget: Bool {
+        (scenario.electsVoters ? 0 : scenario.excess) + scenario.diskLosses + scenario.rollbacks
+            + scenario.clones > scenario.policy.diskLosses
     }
 
     /// Whether there are more voters than the policy's limit, so that no decision is expected.
-    var expectsNothing: Bool {
-        course.rules.refusesManyVoters
-            && course.policy.voterLimit + course.excess > course.policy.identityLimit
+    var expectsNoDecision: Bool {
+        scenario.rules.rejectsExcessVoters
+            && scenario.policy.voterLimit + scenario.excess > scenario.policy.identityLimit
     }
 
     private func fail(_ text: String) {
@@ -50,32 +50,32 @@ final class FoundingChecker {
     }
 
     /// Fails an invariant that the protocol guarantees only within its fault assumptions.
-    private func failWithin(_ text: String) {
-        if !isBeyondPromise { fail(text) }
+    private func failIfWithinBudget(_ text: String) {
+        if !exceedsFaultBudget { fail(text) }
     }
 
     // MARK: - Machine faults
 
-    func isLost(_ machine: FoundingMachine) { hurt.insert(machine.identity) }
+    func isLost(_ machine: FoundingMachine) { damagedIdentities.insert(machine.identity) }
 
-    func isRolledBack(_ machine: FoundingMachine) { hurt.insert(machine.identity) }
+    func isRolledBack(_ machine: FoundingMachine) { damagedIdentities.insert(machine.identity) }
 
     func isCloned(_ machine: FoundingMachine) {
         cloned.insert(machine.number)
-        hurt.insert(machine.identity)
+        damagedIdentities.insert(machine.identity)
     }
 
     func isReset(to generation: UInt32) { resets.insert(generation) }
 
     // MARK: - Decisions
 
-    func persisted(_ machine: FoundingMachine, in world: FoundingWorld) {
+    func persisted(_ machine: FoundingMachine, in world: FoundingSimulation) {
         guard let record = machine.disk.decoded else { return fail("a record does not decode") }
         // The machine may crash before it announces the reset.
         if let reset = record.reset { isReset(to: reset.generation) }
-        if course.electsVoters { knowledge.note(record, of: machine.identity) }
+        if scenario.electsVoters { knowledge.note(record, of: machine.identity) }
         for register in [record.claim, record.outcome] {
-            if course.electsVoters, let certificate = register.certificate {
+            if scenario.electsVoters, let certificate = register.certificate {
                 chosen(certificate.statement, in: world)
             }
             guard let accepted = register.acceptor.accepted else { continue }
@@ -86,34 +86,35 @@ final class FoundingChecker {
             }
             // The quorum grows with the number of known voters, and only the proposer knows its
             // size.
-            guard acceptances[statement]?.count == course.policy.quorum,
-                voters.count <= course.policy.identityLimit
+            guard acceptances[statement]?.count == scenario.policy.quorum,
+                voters.count <= scenario.policy.identityLimit
             else { continue }
             chosen(statement, in: world)
         }
     }
 
-    func decided(_ certificate: DecisionCertificate, in world: FoundingWorld) {
-        if course.rules.quorumOffset == 0 {
+    func decided(_ certificate: DecisionCertificate, in world: FoundingSimulation) {
+        if scenario.rules.quorumOffset == 0 {
             let known = voters
             let isValid = certificate.isValid(
-                meshID: FoundingWorld.meshID, policy: course.policy,
-                signer: KeyedHashSigner(node: FoundingWorld.root),
-                isVoter: { known.contains(FoundingWorld.number(of: $0)) })
+                meshID: FoundingSimulation.meshID, policy: scenario.policy,
+                signer: KeyedHashSigner(node: FoundingSimulation.root),
+                isVoter: { known.contains(FoundingSimulation.number(of: $0)) })
             if !isValid { fail("I1: a node accepts an invalid certificate") }
         }
         chosen(certificate.statement, in: world)
     }
 
     /// A value is chosen as soon as a quorum has accepted it, even if no node knows that yet.
-    private func chosen(_ statement: VoteStatement, in world: FoundingWorld) {
+    private func chosen(_ statement: VoteStatement, in world: FoundingSimulation) {
         let generation = statement.generation
         generations = max(generations, generation)
         switch statement.value {
         case .claim(let claim):
             if let known = claims[generation] {
-                if known != claim.owner, !wereStrangers(statement, .claim(Claim(owner: known))) {
-                    failWithin("I1: two owners of claim[\(generation)]")
+                if known != claim.owner, !groupsWereUnaware(statement, .claim(Claim(owner: known)))
+                {
+                    failIfWithinBudget("I1: two owners of claim[\(generation)]")
                 }
                 return
             }
@@ -121,12 +122,13 @@ final class FoundingChecker {
             if generation > 1, !resets.contains(generation),
                 outcomes[generation - 1]?.isAbandoned != true
             {
-                failWithin("I4: claim[\(generation)] although \(generation - 1) is not abandoned")
+                failIfWithinBudget(
+                    "I4: claim[\(generation)] although \(generation - 1) is not abandoned")
             }
         case .outcome(let outcome):
             if let known = outcomes[generation] {
-                if known != statement.value, !wereStrangers(statement, known) {
-                    failWithin("I1: two values in outcome[\(generation)]")
+                if known != statement.value, !groupsWereUnaware(statement, known) {
+                    failIfWithinBudget("I1: two values in outcome[\(generation)]")
                 }
                 return
             }
@@ -134,13 +136,13 @@ final class FoundingChecker {
             switch outcome {
             case .ready(let owner, _, _):
                 if claims[generation] != owner {
-                    failWithin("I3: ready under an owner that has no claim")
+                    failIfWithinBudget("I3: ready under an owner that has no claim")
                 }
             case .abandoned:
-                let obeys = course.rules.obeysDeadline
+                let obeys = scenario.rules.obeysDeadline
                 for machine in world.machines
                 where machine.runsUncertified(at: world.now, obeysDeadline: obeys) == generation {
-                    failWithin(
+                    failIfWithinBudget(
                         "I7: generation \(generation) is abandoned while \(machine.name) runs it")
                 }
             }
@@ -150,11 +152,11 @@ final class FoundingChecker {
 
     /// Whether the groups that chose `statement` and `rival` could not have known of each other. If
     /// so, the simulation ends.
-    private func wereStrangers(_ statement: VoteStatement, _ rival: RegisterValue) -> Bool {
-        guard course.electsVoters else { return false }
+    private func groupsWereUnaware(_ statement: VoteStatement, _ rival: RegisterValue) -> Bool {
+        guard scenario.electsVoters else { return false }
         if let groups = knowledge.strangers(statement, rival) {
             separateFoundings = groups
-        } else if knowledge.beganAsStrangers(statement, rival) {
+        } else if knowledge.ballotBeganUnaware(statement, rival) {
             separateFoundings = "two groups discovered each other only while the second group voted"
         }
         return separateFoundings != nil
@@ -167,40 +169,41 @@ final class FoundingChecker {
         guard let former, !resets.contains(where: { $0 > former && $0 <= generation }) else {
             return
         }
-        failWithin("I5: generation \(generation) continues after \(former) was ready")
+        failIfWithinBudget("I5: generation \(generation) continues after \(former) was ready")
     }
 
     // MARK: - Datastores
 
     func starts(
-        _ generation: UInt32, on machine: FoundingMachine, in world: FoundingWorld
+        _ generation: UInt32, on machine: FoundingMachine, in world: FoundingSimulation
     ) {
         if claims[generation] != machine.identity {
-            failWithin("I2: \(machine.name) starts a datastore without the claim")
+            failIfWithinBudget("I2: \(machine.name) starts a datastore without the claim")
         }
         if outcomes[generation]?.isAbandoned == true {
-            failWithin("I7: a datastore starts after its generation was abandoned")
+            failIfWithinBudget("I7: a datastore starts after its generation was abandoned")
         }
         let former = outcomes.filter { $0.value.isReady && $0.key != generation }.keys
         for ready in former where !resets.contains(where: { $0 > min(ready, generation) }) {
-            failWithin("I5: a datastore starts in addition to the ready cluster of \(ready)")
+            failIfWithinBudget(
+                "I5: a datastore starts in addition to the ready cluster of \(ready)")
         }
         for other in world.machines
         where other !== machine
             && other.runsUncertified(
-                at: world.now, obeysDeadline: course.rules.obeysDeadline) != nil
+                at: world.now, obeysDeadline: scenario.rules.obeysDeadline) != nil
         {
             // Two clones with one key both hold the claim. Only one datastore becomes ready.
             if other.number == machine.number, cloned.contains(machine.number) { continue }
-            failWithin("I7: \(other.name) and \(machine.name) run two datastores at once")
+            failIfWithinBudget("I7: \(other.name) and \(machine.name) run two datastores at once")
         }
     }
 
     func releases(
-        _ cluster: ClusterIdentity, on machine: FoundingMachine, in world: FoundingWorld
+        _ cluster: ClusterIdentity, on machine: FoundingMachine, in world: FoundingSimulation
     ) {
         guard case .outcome(.ready(_, cluster.caHash, _))? = outcome(cluster.generation) else {
-            return failWithin("I3: \(machine.name) releases a datastore that is not ready")
+            return failIfWithinBudget("I3: \(machine.name) releases a datastore that is not ready")
         }
         released[cluster] = machine.index
         let rivals = released.keys.filter { other in
@@ -210,21 +213,23 @@ final class FoundingChecker {
                         && $0 <= max(other.generation, cluster.generation)
                 }
         }
-        if !rivals.isEmpty { failWithin("I5: two clusters were bootstrapped") }
+        if !rivals.isEmpty { failIfWithinBudget("I5: two clusters were bootstrapped") }
         let members = world.datastores.clusters[cluster]?.members.count ?? 0
         if case .founding = machine.disk.data, members > 1,
-            machine.releasesBesideOthers
+            machine.releasesAfterOthersJoined
         {
-            failWithin(
+            failIfWithinBudget(
                 "\(machine.name) restarts the cluster from a state before other nodes joined")
         }
     }
 
     func admits(_ cluster: ClusterIdentity, on machine: FoundingMachine) {
-        if released[cluster] == nil { failWithin("I3: \(machine.name) admits before READY") }
+        if released[cluster] == nil {
+            failIfWithinBudget("I3: \(machine.name) admits before READY")
+        }
     }
 
-    func restarts(_ machine: FoundingMachine, in world: FoundingWorld) {
+    func restarts(_ machine: FoundingMachine, in world: FoundingSimulation) {
         if case .founding = machine.disk.data {
             fail("I3: \(machine.name) starts an uncertified datastore as if it were ready")
         }
@@ -239,7 +244,7 @@ final class FoundingChecker {
             return fail("oversized message of \(bytes.count) bytes")
         }
         // Only promises and votes, identified by their wire format types.
-        guard wire == .founding, course.checksDurability, [4, 6, 13].contains(bytes[1]),
+        guard wire == .founding, scenario.checksDurability, [4, 6, 13].contains(bytes[1]),
             let message = try? FoundingMessage(decoding: bytes)
         else { return }
         guard let record = machine.disk.decoded, record.generation == message.generation else {
@@ -262,13 +267,13 @@ final class FoundingChecker {
 
     // MARK: - Final checks
 
-    func finish(_ world: FoundingWorld) {
-        if resets.isEmpty, !isBeyondPromise, hurt.isEmpty,
+    func finish(_ world: FoundingSimulation) {
+        if resets.isEmpty, !exceedsFaultBudget, damagedIdentities.isEmpty,
             let violation = world.datastores.violations.first
         {
             fail(violation)
         }
-        if course.policy.mode == .voters {
+        if scenario.policy.mode == .voters {
             for machine in world.machines where machine.part == .growth {
                 if case .server = machine.disk.data {
                     fail("I2: \(machine.name) is a server but was never listed as a voter")
@@ -276,15 +281,15 @@ final class FoundingChecker {
             }
         }
         let present = world.machines.filter { !$0.isClone }
-        if expectsNothing {
+        if expectsNoDecision {
             for machine in present where machine.founding?.view.alarm == nil {
                 fail("I8: \(machine.name) raises no alarm about too many voters")
             }
             return
         }
-        guard !isBeyondPromise else { return }
+        guard !exceedsFaultBudget else { return }
         guard world.decidedAt != nil else {
-            if world.canDecide, !world.asksForUpdate {
+            if world.canDecide, !world.advisesUpdate {
                 fail("liveness: no decision within a minute after the faults ended")
             }
             return
@@ -293,7 +298,7 @@ final class FoundingChecker {
         {
             fail("liveness: the decision took more than a minute")
         }
-        if !course.electsVoters, !world.isComplete, !world.needsAPerson {
+        if !scenario.electsVoters, !world.isComplete, !world.needsOperator {
             fail("liveness: the datastore does not get all its members")
         }
     }

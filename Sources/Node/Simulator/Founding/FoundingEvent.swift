@@ -3,7 +3,7 @@ import MeshBase
 /// An event in a bootstrap simulation. Events contain all random choices, so a run can be logged,
 /// edited and replayed.
 enum FoundingEvent: Hashable, Sendable {
-    case start(machine: Int, reboots: Bool, clock: ClockDraw)
+    case start(machine: Int, reboots: Bool, clock: ClockParameters)
     /// Machines are identified by index, and identities by number.
     case deliver(machine: Int, number: Int, from: Int, FoundingWire, [UInt8])
     case wake(machine: Int, life: Int)
@@ -29,7 +29,7 @@ enum FoundingWire: String, Hashable, Sendable { case founding, cluster }
 enum OperatorAction: String, Hashable, Sendable { case takeover, initialise = "init", reset }
 
 /// The boot clock parameters and wall clock error for a machine's next run.
-struct ClockDraw: Hashable, Sendable {
+struct ClockParameters: Hashable, Sendable {
     /// The initial boot clock value, in milliseconds.
     var origin: Int
     /// Machine seconds per million simulated seconds.
@@ -75,7 +75,7 @@ enum FoundingCrash: Hashable, Sendable {
 }
 
 /// A crash in the middle of the actions that an event caused.
-struct Mishap: Hashable, Sendable {
+struct MidStepCrash: Hashable, Sendable {
     /// The number of actions completed before the crash.
     var actions: Int
     /// The write in progress reached the disk but was not acknowledged.
@@ -86,7 +86,7 @@ struct Mishap: Hashable, Sendable {
 struct LoggedEvent: Hashable, Sendable {
     var time: BootInstant
     var event: FoundingEvent
-    var mishap: Mishap?
+    var midStepCrash: MidStepCrash?
 }
 
 // MARK: - Text format
@@ -94,7 +94,7 @@ struct LoggedEvent: Hashable, Sendable {
 extension LoggedEvent {
     /// `NANOSECONDS [!ACTIONS+|-] NAME WORDS...`
     var text: String {
-        let trouble = mishap.map { "!\($0.actions)\($0.keepsWrite ? "+" : "-") " } ?? ""
+        let trouble = midStepCrash.map { "!\($0.actions)\($0.keepsWrite ? "+" : "-") " } ?? ""
         return "\(time.nanoseconds) \(trouble)\(event.text)"
     }
 
@@ -107,7 +107,7 @@ extension LoggedEvent {
             guard let actions = Int(word.dropLast()), actions >= 0,
                 word.last == "+" || word.last == "-"
             else { return nil }
-            mishap = Mishap(actions: actions, keepsWrite: word.last == "+")
+            midStepCrash = MidStepCrash(actions: actions, keepsWrite: word.last == "+")
         }
         guard let event = FoundingEvent(words) else { return nil }
         self.event = event
@@ -158,7 +158,7 @@ extension FoundingEvent {
             else { return nil }
             self = .start(
                 machine: machine, reboots: reboots != 0,
-                clock: ClockDraw(origin: origin, rate: rate, wallError: Int64(error)))
+                clock: ClockParameters(origin: origin, rate: rate, wallError: Int64(error)))
         case ("deliver", 6):
             guard let machine = number(0), let addressee = number(1), let from = number(2),
                 let wire = FoundingWire(rawValue: words[4]), let bytes = [UInt8](hex: words[5])

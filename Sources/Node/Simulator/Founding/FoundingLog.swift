@@ -17,7 +17,7 @@ package struct FoundingLog {
     private static let title = "founding-world 1"
 
     /// Returns the log of a simulation that recorded its events.
-    package static func lines(of world: FoundingWorld) -> [String] {
+    package static func lines(of world: FoundingSimulation) -> [String] {
         ["\(title) \(world.seed)"] + world.log + ["end \(String(world.fingerprint, radix: 16))"]
     }
 
@@ -53,10 +53,10 @@ package struct FoundingLog {
     ///
     /// - Returns: The simulation, and whether it reached the final state recorded in the log.
     package func replay(
-        steps: Int = .max, keeping: FoundingWorld.Keeping = .story
-    ) -> (world: FoundingWorld, isSame: Bool) {
-        let world = FoundingWorld(
-            course: .varied(seed), seed: seed, keeping: keeping, replays: true)
+        steps: Int = .max, keeping: FoundingSimulation.Recording = .story
+    ) -> (world: FoundingSimulation, isSame: Bool) {
+        let world = FoundingSimulation(
+            scenario: .varied(seed), seed: seed, keeping: keeping, replays: true)
         for event in events.prefix(steps) {
             world.play(event)
             if world.violation != nil { break }

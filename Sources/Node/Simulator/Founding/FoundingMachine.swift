@@ -47,7 +47,7 @@ final class FoundingMachine {
     var clock = SimulatedClock(start: .zero, origin: .zero, rate: 1, wallError: 0)
     var wakeAt: BootInstant?
     var isAsleep = false
-    var ledger = WorldLedger()
+    var ledger = SimulatedLedger()
     /// The peers that were last reported to the node as reachable.
     var reachable: [Int] = []
     var alarm: String?
@@ -67,9 +67,9 @@ final class FoundingMachine {
     /// Bounds the memory used for disk snapshots.
     private static let snapshotLimit = 64
 
-    var identity: NodeID { FoundingWorld.node(number) }
+    var identity: NodeID { FoundingSimulation.node(number) }
     /// Whether the machine's last alarm recommends a reset.
-    var asksForReset: Bool {
+    var advisesReset: Bool {
         alarm.map { $0.contains("under one ballot") || $0.contains("contradict") } ?? false
     }
 
@@ -79,7 +79,7 @@ final class FoundingMachine {
         number: Int, index: Int, servers: Int
     ) -> ClusterConfiguration {
         ClusterConfiguration(
-            kind: .etcd, role: .auto, node: FoundingWorld.node(number),
+            kind: .etcd, role: .auto, node: FoundingSimulation.node(number),
             staticPublicKey: key(number), serverLimit: servers, hostname: "n\(index)",
             zone: "sim.internal")
     }
@@ -105,7 +105,7 @@ final class FoundingMachine {
     }
 
     /// The result of `knowsOthers(in:)` when the node decided to release its datastore.
-    var releasesBesideOthers = false
+    var releasesAfterOthersJoined = false
 
     /// Whether this machine's ledger shows another member in the cluster.
     func knowsOthers(in cluster: ClusterIdentity) -> Bool {

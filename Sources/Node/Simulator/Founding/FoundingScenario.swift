@@ -15,7 +15,7 @@ package struct FoundingScenario: Sendable {
     package var electsVoters = false
     /// The number of machines that run the previous release. They vote from the start and count the
     /// voters.
-    package var formerReleases = 0
+    package var previousReleaseMachines = 0
     /// Machines start within this many milliseconds.
     package var startSpread = 6_000
 
@@ -28,7 +28,7 @@ package struct FoundingScenario: Sendable {
     package var clones = 0
 
     /// Records that are corrupted once, beyond recovery.
-    package var amnesias = 0
+    package var tornRecords = 0
     package var crashes = 0
     /// Network partitions, many of them one-way.
     package var cuts = 0
@@ -47,14 +47,14 @@ package struct FoundingScenario: Sendable {
     /// The probability that a message is delayed by seconds, and thus reordered.
     package var slowness = 0.0
     /// Paths that stall for a while and then deliver everything at once.
-    package var clogs: [Clog] = []
+    package var pathStalls: [PathStall] = []
     /// The probability that a machine crashes in the middle of a list of actions.
     package var crashMidway = 0.0
     package var hostFailure = 0.0
     /// The maximum relative drift of the boot clocks.
     package var drift = 0.1
     /// How long the faults last.
-    package var troubled: Duration = .seconds(40)
+    package var faultDuration: Duration = .seconds(40)
 
     // Options for injecting bugs, to test the simulator itself.
     /// Nodes measure time with a clock that jumps with the wall clock.
@@ -68,7 +68,7 @@ package struct FoundingScenario: Sendable {
         self.policy = policy
     }
 
-    package struct Clog: Hashable, Sendable {
+    package struct PathStall: Hashable, Sendable {
         /// Machine indexes.
         package var from: Int
         package var to: Int
@@ -100,89 +100,89 @@ package struct FoundingScenario: Sendable {
 
     /// Generates a random scenario from a seed.
     package static func varied(_ seed: UInt64) -> FoundingScenario {
-        var dice = SplitMix64(seed ^ 0xC0FFEE)
-        let voters = [1, 2, 3, 3, 3, 4, 5, 5, 5, 6, 7][dice.pick(0..<11)]
-        let losses = dice.pick(0..<min(voters, 3))
-        let servers = voters >= 3 && dice.chance(0.7) ? 3 : 1
-        var course = FoundingScenario(
+        var rng = SplitMix64(seed ^ 0xC0FFEE)
+        let voters = [1, 2, 3, 3, 3, 4, 5, 5, 5, 6, 7][rng.pick(0..<11)]
+        let losses = rng.pick(0..<min(voters, 3))
+        let servers = voters >= 3 && rng.chance(0.7) ? 3 : 1
+        var scenario = FoundingScenario(
             policy: GenesisPolicy(voterLimit: voters, diskLosses: losses, servers: servers))
-        if dice.chance(0.2) { course.policy.takeover = .minutes(1) }
+        if rng.chance(0.2) { scenario.policy.takeover = .minutes(1) }
         // In a mode where one voter is enough, only an explicit command starts the bootstrap.
-        if voters == 1 { course.policy.mode = .single }
-        if voters > 1, dice.chance(0.1) { course.policy.mode = .external }
-        if voters > 1, dice.chance(0.1) {
-            course.policy.mode = .designated(FoundingWorld.node(dice.pick(0..<voters)))
+        if voters == 1 { scenario.policy.mode = .single }
+        if voters > 1, rng.chance(0.1) { scenario.policy.mode = .external }
+        if voters > 1, rng.chance(0.1) {
+            scenario.policy.mode = .designated(FoundingSimulation.node(rng.pick(0..<voters)))
         }
-        course.growth = dice.pick(0..<3)
-        for _ in 0..<dice.pick(0..<losses + 1) {
-            switch dice.pick(0..<4) {
-            case 0: course.rollbacks += 1
-            case 1: course.clones += 1
-            default: course.diskLosses += 1
+        scenario.growth = rng.pick(0..<3)
+        for _ in 0..<rng.pick(0..<losses + 1) {
+            switch rng.pick(0..<4) {
+            case 0: scenario.rollbacks += 1
+            case 1: scenario.clones += 1
+            default: scenario.diskLosses += 1
             }
         }
-        if dice.chance(0.15) { course.amnesias = 1 }
-        if dice.chance(0.1) { course.excess = dice.pick(1..<3) }
-        course.crashes = dice.pick(0..<6)
-        course.cuts = dice.pick(0..<6)
-        course.sleeps = dice.pick(0..<3)
-        course.wallJumps = dice.pick(0..<3)
-        course.takeovers = dice.chance(0.6) ? dice.pick(0..<4) : 0
-        course.inits = dice.chance(0.3) ? dice.pick(0..<3) : 0
-        course.resets = dice.chance(0.15) ? 1 : 0
-        course.loss = dice.number(0...0.3)
-        course.duplication = dice.number(0...0.2)
-        course.slowness = dice.number(0...0.1)
-        course.crashMidway = dice.number(0...0.01)
-        course.hostFailure = dice.number(0...0.3)
-        course.troubled = dice.pause(15_000...50_000)
-        if dice.chance(0.3) { course.makeStormy() }
-        course.clogPaths(seed)
-        return course
+        if rng.chance(0.15) { scenario.tornRecords = 1 }
+        if rng.chance(0.1) { scenario.excess = rng.pick(1..<3) }
+        scenario.crashes = rng.pick(0..<6)
+        scenario.cuts = rng.pick(0..<6)
+        scenario.sleeps = rng.pick(0..<3)
+        scenario.wallJumps = rng.pick(0..<3)
+        scenario.takeovers = rng.chance(0.6) ? rng.pick(0..<4) : 0
+        scenario.inits = rng.chance(0.3) ? rng.pick(0..<3) : 0
+        scenario.resets = rng.chance(0.15) ? 1 : 0
+        scenario.loss = rng.number(0...0.3)
+        scenario.duplication = rng.number(0...0.2)
+        scenario.slowness = rng.number(0...0.1)
+        scenario.crashMidway = rng.number(0...0.01)
+        scenario.hostFailure = rng.number(0...0.3)
+        scenario.faultDuration = rng.pause(15_000...50_000)
+        if rng.chance(0.3) { scenario.addFrequentFaults() }
+        scenario.addPathStalls(seed)
+        return scenario
     }
 
     /// Generates a scenario in which up to 4T machines start with the bootstrap token.
     package static func crowded(_ seed: UInt64) -> FoundingScenario {
-        var dice = SplitMix64(seed ^ 0x5EA7)
-        let voters = [2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7][dice.pick(0..<11)]
-        let losses = dice.pick(0..<min(voters, 3))
-        var course = FoundingScenario(
+        var rng = SplitMix64(seed ^ 0x5EA7)
+        let voters = [2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7][rng.pick(0..<11)]
+        let losses = rng.pick(0..<min(voters, 3))
+        var scenario = FoundingScenario(
             policy: GenesisPolicy(voterLimit: voters, diskLosses: losses, servers: 1))
-        course.electsVoters = true
-        course.excess = dice.pick(0..<voters * 3 + 1)
-        course.diskLosses = dice.pick(0..<losses + 1)
-        course.crashes = dice.pick(0..<4)
-        course.cuts = dice.pick(0..<7)
-        course.sleeps = dice.pick(0..<2)
-        course.takeovers = dice.chance(0.2) ? dice.pick(0..<3) : 0
-        course.loss = dice.chance(0.5) ? dice.number(0...0.3) : 0
-        course.duplication = dice.number(0...0.1)
-        course.slowness = dice.number(0...0.05)
-        course.crashMidway = dice.number(0...0.005)
-        course.troubled = dice.pause(10_000...40_000)
-        course.startSpread = dice.chance(0.5) ? 3_000 : 35_000
+        scenario.electsVoters = true
+        scenario.excess = rng.pick(0..<voters * 3 + 1)
+        scenario.diskLosses = rng.pick(0..<losses + 1)
+        scenario.crashes = rng.pick(0..<4)
+        scenario.cuts = rng.pick(0..<7)
+        scenario.sleeps = rng.pick(0..<2)
+        scenario.takeovers = rng.chance(0.2) ? rng.pick(0..<3) : 0
+        scenario.loss = rng.chance(0.5) ? rng.number(0...0.3) : 0
+        scenario.duplication = rng.number(0...0.1)
+        scenario.slowness = rng.number(0...0.05)
+        scenario.crashMidway = rng.number(0...0.005)
+        scenario.faultDuration = rng.pause(10_000...40_000)
+        scenario.startSpread = rng.chance(0.5) ? 3_000 : 35_000
         // Keep the number of voters within what the previous release tolerates.
-        if dice.chance(0.3) { course.formerReleases = dice.pick(0..<voters + losses + 1) }
-        return course
+        if rng.chance(0.3) { scenario.previousReleaseMachines = rng.pick(0..<voters + losses + 1) }
+        return scenario
     }
 
     /// Uses a separate generator, so that seeds without stalls keep producing the same runs.
-    private mutating func clogPaths(_ seed: UInt64) {
-        var dice = SplitMix64(seed ^ 0x12F)
-        guard dice.chance(0.25) else { return }
+    private mutating func addPathStalls(_ seed: UInt64) {
+        var rng = SplitMix64(seed ^ 0x12F)
+        guard rng.chance(0.25) else { return }
         let machines = policy.voterLimit + growth + excess
-        for _ in 0..<dice.pick(1..<12) {
-            let begin = dice.span(0...40_000)
-            clogs.append(
-                Clog(
-                    from: dice.pick(0..<machines), to: dice.pick(0..<machines),
-                    span: begin..<begin + dice.span(200...5_000)))
+        for _ in 0..<rng.pick(1..<12) {
+            let begin = rng.span(0...40_000)
+            pathStalls.append(
+                PathStall(
+                    from: rng.pick(0..<machines), to: rng.pick(0..<machines),
+                    span: begin..<begin + rng.span(200...5_000)))
         }
-        duplication = max(duplication, dice.number(0...0.5))
+        duplication = max(duplication, rng.number(0...0.5))
     }
 
     /// Adds frequent crashes and partitions.
-    package mutating func makeStormy() {
+    package mutating func addFrequentFaults() {
         crashes += 25
         cuts += 20
         takeovers += 6

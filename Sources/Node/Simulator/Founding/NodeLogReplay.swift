@@ -44,7 +44,7 @@ package struct NodeLogReplay {
     }
 
     /// Whether `text` is a node's bootstrap log.
-    package static func recognises(_ text: String) -> Bool {
+    package static func recognizes(_ text: String) -> Bool {
         text.hasPrefix(LogHeader.title + "\n")
     }
 
@@ -59,13 +59,13 @@ package struct NodeLogReplay {
         // Anything after the last line break was truncated by a crash.
         lines.removeLast()
         let header: LogHeader
-        do throws(LogProblem) {
+        do throws(LogParseError) {
             header = try LogHeader(lines.dropFirst().prefix(3), datastores: datastores)
         } catch {
             throw FoundingLogProblem(line: 1)
         }
         var configuration = header.founding
-        configuration.rules.checksItself = false
+        configuration.rules.checksInvariants = false
         founding = Founding(
             configuration: configuration, restoring: header.record, at: header.start,
             signer: signer)
@@ -76,7 +76,7 @@ package struct NodeLogReplay {
         told = (founding.standing.phase, cluster.view.phase)
         for (index, line) in lines.enumerated().dropFirst(4) {
             guard steps < limit, difference == nil, violation == nil else { break }
-            do throws(LogProblem) {
+            do throws(LogParseError) {
                 try read(line, number: index + 1)
             } catch {
                 throw FoundingLogProblem(line: index + 1)
@@ -94,29 +94,29 @@ package struct NodeLogReplay {
         ]
     }
 
-    private mutating func read(_ line: Substring, number: Int) throws(LogProblem) {
+    private mutating func read(_ line: Substring, number: Int) throws(LogParseError) {
         switch line.first {
         case nil, "#": return
         case "+":
-            var words = LogWords(line.dropFirst(2))
+            var words = LogFieldReader(line.dropFirst(2))
             let signature = try words.bytes()
             step?.signatures.append(signature)
         case ">", "!": step?.outcome.append((number, line))
         case "=":
-            guard var step else { throw LogProblem() }
+            guard var step else { throw LogParseError() }
             step.outcome.append((number, line))
             self.step = nil
             play(step)
         default:
-            guard step == nil else { throw LogProblem() }
+            guard step == nil else { throw LogParseError() }
             if line == "full" {
                 isFull = true
                 return
             }
-            var words = LogWords(line)
+            var words = LogFieldReader(line)
             let time = try words.instant()
             let seed: UInt64 = try words.number()
-            guard time >= now else { throw LogProblem() }
+            guard time >= now else { throw LogParseError() }
             step = Step(line: number, time: time, seed: seed, input: try LoggedInput(&words))
         }
     }
@@ -132,8 +132,8 @@ package struct NodeLogReplay {
         case .founding(let input):
             tell(input)
             var actions: [FoundingAction] = []
-            var refusal: FoundingRefusal?
-            do throws(FoundingRefusal) {
+            var refusal: FoundingCommandError?
+            do throws(FoundingCommandError) {
                 try founding.take(input, at: now, random: &random, into: &actions)
             } catch {
                 refusal = error
@@ -151,17 +151,17 @@ package struct NodeLogReplay {
         }
         outcome.append(NodeLogText.state(state))
         compare(step, outcome)
-        tellPhases()
+        tracePhaseChanges()
     }
 
     private mutating func feedCluster(
         _ input: ClusterInput, _ random: inout SeededGenerator, _ state: inout Fingerprint
     ) -> [String] {
         var actions: [ClusterAction] = []
-        var refusal: ClusterRefusal?
+        var refusal: ClusterCommandError?
         // The planner does not use the wall clock.
         let now = Now(boot: now, wall: WallTime(seconds: 0))
-        do throws(ClusterRefusal) {
+        do throws(ClusterCommandError) {
             try cluster.take(input, at: now, random: &random, into: &actions)
         } catch {
             refusal = error
@@ -199,7 +199,7 @@ extension NodeLogReplay {
 
     private func name(_ node: NodeID) -> String { hostnames[node] ?? node.short }
 
-    private mutating func tellPhases() {
+    private mutating func tracePhaseChanges() {
         let (phase, reason) = founding.standing
         if phase != told.founding {
             told.founding = phase

@@ -47,19 +47,19 @@ struct VoterKnowledge {
             acceptances.filter {
                 $0.key.generation == statement.generation && $0.key.value == rival
             }.max { $0.value.count < $1.value.count }?.value ?? [:]
-        let heardOfOthers = Set(ones.values.joined()).intersection(others.keys).count
-        let heardOfOnes = Set(others.values.joined()).intersection(ones.keys).count
-        guard heardOfOthers < quorum, heardOfOnes < quorum,
+        let knownOfRivals = Set(ones.values.joined()).intersection(others.keys).count
+        let knownByRivals = Set(others.values.joined()).intersection(ones.keys).count
+        guard knownOfRivals < quorum, knownByRivals < quorum,
             Set(ones.keys).isDisjoint(with: others.keys)
         else { return nil }
         return
-            "two groups bootstrapped separately: \(ones.count) voters knew \(heardOfOthers) of "
-            + "the other \(others.count), which knew \(heardOfOnes) of them"
+            "two groups bootstrapped separately: \(ones.count) voters knew \(knownOfRivals) of "
+            + "the other \(others.count), which knew \(knownByRivals) of them"
     }
 
     /// Whether q voters let a higher ballot proceed with another value, while knowing fewer than q
     /// of the acceptors of one of the two values. Better-informed voters cannot undo that later.
-    func beganAsStrangers(_ statement: VoteStatement, _ rival: RegisterValue) -> Bool {
+    func ballotBeganUnaware(_ statement: VoteStatement, _ rival: RegisterValue) -> Bool {
         let all = acceptances.filter {
             $0.key.generation == statement.generation && $0.key.value.register == rival.register
         }
@@ -67,12 +67,14 @@ struct VoterKnowledge {
             group.count >= quorum && [statement.value, rival].contains(first.value)
                 && all.keys.contains {
                     $0.ballot > first.ballot && $0.value != first.value
-                        && isPromised($0, byStrangersTo: Set(group.keys))
+                        && isPromised($0, byVotersUnawareOf: Set(group.keys))
                 }
         }
     }
 
-    private func isPromised(_ statement: VoteStatement, byStrangersTo others: Set<NodeID>) -> Bool {
+    private func isPromised(_ statement: VoteStatement, byVotersUnawareOf others: Set<NodeID>)
+        -> Bool
+    {
         let round = Round(
             generation: statement.generation, register: statement.value.register,
             ballot: statement.ballot)

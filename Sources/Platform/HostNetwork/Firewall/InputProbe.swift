@@ -28,9 +28,9 @@ package final class InputProbe: Sendable {
     package func dropped(
         _ ports: [ServicePort], at own: IPAddress, from source: IPAddress
     ) async -> [ServicePort]? {
-        var sockets: [ServicePort.Transport: AcceptedPackets] = [:]
+        var sockets: [ServicePort.Transport: AcceptedPacketCapture] = [:]
         for transport in Set(ports.map(\.transport)) {
-            sockets[transport] = try? AcceptedPackets(
+            sockets[transport] = try? AcceptedPacketCapture(
                 of: transport.rawValue, to: own, from: source)
             guard sockets[transport] != nil else { return nil }
         }

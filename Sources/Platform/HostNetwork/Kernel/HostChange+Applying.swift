@@ -55,8 +55,8 @@ extension HostChange {
 }
 
 func runProgram(_ command: [String], input: String = "") throws(ChangeFailure) {
-    guard let program = ChildProgram.find(command[0]) else { throw .missingProgram(command[0]) }
-    guard let message = ChildProgram.failure(of: [program] + command.dropFirst(), input: input)
+    guard let program = ChildCommand.find(command[0]) else { throw .missingProgram(command[0]) }
+    guard let message = ChildCommand.failure(of: [program] + command.dropFirst(), input: input)
     else { return }
     throw message.contains("Operation not permitted") ? .missingCapability : .other(message)
 }

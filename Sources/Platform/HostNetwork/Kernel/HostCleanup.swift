@@ -19,11 +19,11 @@ package enum HostCleanup {
         RunDirectory.file(Journal.exitClaim(interface)) + ".lock"
     }
 
-    static func startGuard(for intent: HostIntent) throws(SystemCallError) -> EndGuard {
+    static func startGuard(for intent: HostIntent) throws(SystemCallError) -> CleanupGuard {
         try SystemFile.makeDirectory(RunDirectory.path)
         let table = intent.tunnel.flatMap { $0.hasRules ? $0.table : nil } ?? 0
         let words = [intent.interface, "\(table)", "\(intent.tunnel?.hasDNS ?? false)"]
-        return try EndGuard(
+        return try CleanupGuard(
             ["/proc/self/exe", guardArgument] + words, lockPath: lockPath(intent.interface))
     }
 
@@ -32,7 +32,7 @@ package enum HostCleanup {
         guard words.count == 3, let table = UInt32(words[1]) else { return 2 }
         var intent = HostIntent(interface: words[0])
         intent.tunnel = TunnelIntent(routes: [], table: table, hasRules: table != 0)
-        EndGuard.awaitEnd()
+        CleanupGuard.waitForParentExit()
         if words[2] == "true" { TunnelDNS.unregister(interface: words[0]) }
         var convergence = Convergence()
         return (try? convergence.run(intent))?.findings.isEmpty == true ? 0 : 1
@@ -56,7 +56,7 @@ package enum HostCleanup {
         }
         var result = Result()
         for name in names.sorted() {
-            PersistentDevice.awaitEarlier(name)
+            PersistentDevice.waitForPreviousGuard(name)
             let links = try netlink.interfaces()
             guard !links.contains(where: { $0.name == name && $0.hasCarrier }) else {
                 result.running.append(name)

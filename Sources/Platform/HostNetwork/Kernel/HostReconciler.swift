@@ -16,7 +16,7 @@ package final class HostReconciler: Sendable {
         var intent: HostIntent?
         var status: HostStatus = HostStatus()
         var hasStopped: Bool = false
-        var cleanup: EndGuard?
+        var cleanup: CleanupGuard?
     }
 
     private let shared: Mutex<Shared>
@@ -44,7 +44,7 @@ package final class HostReconciler: Sendable {
     /// - Parameter cleansUpAfterCrash: whether a child process removes everything if this one is killed.
     package func start(cleansUpAfterCrash: Bool) throws(SystemCallError) -> HostStatus {
         guard let intent = shared.withLock({ $0.intent }) else { return status }
-        try? EndGuard.awaitEarlier(lockPath: HostCleanup.lockPath(intent.interface))
+        try? CleanupGuard.waitForPreviousGuard(lockPath: HostCleanup.lockPath(intent.interface))
         if cleansUpAfterCrash {
             let cleanup = try HostCleanup.startGuard(for: intent)
             shared.withLock { $0.cleanup = cleanup }

@@ -64,7 +64,7 @@ extension HostFirewall {
         var readThroughIPTables: Set<String> = []
         for (family, program) in [("ip", "iptables"), ("ip6", "ip6tables")] {
             let usesNFT =
-                ChildProgram.find(program).flatMap(SystemFile.realPath)?.contains("nft") == true
+                ChildCommand.find(program).flatMap(SystemFile.realPath)?.contains("nft") == true
             var sources = legacyTables(family).map { (usesNFT ? "\(program)-legacy" : program, $0) }
             if usesNFT {
                 sources += filterTables.filter {
@@ -96,7 +96,7 @@ extension HostFirewall {
 private func output(of command: [String]) -> String? {
     // More than the rules of a Kubernetes node with ten thousand Services.
     let limit = 32 << 20
-    return ChildProgram.find(command[0]).flatMap {
-        ChildProgram.output(of: [$0] + command.dropFirst(), limit: limit)
+    return ChildCommand.find(command[0]).flatMap {
+        ChildCommand.output(of: [$0] + command.dropFirst(), limit: limit)
     }
 }

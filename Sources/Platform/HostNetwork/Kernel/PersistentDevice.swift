@@ -25,7 +25,7 @@ package final class PersistentDevice: Sendable {
 
     private struct State {
         var isPersistent: Bool
-        var end: EndGuard?
+        var end: CleanupGuard?
         var hasEnded = false
     }
 
@@ -66,7 +66,7 @@ package final class PersistentDevice: Sendable {
                 state.isPersistent = isNeeded
                 guard isNeeded else { return }
                 try SystemFile.makeDirectory(RunDirectory.path)
-                state.end = try EndGuard(
+                state.end = try CleanupGuard(
                     ["/proc/self/exe", Self.guardArgument, name], lockPath: Self.lockPath(name))
             } catch {
                 tell(
@@ -107,9 +107,9 @@ package final class PersistentDevice: Sendable {
     }
 
     /// Waits while the guard of an earlier run puts its device aside.
-    package static func awaitEarlier(_ name: String) {
+    package static func waitForPreviousGuard(_ name: String) {
         // Whoever still holds the lock has the device, too, and is found by that.
-        try? EndGuard.awaitEarlier(lockPath: lockPath(name))
+        try? CleanupGuard.waitForPreviousGuard(lockPath: lockPath(name))
     }
 
     // MARK: - Aside and back
@@ -117,7 +117,7 @@ package final class PersistentDevice: Sendable {
     /// The life of the guard: waits for the node's end and gives an exit code.
     package static func runGuard(_ words: [String]) -> Int32 {
         guard words.count == 1 else { return 2 }
-        EndGuard.awaitEnd()
+        CleanupGuard.waitForParentExit()
         return (try? putAside(words[0])) == nil ? 1 : 0
     }
 

@@ -10,7 +10,7 @@ package enum TunnelDNS {
     package static func register(
         _ servers: [IPAddress], domains: [String], interface: String
     ) throws(ChangeFailure) -> Bool {
-        if ChildProgram.find("resolvconf") != nil {
+        if ChildCommand.find("resolvconf") != nil {
             let lines =
                 servers.map { "nameserver \($0)" }
                 + (domains.isEmpty ? [] : ["search \(domains.joined(separator: " "))"])
@@ -19,7 +19,7 @@ package enum TunnelDNS {
                 input: lines.joined(separator: "\n") + "\n")
             return true
         }
-        guard ChildProgram.find("resolvectl") != nil, access("/run/systemd/resolve", F_OK) == 0
+        guard ChildCommand.find("resolvectl") != nil, access("/run/systemd/resolve", F_OK) == 0
         else { return false }
         try runProgram(["resolvectl", "dns", interface] + servers.map { "\($0)" })
         try runProgram(["resolvectl", "domain", interface] + (domains.isEmpty ? ["~."] : domains))

@@ -64,7 +64,7 @@ package struct ResolvConfMount: Sendable {
         do throws(SystemCallError) {
             for path in [ResolvConf.path, SystemFile.text(targetFile) ?? ""]
             where isMounted(on: path) {
-                try SystemFile.uncover(path)
+                try SystemFile.unmountFile(path)
                 wasMounted = true
             }
             guard wasMounted else { return }
@@ -74,8 +74,8 @@ package struct ResolvConfMount: Sendable {
             throw .system(error)
         }
         // NetworkManager could not replace its file while the mount was there.
-        if ResolvConf.current?.owner == .networkManager, let program = ChildProgram.find("nmcli") {
-            _ = try? ChildProgram.run([program, "general", "reload", "dns-rc"])
+        if ResolvConf.current?.owner == .networkManager, let program = ChildCommand.find("nmcli") {
+            _ = try? ChildCommand.run([program, "general", "reload", "dns-rc"])
         }
     }
 }

@@ -16,7 +16,7 @@ struct ResolvconfRecord: Sendable {
 
     /// `nil` also when it is systemd-resolved's emulation, which accepts only interface names.
     static var program: String? {
-        ChildProgram.find("resolvconf").flatMap { program in
+        ChildCommand.find("resolvconf").flatMap { program in
             SystemFile.realPath(program)?.hasSuffix("resolvectl") == true ? nil : program
         }
     }
@@ -27,7 +27,7 @@ struct ResolvconfRecord: Sendable {
         var text = directories.compactMap { SystemFile.text("\($0)/\(name)") }.first
         if directories.isEmpty, file?.owner == .resolvconf, let program = Self.program {
             // An openresolv that was built with another state directory.
-            text = ChildProgram.output(of: [program, "-l", name], limit: 4096)
+            text = ChildCommand.output(of: [program, "-l", name], limit: 4096)
         }
         return text.flatMap { $0.isEmpty ? nil : ResolvConf($0, realPath: name) }
     }
@@ -40,7 +40,7 @@ struct ResolvconfRecord: Sendable {
         guard let program = Self.program else { throw .missing("resolvconf") }
         let code: Int32
         do throws(SystemCallError) {
-            code = try ChildProgram.run([program, option, name], input: input)
+            code = try ChildCommand.run([program, option, name], input: input)
         } catch {
             throw .system(error)
         }

@@ -27,11 +27,11 @@ package final class ResolverIntegration: Sendable {
     private let session = Mutex(Session())
 
     private struct Session {
-        var endGuard: EndGuard?
+        var endGuard: CleanupGuard?
         /// Observing it scans /proc, so it is kept until resolv.conf changes.
         var environment: (value: ResolverEnvironment, file: ResolvConf?)?
         /// Only keeps the log from repeating itself.
-        var logged: (goal: ResolverGoal, outcome: Result<DNSIntegrationChoice, IntegrationProblem>)?
+        var logged: (goal: ResolverGoal, outcome: Result<DNSIntegrationMode, IntegrationProblem>)?
         var hasEnded = false
     }
 
@@ -41,7 +41,7 @@ package final class ResolverIntegration: Sendable {
     ///   - reverseZones: of the overlay, without final dots.
     ///   - tell: logs one sentence.
     package init(
-        _ choice: DNSIntegrationChoice, isUnasked: Bool, interface: String, zone: String,
+        _ choice: DNSIntegrationMode, isUnasked: Bool, interface: String, zone: String,
         reverseZones: [String],
         tell: @escaping @Sendable (String, _ isProblem: Bool) -> Void
     ) {
@@ -107,7 +107,7 @@ package final class ResolverIntegration: Sendable {
 
     private func observe(_ goal: ResolverGoal, _ session: inout Session) -> ResolverState {
         var host = mount.observe()
-        host.hasDnsmasq = ChildProgram.find("dnsmasq") != nil
+        host.hasDnsmasq = ChildCommand.find("dnsmasq") != nil
         host.record = record.observe(host.file)
         if goal.method(for: host.file) == .resolved { host.link = link.observe() }
         guard isUnasked else { return host }
@@ -122,7 +122,7 @@ package final class ResolverIntegration: Sendable {
 
     private func apply(
         _ plan: ResolverPlan, _ session: inout Session
-    ) -> Result<DNSIntegrationChoice, IntegrationProblem>? {
+    ) -> Result<DNSIntegrationMode, IntegrationProblem>? {
         let needsGuard = [.success(.file), .success(.resolvconf)].contains(plan.outcome)
         let removes = plan.outcome != .success(.resolved) && !plan.steps.isEmpty
         do throws(IntegrationProblem) {
@@ -147,10 +147,10 @@ package final class ResolverIntegration: Sendable {
         }
     }
 
-    private func startGuard() throws(IntegrationProblem) -> EndGuard {
+    private func startGuard() throws(IntegrationProblem) -> CleanupGuard {
         do throws(SystemCallError) {
             try SystemFile.makeDirectory(RunDirectory.path)
-            return try EndGuard(
+            return try CleanupGuard(
                 ["/proc/self/exe", Self.guardArgument, link.interface],
                 lockPath: "\(RunDirectory.path)/resolver.\(mount.tag).lock", timeout: 0)
         } catch {
@@ -190,7 +190,7 @@ package final class ResolverIntegration: Sendable {
     /// The guard's main function: waits for the node to exit, cleans up, and returns an exit code.
     package static func runGuard(_ arguments: [String]) -> Int32 {
         guard arguments.count == 1 else { return 2 }
-        EndGuard.awaitEnd()
+        CleanupGuard.waitForParentExit()
         return removeFiles(interface: arguments[0]) ? 0 : 1
     }
 }

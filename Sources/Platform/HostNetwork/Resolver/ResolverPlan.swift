@@ -3,7 +3,7 @@ import NetAddress
 
 /// What the host's resolver should do.
 package struct ResolverGoal: Hashable, Sendable {
-    package var choice: DNSIntegrationChoice
+    package var choice: DNSIntegrationMode
     /// The mesh interface; empty without one.
     package var interface: String
     package var zone: String
@@ -13,7 +13,7 @@ package struct ResolverGoal: Hashable, Sendable {
     package var servers: [IPAddress]
 
     package init(
-        choice: DNSIntegrationChoice, interface: String, zone: String, domains: [String],
+        choice: DNSIntegrationMode, interface: String, zone: String, domains: [String],
         servers: [IPAddress]
     ) {
         self.choice = choice
@@ -24,7 +24,7 @@ package struct ResolverGoal: Hashable, Sendable {
     }
 
     /// The method for a host with this resolv.conf; never `auto`.
-    func method(for file: ResolvConf?) -> DNSIntegrationChoice {
+    func method(for file: ResolvConf?) -> DNSIntegrationMode {
         guard choice == .auto else { return choice }
         return switch file?.owner {
         case .systemdResolved where !interface.isEmpty: .resolved
@@ -69,7 +69,7 @@ package struct ResolverPlan: Hashable, Sendable {
     package private(set) var steps: [Step] = []
     /// The method in use after the steps, or why there is none. `nil` when the steps uncover a file
     /// that must be observed first.
-    package private(set) var outcome: Result<DNSIntegrationChoice, IntegrationProblem>?
+    package private(set) var outcome: Result<DNSIntegrationMode, IntegrationProblem>?
 
     package init(_ goal: ResolverGoal, _ host: ResolverState) {
         let replacement = host.overwrite(ownServers: goal.servers)
@@ -77,7 +77,7 @@ package struct ResolverPlan: Hashable, Sendable {
             steps = [.unmount(replacement: replacement)]
             return
         }
-        var method: DNSIntegrationChoice? = goal.method(for: host.file)
+        var method: DNSIntegrationMode? = goal.method(for: host.file)
         do throws(IntegrationProblem) {
             steps = try Self.steps(goal, host)
             outcome = method.map { .success($0) }

@@ -24,11 +24,11 @@ struct IdentityClaim {
     var hostname: String
 
     /// All claims and claim requests have this size, so a response never amplifies.
-    static let paddedCount = 256
+    static let paddedSize = 256
     private static let hostnameLimit = 63
 
     func encode(meshID: [UInt8], key: SigningKey) -> [UInt8] {
-        var writer = ByteWriter(capacity: Self.paddedCount)
+        var writer = ByteWriter(capacity: Self.paddedSize)
         writer.write(node)
         for stamp in [stamp, echo] {
             writer.write(stamp.bootNonce)
@@ -37,7 +37,7 @@ struct IdentityClaim {
         writer.write(UInt8(isConcession ? 1 : 0))
         writer.write(raw: rank.bytes)
         writer.write(shortText: hostname, limit: Self.hostnameLimit)
-        writer.pad(to: Self.paddedCount - 64)
+        writer.pad(to: Self.paddedSize - 64)
         writer.write(raw: key.sign(Self.signedBytes(writer.bytes, meshID: meshID)).bytes)
         return writer.bytes
     }
@@ -47,7 +47,7 @@ struct IdentityClaim {
         _ body: [UInt8], meshID: [UInt8], isKnown: (NodeID) -> Bool
     ) -> IdentityClaim? {
         let fields = Array(body.dropLast(64))
-        guard body.count == paddedCount, let claim = try? parse(fields), isKnown(claim.node),
+        guard body.count == paddedSize, let claim = try? parse(fields), isKnown(claim.node),
             let signature = Signature(Array(body.suffix(64))),
             signature.isValid(for: signedBytes(fields, meshID: meshID), by: claim.node)
         else { return nil }

@@ -25,12 +25,12 @@ struct ContactMessage {
 
     static let protocolVersion: UInt8 = 1
     static let transactionCount = 16
-    static let paddedCount = 768
+    static let paddedSize = 768
     /// Leaves room for every other field in the padded size.
     static let credentialLimit = 640
 
     func encode(kind: EnvelopeKind, meshID: [UInt8], key: SigningKey) -> [UInt8] {
-        var writer = ByteWriter(capacity: Self.paddedCount)
+        var writer = ByteWriter(capacity: Self.paddedSize)
         writer.write(raw: transaction)
         writer.write(Self.protocolVersion)
         writer.write(suites)
@@ -40,7 +40,7 @@ struct ContactMessage {
         writer.write(long: credential)
         let signed = Self.signedBytes(kind: kind, meshID: meshID, fields: writer.bytes)
         writer.write(raw: key.sign(signed).bytes)
-        writer.pad(to: Self.paddedCount)
+        writer.pad(to: Self.paddedSize)
         return writer.bytes
     }
 
@@ -49,7 +49,7 @@ struct ContactMessage {
         _ body: [UInt8], kind: EnvelopeKind, meshID: [UInt8],
         verify: ([UInt8]) -> PeerCredential?
     ) -> (message: ContactMessage, credential: PeerCredential)? {
-        guard body.count == paddedCount, let (message, signature, end) = try? parse(body),
+        guard body.count == paddedSize, let (message, signature, end) = try? parse(body),
             let credential = verify(message.credential)
         else { return nil }
         let fields = Array(body[..<(end - 64)])

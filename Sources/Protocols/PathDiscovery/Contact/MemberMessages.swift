@@ -16,7 +16,7 @@ struct MemberMessages {
         var replay = MemberReplayFilter()
         var challenge: Challenge?
         /// The peer proved possession of its tunnel key, which a certificate alone does not.
-        var provesKey = false
+        var hasProvenKey = false
     }
 
     private struct Challenge {
@@ -52,7 +52,7 @@ struct MemberMessages {
         hints[node.bytes.prefix64] = nil
     }
 
-    func provesKey(_ node: NodeID) -> Bool { peers[node]?.provesKey == true }
+    func hasProvenKey(_ node: NodeID) -> Bool { peers[node]?.hasProvenKey == true }
 
     /// Whether a pair key can be derived. A certificate may contain an invalid public key.
     mutating func hasKey(
@@ -105,7 +105,7 @@ struct MemberMessages {
     // MARK: - Replay protection
 
     /// Whether the message is from the sender's current boot, or is its first message.
-    func isFromPresentBoot(_ message: Opened) -> Bool {
+    func isFromCurrentBoot(_ message: Opened) -> Bool {
         peers[message.sender]?.replay.isPresent(message.bootNonce) == true
     }
 
@@ -137,7 +137,7 @@ struct MemberMessages {
     ///   the sender's key.
     mutating func accept(
         _ message: Opened
-    ) throws(PathDropReason) -> (isNewest: Bool, provesKey: Bool) {
+    ) throws(PathDropReason) -> (isNewest: Bool, hasProvenKey: Bool) {
         guard let peer = peers[message.sender] else { throw .unauthenticated }
         var replay = peer.replay
         if !replay.isPresent(message.bootNonce) { replay.begin(bootNonce: message.bootNonce) }
@@ -146,8 +146,8 @@ struct MemberMessages {
                 bootNonce: message.bootNonce, counter: message.counter)
         else { throw .replayed }
         peers[message.sender]?.replay = replay
-        peers[message.sender]?.provesKey = true
-        return (isNewest, !peer.provesKey)
+        peers[message.sender]?.hasProvenKey = true
+        return (isNewest, !peer.hasProvenKey)
     }
 
     /// Returns the ping ID of the pending challenge, or of a new one.

@@ -31,7 +31,7 @@ struct AddressRateLimiter {
         if seed == 0 { seed = random.next() | 1 }
         var hash = Fingerprint()
         hash.mix(seed)
-        hash.mix(address.subscriber)
+        hash.mix(address.rateLimitKey)
         let index = UInt16(hash.value % Self.bucketCount)
         return buckets[index, default: TokenBucket(burst: burst, perSecond: perSecond)]
             .spend(at: now)
@@ -64,7 +64,7 @@ struct TokenBucket {
 
 /// Limits the envelopes that unauthenticated TCP clients may send before the node responds. All
 /// streams share the node's loopback budget of about 2,000 per second.
-package struct StrangerRateLimiter {
+package struct UnauthenticatedRateLimiter {
     /// A hello is retransmitted four times per connection, and a site opens eight connections at
     /// once.
     private var addresses = AddressRateLimiter(burst: 64, perSecond: 16)
@@ -84,7 +84,7 @@ package struct StrangerRateLimiter {
 /// Limits the effect of authenticated datagrams that may be replays: each gets one response,
 /// subject to a per-address rate limit.
 struct ReplayLimits {
-    private var answered = AnsweredDatagrams()
+    private var answered = RecentNonces()
     private var hellos = AddressRateLimiter(burst: 20, perSecond: 20)
     /// When a site restarts, several members behind one address send messages at once.
     private var messages = AddressRateLimiter(burst: 100, perSecond: 100)
@@ -107,7 +107,7 @@ struct ReplayLimits {
 }
 
 /// The nonces of the most recent datagrams that got a response.
-private struct AnsweredDatagrams {
+private struct RecentNonces {
     private var recent: Set<UInt64> = []
     private var earlier: Set<UInt64> = []
 
@@ -128,7 +128,7 @@ private struct AnsweredDatagrams {
 extension SocketAddress {
     /// The rate limit key: an IPv4 host or an IPv6 /64. Each virtual address of a stream, extra
     /// socket or relay counts separately, because they share one local address.
-    fileprivate var subscriber: UInt64 {
+    fileprivate var rateLimitKey: UInt64 {
         switch ip {
         case .v4(let number): isVirtual ? UInt64(number) << 16 | UInt64(port) : UInt64(number)
         case .v6(let high, let low): isRelayed ? low : high

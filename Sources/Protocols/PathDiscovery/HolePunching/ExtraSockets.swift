@@ -116,7 +116,7 @@ struct ExtraSockets {
     }
 
     /// Whether a peer's socket has outlived the longest possible hole punching attempt.
-    func isLeftOver(of node: NodeID, at now: BootInstant) -> Bool {
+    func isExpired(of node: NodeID, at now: BootInstant) -> Bool {
         sockets[node].map { now - $0.openedAt > HolePunching.longestAttempt } ?? false
     }
 
@@ -143,7 +143,7 @@ struct ExtraSockets {
     /// Records the response to a probe.
     ///
     /// - Returns: the peer whose socket sent the probe, or `nil` if no extra socket did.
-    mutating func recordAnswer(to id: UInt64) -> NodeID? {
+    mutating func recordResponse(to id: UInt64) -> NodeID? {
         guard let owner = sockets.first(where: { $0.value.probes.contains(id) })?.key else {
             return nil
         }

@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 /// An action that ``HolePunching`` requests for a peer, in order.
-enum PunchAction {
+enum HolePunchAction {
     /// Send this node's addresses to the peer.
     ///
     /// `isAnswer`: no response is expected. `hasOpened`: this node has the peer's addresses and has
@@ -18,7 +18,7 @@ enum PunchAction {
 /// packets as replies.
 ///
 /// 1. Opening: one node sends a punch request over any existing path, and the peer responds with
-///    its own. Each sends low-TTL datagrams (``openerHops``) to the other's addresses, which opens
+///    its own. Each sends low-TTL datagrams (``openerTTL``) to the other's addresses, which opens
 ///    its own NAT.
 /// 2. Probing: once a node knows that the peer's NAT is open, it probes those addresses.
 ///
@@ -58,7 +58,7 @@ struct HolePunching {
         burst: probeBurst * Double(attemptLimit), perSecond: probeRate * 4)
 
     /// A TTL that gets past the home router and the ISP's NAT, but expires before the peer's NAT.
-    static let openerHops: UInt8 = 4
+    static let openerTTL: UInt8 = 4
     /// The time for a low-TTL probe to pass the NAT before the next packet is sent.
     static let openerTime = Duration.milliseconds(60)
     /// The retransmission interval of requests: one RTT through a relay on another continent.
@@ -86,7 +86,7 @@ struct HolePunching {
     private static let predictionRound = 4
     private static let predictedPorts = 8
     /// The NAT may also have assigned a port below or between the observed ones.
-    private static let neighbourPorts = 4
+    private static let neighborPorts = 4
 
     /// Per peer, enough for two attempts: 35 rounds to its addresses and the nearby ports.
     private static let probeBurst = 2_000.0
@@ -112,7 +112,7 @@ struct HolePunching {
 
     mutating func begin(
         with node: NodeID, _ paths: PeerPaths, at now: BootInstant
-    ) -> [PunchAction] {
+    ) -> [HolePunchAction] {
         peers[node, default: Peer()].attempt = Attempt(startedAt: now, nextSend: now)
         return advance(node, paths, at: now)
     }
@@ -120,13 +120,13 @@ struct HolePunching {
     /// Runs the next step of the attempt with a peer.
     mutating func advance(
         _ node: NodeID, _ paths: PeerPaths, at now: BootInstant
-    ) -> [PunchAction] {
+    ) -> [HolePunchAction] {
         guard let attempt = peers[node]?.attempt else { return [] }
         guard !paths.hasUsableDirectPath(at: now) else {
             cancel(node)
             return []
         }
-        var actions: [PunchAction] = []
+        var actions: [HolePunchAction] = []
         if !attempt.isPeerOpen {
             let isReachable = paths.hasUsablePath(at: now)
             if isReachable, let address = paths.selected {
@@ -156,7 +156,7 @@ struct HolePunching {
     mutating func handle(
         _ request: PathMessage.PunchRequest, from node: NodeID, over source: SocketAddress,
         hasNewAddress: Bool, _ paths: PeerPaths, at now: BootInstant
-    ) -> [PunchAction] {
+    ) -> [HolePunchAction] {
         peers[node, default: Peer()].portStep = request.portStep
         let former = peers[node]?.attempt
         guard !paths.hasUsableDirectPath(at: now) else {
@@ -205,10 +205,10 @@ struct HolePunching {
     // MARK: - Probe targets
 
     /// Returns the probes that open the local NAT for a peer.
-    private func openers(for node: NodeID, _ paths: PeerPaths) -> [PunchAction] {
+    private func openers(for node: NodeID, _ paths: PeerPaths) -> [HolePunchAction] {
         addresses(of: node, paths, isPredicting: true).map { address in
             // The local NAT is not on the path to a private address.
-            .probe(address, hops: address.ip.isPrivate ? nil : Self.openerHops)
+            .probe(address, hops: address.ip.isPrivate ? nil : Self.openerTTL)
         }
     }
 
@@ -238,7 +238,7 @@ struct HolePunching {
     private static func portOffsets(step: Int8) -> [Int] {
         let stride = step == 0 ? 1 : Int(step)
         let ahead = (1...predictedPorts).map { $0 * stride }
-        let around = (1...neighbourPorts).flatMap { [$0, -$0] }
+        let around = (1...neighborPorts).flatMap { [$0, -$0] }
         return ahead + around.filter { !ahead.contains($0) }
     }
 

@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 /// An action that ``PortGuessing`` requests.
-enum GuessAction {
+enum PortGuessingAction {
     /// Send this handshake step and this node's address to the peer.
     case send(PathMessage.PortGuessingStep, SocketAddress)
     /// Send this many probes, each to ``PortGuessing/nextGuess(random:)``.
@@ -76,7 +76,7 @@ struct PortGuessing {
     /// The time allowed for opening the sockets.
     private static let openingTime = Duration.seconds(2)
     /// The time allowed for the guesses and the response to the last one.
-    private static let answerTime = Duration.seconds(3)
+    private static let responseWait = Duration.seconds(3)
     private static let attemptInterval = Duration.seconds(60)
     /// The delay after the first attempt with a peer, and after later ones.
     private static let retryIntervals: [Duration] = [.seconds(60), .seconds(1_800)]
@@ -104,7 +104,7 @@ struct PortGuessing {
     ///   - isNeeded: whether a relay is still the only path to the peer.
     mutating func advance(
         own: SocketAddress?, isNeeded: Bool, at now: BootInstant
-    ) -> GuessAction? {
+    ) -> PortGuessingAction? {
         guard let attempt, attempt.nextStep <= now else { return nil }
         guard isNeeded else { return .end }
         switch attempt.step {
@@ -120,7 +120,7 @@ struct PortGuessing {
             let left = Self.guesses - attempt.triedPorts.count
             let count = min(left, Self.guessesPerRound)
             if count == left {
-                proceed(to: .finishing, at: now + Self.answerTime)
+                proceed(to: .finishing, at: now + Self.responseWait)
             } else {
                 self.attempt?.nextStep = now + Self.round
             }
@@ -132,12 +132,12 @@ struct PortGuessing {
 
     private mutating func announce(
         sent: Int, _ own: SocketAddress?, at now: BootInstant
-    ) -> GuessAction {
+    ) -> PortGuessingAction {
         guard sent < Self.announcements, let own else { return .end }
         let isLast = sent + 1 == Self.announcements
         proceed(
             to: .announcing(sent: sent + 1),
-            at: now + (isLast ? Self.answerTime : Self.sendInterval))
+            at: now + (isLast ? Self.responseWait : Self.sendInterval))
         return .send(.ready, own)
     }
 
@@ -214,7 +214,7 @@ struct PortGuessing {
 
     mutating func accept(_ node: NodeID, at now: BootInstant) {
         attempt = Attempt(
-            peer: node, step: .accepted, nextStep: now + Self.openingTime + Self.answerTime)
+            peer: node, step: .accepted, nextStep: now + Self.openingTime + Self.responseWait)
     }
 
     /// Starts guessing, now that the peer's sockets are open.
@@ -241,7 +241,7 @@ struct PortGuessing {
     }
 
     /// Records the response to a guess. Returns `false` if `id` matches no guess.
-    mutating func recordAnswer(to id: UInt64, by node: NodeID) -> Bool {
+    mutating func recordResponse(to id: UInt64, by node: NodeID) -> Bool {
         guard attempt?.peer == node else { return false }
         return attempt?.probes.remove(id) != nil
     }

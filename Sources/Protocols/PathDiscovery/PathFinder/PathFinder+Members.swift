@@ -5,22 +5,22 @@ import NetAddress
 extension PathFinder {
     /// The node admits a member in the step that presents its certificate. Any that remain here
     /// were rejected, for lack of room or for false claims, and can be evicted.
-    private static let newcomerLimit = 64
+    private static let unadmittedPeerLimit = 64
 
     /// Adds a member that the node has admitted.
     package mutating func admit(_ credential: PeerCredential) {
-        newcomers.removeAll { $0 == credential.node }
+        unadmittedPeers.removeAll { $0 == credential.node }
         addPeer(credential)
     }
 
     /// Tentatively adds a peer that presented a certificate, until it is admitted or evicted.
-    mutating func addNewcomer(
+    mutating func addUnadmittedPeer(
         _ credential: PeerCredential, into actions: inout [PathAction]
     ) throws(PathDropReason) {
         if addPeer(credential) {
-            newcomers.append(credential.node)
-            if newcomers.count > Self.newcomerLimit {
-                remove(newcomers.removeFirst(), into: &actions)
+            unadmittedPeers.append(credential.node)
+            if unadmittedPeers.count > Self.unadmittedPeerLimit {
+                remove(unadmittedPeers.removeFirst(), into: &actions)
             }
         }
         guard messages.hasKey(with: credential.node, configuration) else { throw .unauthenticated }
@@ -38,12 +38,12 @@ extension PathFinder {
     /// Removes a member and closes its sockets and channels.
     package mutating func remove(_ node: NodeID, into actions: inout [PathAction]) {
         extraSockets.close(of: node, into: &actions)
-        newcomers.removeAll { $0 == node }
+        unadmittedPeers.removeAll { $0 == node }
         peers[node] = nil
         messages.remove(node)
         punching.remove(node)
         guessing.remove(node)
-        endChannels(relayClient.remove(node), into: &actions)
+        removeChannelPaths(relayClient.remove(node), into: &actions)
     }
 
     /// Replaces the certificate verifier, for example after a revocation, and removes a member that
@@ -62,7 +62,7 @@ extension PathFinder {
     }
 
     /// Whether the member has proved possession of the tunnel key in its certificate.
-    package func provesKey(_ node: NodeID) -> Bool { messages.provesKey(node) }
+    package func hasProvenKey(_ node: NodeID) -> Bool { messages.hasProvenKey(node) }
 
     // MARK: - First contact
 
@@ -84,10 +84,10 @@ extension PathFinder {
     ) {
         // A LAN or configured address gets a hello even if a known member uses it, because that
         // machine may have a new identity.
-        let isWorthIt =
+        let needsHello =
             source >= .lan || !peers.values.contains { $0.selected == address }
             || firstContact.contains(address)
-        guard isWorthIt, !leadsThroughMesh(address),
+        guard needsHello, !isRoutedThroughMesh(address),
             firstContact.add(address, source: source, at: now)
         else { return }
         if !address.isVirtual { checkStreamsIfIdle(at: now) }
@@ -95,7 +95,7 @@ extension PathFinder {
 
     /// Sends hellos to a member's previous address.
     mutating func retryHello(to address: SocketAddress, at now: BootInstant) {
-        guard !leadsThroughMesh(address) else { return }
+        guard !isRoutedThroughMesh(address) else { return }
         _ = firstContact.add(address, source: .member, at: now)
     }
 
@@ -116,7 +116,7 @@ extension PathFinder {
         _ address: SocketAddress, by node: NodeID, at place: SocketAddress, now: BootInstant,
         into actions: inout [PathAction]
     ) {
-        if ownAddresses.record(address, seenBy: node, at: place) {
+        if localEndpoints.record(address, seenBy: node, at: place) {
             repeatPunchRequests(at: now, into: &actions)
         }
     }
@@ -125,8 +125,8 @@ extension PathFinder {
     package mutating func setMapped(
         _ address: SocketAddress?, at now: BootInstant, into actions: inout [PathAction]
     ) {
-        guard address != ownAddresses.mapped else { return }
-        ownAddresses.mapped = address
+        guard address != localEndpoints.mapped else { return }
+        localEndpoints.mapped = address
         if address != nil { repeatPunchRequests(at: now, into: &actions) }
     }
 
@@ -145,8 +145,8 @@ extension PathFinder {
     }
 
     /// This node's addresses as observed by peers, newest first.
-    package var observedAddresses: [SocketAddress] { ownAddresses.observed }
+    package var observedAddresses: [SocketAddress] { localEndpoints.observed }
 
     /// The behavior of the local NAT, inferred from the observed addresses.
-    package var natBehaviour: NATBehaviour { ownAddresses.natBehaviour }
+    package var natBehavior: NATBehavior { localEndpoints.natBehavior }
 }

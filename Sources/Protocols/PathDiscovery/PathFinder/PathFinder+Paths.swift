@@ -9,7 +9,7 @@ import NetAddress
 // 4. A relay is requested if no path is usable, and hole punching starts if no direct path is.
 extension PathFinder {
     /// The check interval while a response is pending.
-    static let eagerInterval = Duration.milliseconds(100)
+    static let fastCheckInterval = Duration.milliseconds(100)
     /// The check interval while only the peer is using its extra socket.
     private static let socketInterval = Duration.seconds(30)
 
@@ -24,11 +24,11 @@ extension PathFinder {
         }
         expireProbes(to: node, at: now)
         if peers[node]?.hasUsablePath(at: now) == false { checkStreamsIfIdle(at: now) }
-        closeLeftOverSocket(of: node, at: now, into: &actions)
+        closeExpiredSocket(of: node, at: now, into: &actions)
         selectPath(to: node, at: now, into: &actions)
         let due = peers[node]?.dueProbes(
             at: now, hasExtraSocket: extraSockets.hasSocket(for: node),
-            isOnLink: ownAddresses.isOnLink)
+            isOnLink: localEndpoints.isOnLink)
         for address in due ?? [] {
             probe(node, at: address, now: now, random: &random, into: &actions)
         }
@@ -37,7 +37,7 @@ extension PathFinder {
             beginGuessing(with: node, at: now)
             beginPunching(to: node, at: now, random: &random, into: &actions)
         }
-        peers[node]?.scheduleCheck(at: now, eagerInterval: Self.eagerInterval)
+        peers[node]?.scheduleCheck(at: now, fastCheckInterval: Self.fastCheckInterval)
     }
 
     /// Stops path maintenance for a member that is no longer needed.
@@ -55,10 +55,10 @@ extension PathFinder {
     }
 
     /// Closes a member's extra socket after a failed hole punching attempt.
-    private mutating func closeLeftOverSocket(
+    private mutating func closeExpiredSocket(
         of node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
-        guard extraSockets.isLeftOver(of: node, at: now), !punching.isUnderWay(with: node),
+        guard extraSockets.isExpired(of: node, at: now), !punching.isUnderWay(with: node),
             peers[node]?.usesExtraSocket(at: now) == false
         else { return }
         extraSockets.close(of: node, into: &actions)
@@ -72,7 +72,7 @@ extension PathFinder {
                 address == peer.selected || peer.selected?.isDirect == false
             else { continue }
             punching.pathBroke(to: node)
-            relayClient.hurry(for: node)
+            relayClient.retryNow(for: node)
             // The peer may have restarted and no longer know this node.
             if !address.isVirtual { retryHello(to: address, at: now) }
         }
@@ -141,8 +141,8 @@ extension PathFinder {
             for address in addresses {
                 probe(node, at: address, now: now, random: &random, into: &actions)
             }
-            keepAlive(node, candidates: [], for: Self.peerInterest, at: now)
-            peers[node]?.check(by: now + Self.eagerInterval)
+            keepAlive(node, candidates: [], for: Self.peerKeepaliveWindow, at: now)
+            peers[node]?.check(by: now + Self.fastCheckInterval)
         case nil:
             break
         }
@@ -160,10 +160,10 @@ extension PathFinder {
     // MARK: - Keepalive
 
     /// How long a peer's probe counts as interest: longer than the idle probe interval (27 s).
-    private static let peerInterest = Duration.seconds(30)
+    private static let peerKeepaliveWindow = Duration.seconds(30)
     /// Long enough for a path to validate or break. With more, two nodes would keep each other
     /// probing forever.
-    private static let briefInterest = Duration.seconds(5)
+    private static let validationWindow = Duration.seconds(5)
 
     /// Keeps the paths to a member alive for `span`, and adds candidate addresses.
     package mutating func keepAlive(
@@ -172,7 +172,7 @@ extension PathFinder {
     ) {
         guard var peer = peers[node] else { return }
         peer.keepAlive(until: now + span)
-        if peer.addCandidates(candidates.filter { !leadsThroughMesh($0) }),
+        if peer.addCandidates(candidates.filter { !isRoutedThroughMesh($0) }),
             !peer.hasUsableDirectPath(at: now)
         {
             punching.forgetFailures(with: node)
@@ -191,14 +191,14 @@ extension PathFinder {
         of node: NodeID, at address: SocketAddress, now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
-        peers[node]?.expectProbes(until: now + Self.peerInterest)
-        if !ownAddresses.isOnLink(address) {
-            keepAlive(node, candidates: [], for: Self.peerInterest, at: now)
+        peers[node]?.expectProbes(until: now + Self.peerKeepaliveWindow)
+        if !localEndpoints.isOnLink(address) {
+            keepAlive(node, candidates: [], for: Self.peerKeepaliveWindow, at: now)
         }
         guard let peer = peers[node], !peer.isUsable(address, at: now),
-            peer.sinceProbe(of: address, at: now) > .milliseconds(90)
+            peer.timeSinceProbe(of: address, at: now) > .milliseconds(90)
         else { return }
-        keepAlive(node, candidates: [], for: Self.briefInterest, at: now)
+        keepAlive(node, candidates: [], for: Self.validationWindow, at: now)
         probe(node, at: address, now: now, random: &random, into: &actions)
     }
 
@@ -220,9 +220,9 @@ extension PathFinder {
     /// Whether the selected path responded in the last five seconds and has lost no probe since.
     package func isConfirmed(_ node: NodeID, at now: BootInstant) -> Bool {
         guard let peer = peers[node], let path = peer.selected.flatMap({ peer.paths[$0] }),
-            let answered = path.lastAnswer
+            let answered = path.lastResponse
         else { return false }
-        return path.lostInARow == 0 && now - answered < .seconds(5)
+        return path.consecutiveLosses == 0 && now - answered < .seconds(5)
     }
 
     /// The address of the selected path to a member.
@@ -235,8 +235,8 @@ extension PathFinder {
         local: [SocketAddress], at now: BootInstant, random: inout SeededGenerator,
         into actions: inout [PathAction]
     ) {
-        guard local != ownAddresses.local else { return }
-        ownAddresses.local = local
+        guard local != localEndpoints.local else { return }
+        localEndpoints.local = local
         defaultRouteChanged(at: now, random: &random, into: &actions)
     }
 
@@ -244,7 +244,7 @@ extension PathFinder {
     package mutating func defaultRouteChanged(
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
-        ownAddresses.forgetObserved()
+        localEndpoints.forgetObserved()
         revalidateAllPaths(at: now, random: &random, into: &actions)
     }
 
@@ -258,14 +258,14 @@ extension PathFinder {
             guard let peer = peers[node], peer.isNeeded(at: now) else { continue }
             punching.cancel(node)
             punching.forgetFailures(with: node)
-            relayClient.hurry(for: node)
-            peers[node]?.keepAlive(until: now + Self.peerInterest)
-            peers[node]?.nextCheck = now + Self.eagerInterval
+            relayClient.retryNow(for: node)
+            peers[node]?.keepAlive(until: now + Self.peerKeepaliveWindow)
+            peers[node]?.nextCheck = now + Self.fastCheckInterval
             for address in peer.paths.keys.sorted() where peer.isUsable(address, at: now) {
                 probe(node, at: address, now: now, random: &random, into: &actions)
             }
         }
-        firstContact.hurry(at: now)
+        firstContact.retryNow(at: now)
         if !firstContact.isEmpty { checkStreamsIfIdle(at: now) }
     }
 }

@@ -41,7 +41,7 @@ extension PathFinder {
         _ request: PathMessage.PunchRequest, of node: NodeID, from source: SocketAddress,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
-        let candidates = request.candidates.filter { !leadsThroughMesh($0) }
+        let candidates = request.candidates.filter { !isRoutedThroughMesh($0) }
         let hasNewAddress = peers[node]?.addCandidates(candidates) == true
         keepAlive(node, candidates: [], at: now)
         guard let peer = peers[node] else { return }
@@ -51,17 +51,17 @@ extension PathFinder {
     }
 
     private mutating func execute(
-        _ steps: [PunchAction], with node: NodeID, at now: BootInstant,
+        _ steps: [HolePunchAction], with node: NodeID, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         for step in steps {
             switch step {
             case .request(let isAnswer, let hasOpened, let address):
                 let candidates =
-                    extraSockets.candidates(for: node, own: ownAddresses.observedIPv4)
-                    + ownAddresses.candidates
+                    extraSockets.candidates(for: node, own: localEndpoints.observedIPv4)
+                    + localEndpoints.candidates
                 let request = PathMessage.PunchRequest(
-                    isAnswer: isAnswer, hasOpened: hasOpened, portStep: ownAddresses.portStep,
+                    isAnswer: isAnswer, hasOpened: hasOpened, portStep: localEndpoints.portStep,
                     candidates: Array(candidates.prefix(PathMessage.PunchRequest.candidateLimit)))
                 send(
                     .punchRequest(request), to: node, at: address, random: &random,
@@ -95,7 +95,7 @@ extension PathFinder {
         if let (peer, target) = guessing.recordOpen(id, at: now) {
             let ping = PathMessage.ping(id: random.next()).encode()
             guard let datagram = seal(ping, for: peer, random: &random) else { return }
-            let hops = HolePunching.openerHops
+            let hops = HolePunching.openerTTL
             actions.append(.socket(.send(datagram, socket: id, to: target, hops: hops)))
             return
         }
@@ -146,7 +146,7 @@ extension PathFinder {
     /// Offers to guess ports when punching failed.
     mutating func beginGuessing(with node: NodeID, at now: BootInstant) {
         guard mayGuess(with: node, at: now), configuration.canOpenSockets,
-            ownAddresses.natBehaviour == .symmetric, ownAddresses.publicIPv4 != nil,
+            localEndpoints.natBehavior == .symmetric, localEndpoints.publicIPv4 != nil,
             punching.hasFailed(with: node), !punching.isUnderWay(with: node)
         else { return }
         guessing.begin(with: node, at: now)
@@ -157,7 +157,7 @@ extension PathFinder {
     ) {
         guard let node = guessing.peer else { return }
         let action = guessing.advance(
-            own: ownAddresses.publicIPv4,
+            own: localEndpoints.publicIPv4,
             isNeeded: peers[node]?.hasUsableDirectPath(at: now) == false, at: now)
         switch action {
         case .send(let step, let address):
@@ -179,13 +179,13 @@ extension PathFinder {
         now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
         guard address.ip.isIPv4, address.isUsableCandidate, !address.ip.isPrivate,
-            !leadsThroughMesh(address)
+            !isRoutedThroughMesh(address)
         else { return }
         switch step {
         case .offer:
             // Sequential ports are found by prediction, and two symmetric NATs cannot connect this
             // way.
-            guard let own = ownAddresses.publicIPv4, ownAddresses.natBehaviour != .symmetric,
+            guard let own = localEndpoints.publicIPv4, localEndpoints.natBehavior != .symmetric,
                 guessing.hasAccepted(node) || mayGuess(with: node, at: now)
             else { return }
             guessing.accept(node, at: now)

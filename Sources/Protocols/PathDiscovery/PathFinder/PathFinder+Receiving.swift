@@ -71,7 +71,7 @@ extension PathFinder {
         let isFirstPath =
             peers[node]?.selected == nil && extraSockets.accepts(node, from: source)
         if isFirstPath {
-            try addNewcomer(credential, into: &actions)
+            try addUnadmittedPeer(credential, into: &actions)
             peers[node]?.capabilities = hello.capabilities
             peers[node]?.addPath(source, at: now)
             peers[node]?.selected = source
@@ -102,7 +102,7 @@ extension PathFinder {
             return
         }
         guard !defersContact(from: source, at: now) else { return }
-        try addNewcomer(credential, into: &actions)
+        try addUnadmittedPeer(credential, into: &actions)
         let roundTrip = firstContact.finish(target, at: now)
         peers[node]?.capabilities = welcome.capabilities
         requestClaimsIfReplaced(
@@ -140,7 +140,7 @@ extension PathFinder {
             message = try? PathMessage(decoding: opened.body)
             if message == nil { throw .malformed }
         }
-        guard messages.isFromPresentBoot(opened) || isFreshAnswer(message, of: node, at: source)
+        guard messages.isFromCurrentBoot(opened) || isFreshResponse(message, of: node, at: source)
         else {
             // Either the sender restarted or this is a replay.
             guard extraSockets.accepts(node, from: source) else { throw .replayed }
@@ -188,7 +188,7 @@ extension PathFinder {
     }
 
     /// Whether the message responds to a recent ping, which rules out a replay.
-    private func isFreshAnswer(
+    private func isFreshResponse(
         _ message: PathMessage?, of node: NodeID, at source: SocketAddress
     ) -> Bool {
         guard case .pong(let id, _)? = message else { return false }
@@ -228,16 +228,16 @@ extension PathFinder {
         _ id: UInt64, _ observed: SocketAddress, of node: NodeID, from source: SocketAddress,
         at now: BootInstant, random: inout SeededGenerator, into actions: inout [PathAction]
     ) {
-        if peers[node]?.paths[source]?.recordAnswer(to: id, at: now) == true {
+        if peers[node]?.paths[source]?.recordResponse(to: id, at: now) == true {
             // The response to a regular path probe.
-        } else if source.isExtraSocket, let owner = extraSockets.recordAnswer(to: id) {
+        } else if source.isExtraSocket, let owner = extraSockets.recordResponse(to: id) {
             if owner == node {
                 validatePath(to: node, at: source, now: now, into: &actions)
                 probe(node, at: source, now: now, random: &random, into: &actions)
             } else {
                 recordObserved(observed, ofSocketFor: owner, at: now)
             }
-        } else if guessing.recordAnswer(to: id, by: node) {
+        } else if guessing.recordResponse(to: id, by: node) {
             validatePath(to: node, at: source, now: now, into: &actions)
             probe(node, at: source, now: now, random: &random, into: &actions)
         } else if messages.isChallenge(id, of: node), extraSockets.accepts(node, from: source) {

@@ -29,19 +29,19 @@ extension PathFinder {
         guard let (isNew, ended) = relayClient.add(channel, at: address, among: peers) else {
             return
         }
-        endChannels(ended, into: &actions)
+        removeChannelPaths(ended, into: &actions)
         peers[node]?.addPath(address, at: now)
         keepAlive(node, candidates: [], at: now)
         guard let peer = peers[node], isNew || !peer.isUsable(address, at: now) else { return }
         if isNew { actions.append(.channelsChanged) }
         // The peer may not know this node yet.
-        if !peer.hasAnsweredLately(at: now) { addTarget(address, source: .member, at: now) }
+        if !peer.hasRespondedRecently(at: now) { addTarget(address, source: .member, at: now) }
         probe(node, at: address, now: now, random: &random, into: &actions)
-        peers[node]?.nextCheck = now + Self.eagerInterval
+        peers[node]?.nextCheck = now + Self.fastCheckInterval
     }
 
     /// Removes the paths and hello targets of closed channels.
-    mutating func endChannels(
+    mutating func removeChannelPaths(
         _ channels: [SocketAddress: RelayClient.Channel], into actions: inout [PathAction]
     ) {
         guard !channels.isEmpty else { return }

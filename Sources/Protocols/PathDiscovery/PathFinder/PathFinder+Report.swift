@@ -9,7 +9,7 @@ package struct PathReport: Hashable, Sendable {
     /// Set if the path uses TCP.
     package let stream: StreamKind?
     package let reason: PathReason
-    package let paths: [PathView]
+    package let paths: [PathSnapshot]
     /// Advertised addresses of the member that do not respond.
     package let candidates: [SocketAddress]
     /// Whether port guessing is in progress.
@@ -19,7 +19,7 @@ package struct PathReport: Hashable, Sendable {
 extension PathFinder {
     package func report(of node: NodeID, at now: BootInstant) -> PathReport? {
         guard let peer = peers[node] else { return nil }
-        var paths = peer.views(at: now)
+        var paths = peer.snapshots(at: now)
         for index in paths.indices { paths[index].address = remote(of: paths[index].address) }
         let stream = peer.selected.flatMap { address in
             address.isStream ? streams.kind(of: address) ?? .plain : nil
@@ -33,9 +33,9 @@ extension PathFinder {
     }
 
     /// Returns the selected path to a member, or `nil` if there is none yet.
-    package func selectedView(of node: NodeID, at now: BootInstant) -> PathView? {
+    package func selectedSnapshot(of node: NodeID, at now: BootInstant) -> PathSnapshot? {
         guard let peer = peers[node], let selected = peer.selected else { return nil }
-        return peer.views(at: now).first { $0.address == selected }
+        return peer.snapshots(at: now).first { $0.address == selected }
     }
 
     package func fingerprint(into fingerprint: inout Fingerprint) {
@@ -46,7 +46,7 @@ extension PathFinder {
         }
         messages.fingerprint(into: &fingerprint)
         twins.fingerprint(into: &fingerprint)
-        ownAddresses.fingerprint(into: &fingerprint)
+        localEndpoints.fingerprint(into: &fingerprint)
         punching.fingerprint(into: &fingerprint)
         extraSockets.fingerprint(into: &fingerprint)
         guessing.fingerprint(into: &fingerprint)

@@ -16,14 +16,16 @@ extension PathFinder {
         switch event {
         case .connected(let address, let remote, let kind):
             streams.endAttempt(at: remote, kind)
-            guard !leadsThroughMesh(remote), streams.add(address, kind, to: remote) else { return }
+            guard !isRoutedThroughMesh(remote), streams.add(address, kind, to: remote) else {
+                return
+            }
             // The remote side of a stream must still present a certificate.
             addTarget(address, source: .lan, at: now)
             streams.checkSoon(at: now)
         case .failed(let remote, let kind):
             streams.endAttempt(at: remote, kind)
         case .accepted(let address, let remote):
-            if leadsThroughMesh(remote) {
+            if isRoutedThroughMesh(remote) {
                 actions.append(.socket(.disconnect(address)))
             } else {
                 _ = streams.add(address, nil, to: remote)
@@ -43,8 +45,8 @@ extension PathFinder {
         guard streams.remove(address) || extraSockets.removeFlow(address) else { return }
         firstContact.remove(address)
         for node in peers.keys.sorted() where peers[node]?.paths[address] != nil {
-            streams.forgetRounds()
-            relayClient.hurry(for: node)
+            streams.resetBackoff()
+            relayClient.retryNow(for: node)
             peers[node]?.paths[address] = nil
             if let peer = peers[node], peer.keepAliveUntil > now { peers[node]?.nextCheck = now }
             selectPath(to: node, at: now, into: &actions)
@@ -84,7 +86,7 @@ extension PathFinder {
 
     /// Whether the address is routed through the mesh itself, like the pod network of a cluster on
     /// it. A path to it would loop. Virtual addresses are resolved first.
-    package func leadsThroughMesh(_ address: SocketAddress) -> Bool {
+    package func isRoutedThroughMesh(_ address: SocketAddress) -> Bool {
         guard !address.isRelayed else { return false }
         let target = remote(of: address)
         return !target.ip.isLoopback && overlay.contains(target)
@@ -96,31 +98,31 @@ extension PathFinder {
     ) {
         guard destinations != overlay else { return }
         overlay = destinations
-        for address in firstContact.due(at: .distantFuture) where leadsThroughMesh(address) {
+        for address in firstContact.due(at: .distantFuture) where isRoutedThroughMesh(address) {
             firstContact.remove(address)
         }
-        for address in streams.addresses where leadsThroughMesh(address) {
+        for address in streams.addresses where isRoutedThroughMesh(address) {
             actions.append(.socket(.disconnect(address)))
         }
         for node in peers.keys.sorted() {
             guard let peer = peers[node],
-                (peer.candidates + peer.paths.keys).contains(where: leadsThroughMesh)
+                (peer.candidates + peer.paths.keys).contains(where: isRoutedThroughMesh)
             else { continue }
-            leaveOverlay(node, at: now, into: &actions)
+            removeOverlayPaths(node, at: now, into: &actions)
         }
     }
 
-    private mutating func leaveOverlay(
+    private mutating func removeOverlayPaths(
         _ node: NodeID, at now: BootInstant, into actions: inout [PathAction]
     ) {
         guard var peer = peers[node] else { return }
-        peer.removeAddresses(where: leadsThroughMesh)
-        let isLost = peer.selected.map(leadsThroughMesh) ?? false
+        peer.removeAddresses(where: isRoutedThroughMesh)
+        let isLost = peer.selected.map(isRoutedThroughMesh) ?? false
         if isLost { peer.selected = nil }
         peers[node] = peer
         guard isLost else { return }
         punching.allowAttempt(with: node)
-        relayClient.hurry(for: node)
+        relayClient.retryNow(for: node)
         selectPath(to: node, at: now, into: &actions)
         if peers[node]?.selected == nil { actions.append(.pathLost(node)) }
         keepAlive(node, candidates: [], at: now)

@@ -113,7 +113,7 @@ extension PathFinder {
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
-        guard configuration.keys.openContact(datagram)?.count == IdentityClaim.paddedCount else {
+        guard configuration.keys.openContact(datagram)?.count == IdentityClaim.paddedSize else {
             throw .unauthenticated
         }
         try replayLimits.admitMessage(datagram, from: source, at: now, random: &random)
@@ -211,7 +211,7 @@ extension PathFinder {
         guard messages.wasReplaced(bootNonce, of: node) else { return }
         if let selected = peers[node]?.selected { twins.recordSighting(of: node, at: selected) }
         twins.recordSighting(of: node, at: source)
-        let padding = [UInt8](repeating: 0, count: IdentityClaim.paddedCount)
+        let padding = [UInt8](repeating: 0, count: IdentityClaim.paddedSize)
         sendCounted(
             configuration.keys.sealContact(.claimRequest, padding, random: &random), to: source,
             into: &actions)

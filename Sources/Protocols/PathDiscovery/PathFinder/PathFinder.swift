@@ -7,7 +7,7 @@ import NetAddress
 /// Each input goes to the component that owns the relevant state. This type then applies the
 /// effects on other components, in order.
 ///
-///     a candidate address        ``FirstContact``: sends hellos until a welcome arrives
+///     a candidate address        ``HelloScheduler``: sends hellos until a welcome arrives
 ///     a known member             ``PeerPaths``: probes paths and selects one
 ///     no direct path             ``RelayClient``: forwards through another member
 ///                                ``HolePunching``: opens the NATs on both sides
@@ -21,11 +21,11 @@ package struct PathFinder {
     /// All peers that presented a certificate.
     var peers = PeerTable<PeerPaths>()
     /// The ``peers`` that the node has not admitted, oldest first.
-    var newcomers: [NodeID] = []
+    var unadmittedPeers: [NodeID] = []
     var messages = MemberMessages()
     var replayLimits = ReplayLimits()
-    var firstContact = FirstContact()
-    var ownAddresses = OwnAddresses()
+    var firstContact = HelloScheduler()
+    var localEndpoints = LocalEndpoints()
     var punching = HolePunching()
     var extraSockets = ExtraSockets()
     var guessing = PortGuessing()
@@ -91,7 +91,7 @@ package struct PathFinder {
         }
         guessPorts(at: now, random: &random, into: &actions)
         checkStreams(at: now, into: &actions)
-        endChannels(relayClient.expire(at: now, among: peers), into: &actions)
+        removeChannelPaths(relayClient.expire(at: now, among: peers), into: &actions)
         if relayServer.expire(at: now) { actions.append(.channelsChanged) }
     }
 
@@ -128,7 +128,7 @@ package struct PathFinder {
             let datagram = seal(message.encode(), for: node, random: &random)
         else { return }
         if let hops {
-            actions.append(.sendShort(datagram, to: address, hops: hops))
+            actions.append(.sendWithTTL(datagram, to: address, hops: hops))
         } else {
             actions.append(.send(datagram, to: address))
         }

@@ -32,12 +32,12 @@ struct Path {
 
     /// The RTT, smoothed over about eight samples; `nil` before the first response.
     private(set) var roundTrip: Duration?
-    private(set) var lastAnswer: BootInstant?
+    private(set) var lastResponse: BootInstant?
     private(set) var lastProbe: BootInstant?
     /// Whether an authenticated packet from the peer has arrived on this path.
     private(set) var hasReceived = false
     /// Probes lost since the last response.
-    private(set) var lostInARow = 0
+    private(set) var consecutiveLosses = 0
     /// One bit per recent probe, with the newest in the lowest bit. A set bit means lost.
     private var history: UInt16 = 0
     /// How many probes ``history`` holds.
@@ -56,20 +56,20 @@ struct Path {
     // MARK: - State
 
     func state(at now: BootInstant) -> PathState {
-        guard let lastAnswer else { return .unvalidated }
-        if lostInARow >= lossLimit { return .broken }
-        if now - lastAnswer >= Self.validity { return .stale }
-        return lostInARow == 0 ? .live : .doubtful
+        guard let lastResponse else { return .unvalidated }
+        if consecutiveLosses >= lossLimit { return .broken }
+        if now - lastResponse >= Self.validity { return .stale }
+        return consecutiveLosses == 0 ? .live : .doubtful
     }
 
     func isUsable(at now: BootInstant) -> Bool { state(at: now).isUsable }
 
     /// The number of consecutive losses that breaks the path: three, or more on a lossy path. At
     /// 33% loss, a working path loses three in a row every minute.
-    private var lossLimit: Int { 3 + (history >> lostInARow).nonzeroBitCount / 2 }
+    private var lossLimit: Int { 3 + (history >> consecutiveLosses).nonzeroBitCount / 2 }
 
     /// Whether the next loss breaks the path.
-    var isAboutToBreak: Bool { lostInARow >= lossLimit - 1 }
+    var isAboutToBreak: Bool { consecutiveLosses >= lossLimit - 1 }
 
     /// The number of losses among the last ``probed`` probes.
     var lost: Int { history.nonzeroBitCount }
@@ -91,16 +91,16 @@ struct Path {
     ///
     /// - Returns: whether the path broke as a result.
     mutating func expireProbes(at now: BootInstant) -> Bool {
-        let wasIntact = lastAnswer != nil && lostInARow < lossLimit
+        let wasIntact = lastResponse != nil && consecutiveLosses < lossLimit
         late.removeAll { now - $0.sentAt >= Self.lateLimit }
-        while let first = outstanding.first, now - first.sentAt >= answerTimeout {
+        while let first = outstanding.first, now - first.sentAt >= responseTimeout {
             outstanding.removeFirst()
             if late.count == Self.probeLimit { late.removeFirst() }
             late.append(first)
-            lostInARow += 1
+            consecutiveLosses += 1
             record(isLost: true)
         }
-        return wasIntact && lostInARow >= lossLimit
+        return wasIntact && consecutiveLosses >= lossLimit
     }
 
     /// Whether a response to this probe would still be accepted.
@@ -111,7 +111,7 @@ struct Path {
     /// Records the response to a probe, which makes the path live.
     ///
     /// - Returns: `false` if the probe is unknown or too old.
-    mutating func recordAnswer(to id: UInt64, at now: BootInstant) -> Bool {
+    mutating func recordResponse(to id: UInt64, at now: BootInstant) -> Bool {
         if let index = late.firstIndex(where: { $0.id == id }) {
             // The RTT has grown beyond the timeout. Without this update, every response would count
             // as lost and cause more probes, slowing a busy machine further.
@@ -144,11 +144,11 @@ struct Path {
     mutating func validate(at now: BootInstant, roundTrip measured: Duration? = nil) {
         // Losses from before validation or during an outage do not reflect the loss rate.
         if !isUsable(at: now) {
-            history >>= lostInARow
-            probed = max(probed - lostInARow, 0)
+            history >>= consecutiveLosses
+            probed = max(probed - consecutiveLosses, 0)
         }
-        lostInARow = 0
-        lastAnswer = now
+        consecutiveLosses = 0
+        lastResponse = now
         hasReceived = true
         if roundTrip == nil { roundTrip = measured }
     }
@@ -163,30 +163,30 @@ struct Path {
     private var estimate: Duration { roundTrip ?? .milliseconds(300) }
 
     /// The time after which a probe without a response counts as lost.
-    var answerTimeout: Duration { min(max(estimate * 3, .milliseconds(200)), .seconds(2)) }
+    var responseTimeout: Duration { min(max(estimate * 3, .milliseconds(200)), .seconds(2)) }
 
     /// The delay after a lost probe: short, but not while half of the responses may be in flight.
-    var retryInterval: Duration { max(.milliseconds(150), answerTimeout / 2) }
+    var retryInterval: Duration { max(.milliseconds(150), responseTimeout / 2) }
 
     /// Returns the probe interval of a broken selected path, which grows with the length of the
     /// outage.
     func recheckInterval(at now: BootInstant) -> Duration {
-        min(max((now - (lastAnswer ?? now)) / 10, .seconds(2)), PeerPaths.idleInterval)
+        min(max((now - (lastResponse ?? now)) / 10, .seconds(2)), PeerPaths.idleInterval)
     }
 
     /// When the first outstanding probe was sent.
     var oldestProbe: BootInstant? { outstanding.first?.sentAt }
 
     /// Whether the oldest outstanding probe has waited well beyond the usual RTT.
-    func isAnswerLate(at now: BootInstant) -> Bool {
+    func isResponseOverdue(at now: BootInstant) -> Bool {
         guard let oldestProbe else { return false }
         return now - oldestProbe >= estimate * 3 / 2 + .milliseconds(50)
     }
 
     func fingerprint(into hash: inout Fingerprint) {
-        hash.mix(lastAnswer)
+        hash.mix(lastResponse)
         hash.mix(lastProbe)
-        hash.mix(lostInARow)
+        hash.mix(consecutiveLosses)
         hash.mix(UInt64(history))
         hash.mix(probed)
         hash.mix(hasReceived)

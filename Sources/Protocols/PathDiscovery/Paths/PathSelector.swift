@@ -1,7 +1,7 @@
 import NetAddress
 
 /// A snapshot of one path, as input to path selection.
-package struct PathView: Hashable, Sendable {
+package struct PathSnapshot: Hashable, Sendable {
     package var address: SocketAddress
     package var state: PathState
     /// Whether another path seems to have taken over; see ``PeerPaths``.
@@ -50,23 +50,23 @@ package enum PathReason: String, Hashable, Sendable {
 /// 3. The lowest RTT wins, with a bonus of 3 ms for a private address and 2 ms for IPv6. To prevent
 ///    flapping, it must beat the selected path by more than 5 ms and 10%.
 package enum PathSelector {
-    package static func choose(_ paths: [PathView], current: SocketAddress?)
+    package static func choose(_ paths: [PathSnapshot], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
     {
         let usable = paths.filter(\.isUsable)
         guard !usable.isEmpty else { return chooseUnusable(among: paths, current: current) }
         let direct = usable.filter { $0.address.isDirect }
         let indirect = usable.filter { !$0.address.isDirect }
-        let sound = direct.filter { path in
-            path.lost * 5 <= 16 || !indirect.contains { losesHalf($0, of: path) }
+        let healthy = direct.filter { path in
+            path.lost * 5 <= 16 || !indirect.contains { hasHalfTheLoss($0, of: path) }
         }
-        let pool: [PathView]
+        let pool: [PathSnapshot]
         let reason: PathReason
-        if sound.isEmpty {
+        if healthy.isEmpty {
             pool = indirect.isEmpty ? direct : indirect
             reason = direct.isEmpty || indirect.isEmpty ? .onlyUsable : .lossy
         } else {
-            pool = sound
+            pool = healthy
             reason = usable.count == 1 ? .onlyUsable : indirect.isEmpty ? .faster : .direct
         }
         guard let best = pool.min(by: { order($0) < order($1) }) else { return nil }
@@ -81,7 +81,7 @@ package enum PathSelector {
 
     /// Keeps the selected path if no path is usable. Without one, prefers a path that has received
     /// packets.
-    private static func chooseUnusable(among paths: [PathView], current: SocketAddress?)
+    private static func chooseUnusable(among paths: [PathSnapshot], current: SocketAddress?)
         -> (address: SocketAddress, reason: PathReason)?
     {
         if let current, paths.contains(where: { $0.address == current }) {
@@ -93,19 +93,19 @@ package enum PathSelector {
     }
 
     /// Whether the relay has at most half the loss of `path`. Requires at least eight probes.
-    private static func losesHalf(_ relay: PathView, of path: PathView) -> Bool {
+    private static func hasHalfTheLoss(_ relay: PathSnapshot, of path: PathSnapshot) -> Bool {
         relay.probed >= 8 && relay.lost * path.probed * 2 <= path.lost * relay.probed
     }
 
     /// Returns the RTT minus bonuses. An unknown RTT counts as slow.
-    private static func cost(_ path: PathView) -> Duration {
+    private static func cost(_ path: PathSnapshot) -> Duration {
         var cost = path.roundTrip ?? .seconds(1)
         if path.address.ip.isPrivate { cost -= .milliseconds(3) }
         if !path.address.ip.isIPv4, !path.address.isRelayed { cost -= .milliseconds(2) }
         return cost
     }
 
-    private static func order(_ path: PathView) -> (Duration, SocketAddress) {
+    private static func order(_ path: PathSnapshot) -> (Duration, SocketAddress) {
         (cost(path), path.address)
     }
 }

@@ -92,7 +92,7 @@ package enum PathAction: Sendable {
     /// Send to a real or virtual address (``SocketAddress/isVirtual``).
     case send([UInt8], to: SocketAddress)
     /// Send with a low TTL, to open the local NAT without reaching the remote one.
-    case sendShort([UInt8], to: SocketAddress, hops: UInt8)
+    case sendWithTTL([UInt8], to: SocketAddress, hops: UInt8)
     case socket(SocketCommand)
     /// The selected path to a member changed.
     case selected(NodeID, SocketAddress)

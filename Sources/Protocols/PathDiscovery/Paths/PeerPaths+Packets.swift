@@ -26,14 +26,14 @@ extension PeerPaths {
         // If both paths are live, asymmetry is harmless.
         let interval: Duration = isActive(at: now) ? .milliseconds(300) : .seconds(10)
         if isLive(address, at: now), isLive(selected, at: now),
-            sinceProbe(of: selected, at: now) < interval
+            timeSinceProbe(of: selected, at: now) < interval
         {
             return nil
         }
         guard !isUsable(address, at: now) || address.isDirect else { return .revalidate([]) }
         var doubtful: [SocketAddress] = []
-        if sinceProbe(of: address, at: now) > .milliseconds(200) { doubtful.append(address) }
-        if sinceProbe(of: selected, at: now) > .milliseconds(300) { doubtful.append(selected) }
+        if timeSinceProbe(of: address, at: now) > .milliseconds(200) { doubtful.append(address) }
+        if timeSinceProbe(of: selected, at: now) > .milliseconds(300) { doubtful.append(selected) }
         return .revalidate(doubtful)
     }
 
@@ -41,8 +41,8 @@ extension PeerPaths {
     /// peer resumed from suspend.
     private func hasReturned(at now: BootInstant) -> Bool {
         guard let selected, let path = paths[selected] else { return false }
-        return path.lastAnswer != nil && !path.isUsable(at: now)
-            && sinceProbe(of: selected, at: now) > .milliseconds(200)
+        return path.lastResponse != nil && !path.isUsable(at: now)
+            && timeSinceProbe(of: selected, at: now) > .milliseconds(200)
     }
 
     /// Whether another path is as good as the selected one.
@@ -50,6 +50,6 @@ extension PeerPaths {
         guard selected?.isDirect == true, address.isDirect, isLive(address, at: now) else {
             return false
         }
-        return PathSelector.choose(views(at: now), current: address)?.address == address
+        return PathSelector.choose(snapshots(at: now), current: address)?.address == address
     }
 }

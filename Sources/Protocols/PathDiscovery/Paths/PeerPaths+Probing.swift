@@ -28,9 +28,9 @@ extension PeerPaths {
     func dueProbes(
         at now: BootInstant, hasExtraSocket: Bool, isOnLink: (SocketAddress) -> Bool
     ) -> [SocketAddress] {
-        let use = Use(of: self, hasExtraSocket: hasExtraSocket, at: now)
+        let use = TrafficState(of: self, hasExtraSocket: hasExtraSocket, at: now)
         return paths.filter { address, path in
-            if isSpare(path, at: address, use, now), isOnLink(address) { return false }
+            if isIdleBackup(path, at: address, use, now), isOnLink(address) { return false }
             guard let interval = probeInterval(of: path, at: address, use, now) else {
                 return false
             }
@@ -39,15 +39,15 @@ extension PeerPaths {
     }
 
     /// The current traffic and selected path, as they affect the probe schedule.
-    private struct Use {
+    private struct TrafficState {
         let isActive: Bool
         let isSilent: Bool
         /// Data is being sent, and the selected path lost its last probe.
-        let isInDoubt: Bool
+        let isLosingProbes: Bool
         /// The selected path is direct and live.
         let isDirect: Bool
         /// The selected path is a relay or a stream.
-        let isDetour: Bool
+        let isIndirect: Bool
         /// The direct path that responded last. It recovers after an outage if both NATs still have
         /// its mappings, which avoids the long backoff of hole punching.
         let formerDirect: SocketAddress?
@@ -56,45 +56,45 @@ extension PeerPaths {
             let path = peer.selected.flatMap { peer.paths[$0] }
             isActive = peer.isActive(at: now)
             isSilent = peer.isSilent(at: now)
-            isInDoubt = isActive && (path?.lostInARow ?? 0) > 0
+            isLosingProbes = isActive && (path?.consecutiveLosses ?? 0) > 0
             isDirect = peer.selected?.isDirect == true && path?.state(at: now) == .live
-            isDetour = peer.selected?.isDirect == false
-            formerDirect = isDetour ? peer.lastDirectPath(hasExtraSocket) : nil
+            isIndirect = peer.selected?.isDirect == false
+            formerDirect = isIndirect ? peer.lastDirectPath(hasExtraSocket) : nil
         }
     }
 
     private func lastDirectPath(_ hasExtraSocket: Bool) -> SocketAddress? {
         paths.filter { address, path in
-            address.isDirect && path.lastAnswer != nil
+            address.isDirect && path.lastResponse != nil
                 && (hasExtraSocket || !address.isExtraSocket)
         }.max {
-            ($0.value.lastAnswer ?? .zero, $0.key) < ($1.value.lastAnswer ?? .zero, $1.key)
+            ($0.value.lastResponse ?? .zero, $0.key) < ($1.value.lastResponse ?? .zero, $1.key)
         }?.key
     }
 
     /// Whether a direct backup path can go unprobed until the selected one loses a probe or data is
     /// sent.
-    private func isSpare(
-        _ path: Path, at address: SocketAddress, _ use: Use, _ now: BootInstant
+    private func isIdleBackup(
+        _ path: Path, at address: SocketAddress, _ use: TrafficState, _ now: BootInstant
     ) -> Bool {
         guard address != selected, address.isDirect, use.isDirect, !use.isActive else {
             return false
         }
         return switch path.state(at: now) {
         case .live: true
-        case .stale: path.lostInARow == 0
+        case .stale: path.consecutiveLosses == 0
         case .unvalidated, .doubtful, .broken: false
         }
     }
 
     /// Returns the probe interval of a path, or `nil` if it is not probed.
     private func probeInterval(
-        of path: Path, at address: SocketAddress, _ use: Use, _ now: BootInstant
+        of path: Path, at address: SocketAddress, _ use: TrafficState, _ now: BootInstant
     ) -> Duration? {
         switch path.state(at: now) {
         case .stale where address == selected || address.isDirect:
             // The path is needed again and probably still works.
-            if path.lostInARow > 0 { return path.retryInterval }
+            if path.consecutiveLosses > 0 { return path.retryInterval }
             return path.oldestProbe == nil ? .zero : nil
         case .live where address == selected:
             if use.isSilent { return Self.silentInterval }
@@ -107,20 +107,20 @@ extension PeerPaths {
             return alternativeInterval(of: path, at: address, use)
         case .unvalidated, .stale, .broken:
             guard let former = use.formerDirect, address == former else { return nil }
-            let isRecent = now - (path.lastAnswer ?? .zero) < Self.outage
+            let isRecent = now - (path.lastResponse ?? .zero) < Self.outage
             return isRecent ? Self.returnInterval : Self.lateReturnInterval
         }
     }
 
     /// The interval of a usable path that is not selected.
     private func alternativeInterval(
-        of path: Path, at address: SocketAddress, _ use: Use
+        of path: Path, at address: SocketAddress, _ use: TrafficState
     ) -> Duration? {
         // Relays cost an idle mesh more than direct paths. New ones are requested on the next loss.
         if address.isRelayed, !use.isActive, use.isDirect { return nil }
-        let isBetter = use.isDetour && address.isDirect
-        let hasLost = path.lostInARow > 0
-        if use.isInDoubt || isBetter && hasLost { return path.retryInterval }
+        let isBetter = use.isIndirect && address.isDirect
+        let hasLost = path.consecutiveLosses > 0
+        if use.isLosingProbes || isBetter && hasLost { return path.retryInterval }
         if hasLost { return Self.lossInterval }
         return isBetter ? Self.returnInterval : Self.idleInterval
     }
@@ -128,8 +128,8 @@ extension PeerPaths {
     /// Whether a probe of a stale direct path is pending. Relays are not requested in the meantime.
     func isProbingStalePath(at now: BootInstant) -> Bool {
         paths.contains { address, path in
-            address.isDirect && path.state(at: now) == .stale && path.lostInARow == 0
-                && path.oldestProbe != nil && !path.isAnswerLate(at: now)
+            address.isDirect && path.state(at: now) == .stale && path.consecutiveLosses == 0
+                && path.oldestProbe != nil && !path.isResponseOverdue(at: now)
         }
     }
 }

@@ -40,12 +40,12 @@ struct PeerPaths {
     mutating func check(by time: BootInstant) { nextCheck = earlier(nextCheck, time) }
 
     /// Schedules the check that follows the one at `now`, unless an earlier one is already set.
-    mutating func scheduleCheck(at now: BootInstant, eagerInterval: Duration) {
+    mutating func scheduleCheck(at now: BootInstant, fastCheckInterval: Duration) {
         let isAwaiting = paths.values.contains { $0.oldestProbe != nil }
         let due =
             isAwaiting
-            ? now + eagerInterval
-            : isActive(at: now) ? now + eagerInterval * 2 : now.nextMultiple(of: .seconds(1))
+            ? now + fastCheckInterval
+            : isActive(at: now) ? now + fastCheckInterval * 2 : now.nextMultiple(of: .seconds(1))
         nextCheck = earlier(nextCheck.flatMap { $0 > now ? $0 : nil }, due)
     }
 
@@ -54,7 +54,7 @@ struct PeerPaths {
     /// - Returns: `false` if the path is not usable.
     mutating func requestProbe(of address: SocketAddress, at now: BootInstant) -> Bool {
         guard let path = paths[address], path.isUsable(at: now) else { return false }
-        if sinceProbe(of: address, at: now) > path.answerTimeout {
+        if timeSinceProbe(of: address, at: now) > path.responseTimeout {
             paths[address]?.requestProbe()
             nextCheck = now
         }
@@ -123,14 +123,14 @@ struct PeerPaths {
     }
 
     /// Whether any path responded within ``Path/validity``, even if it has lost probes since.
-    func hasAnsweredLately(at now: BootInstant) -> Bool {
+    func hasRespondedRecently(at now: BootInstant) -> Bool {
         paths.values.contains { path in
-            path.lastAnswer.map { now - $0 < Path.validity } ?? false
+            path.lastResponse.map { now - $0 < Path.validity } ?? false
         }
     }
 
     /// Returns the time since a path was last probed, or since boot if it never was.
-    func sinceProbe(of address: SocketAddress, at now: BootInstant) -> Duration {
+    func timeSinceProbe(of address: SocketAddress, at now: BootInstant) -> Duration {
         now - (paths[address]?.lastProbe ?? .zero)
     }
 
@@ -150,12 +150,12 @@ struct PeerPaths {
 
     /// Returns the best path, or `nil` if there are no paths.
     func bestPath(at now: BootInstant) -> (address: SocketAddress, reason: PathReason)? {
-        PathSelector.choose(views(at: now), current: selected)
+        PathSelector.choose(snapshots(at: now), current: selected)
     }
 
-    func views(at now: BootInstant) -> [PathView] {
+    func snapshots(at now: BootInstant) -> [PathSnapshot] {
         paths.map { address, path in
-            PathView(
+            PathSnapshot(
                 address, path.state(at: now), isSuperseded: isSuperseded(path, at: address, now),
                 roundTrip: path.roundTrip, lost: path.lost, probed: path.probed,
                 hasReceived: path.hasReceived)
@@ -166,13 +166,13 @@ struct PeerPaths {
     /// path is live and this one is about to break, or missed a probe while a path of the same kind
     /// responded.
     private func isSuperseded(_ path: Path, at address: SocketAddress, _ now: BootInstant) -> Bool {
-        guard path.lostInARow > 0 || path.isAnswerLate(at: now) else { return false }
+        guard path.consecutiveLosses > 0 || path.isResponseOverdue(at: now) else { return false }
         return paths.contains { other, rival in
-            guard other != address, rival.state(at: now) == .live, let answered = rival.lastAnswer
+            guard other != address, rival.state(at: now) == .live, let answered = rival.lastResponse
             else { return false }
             if path.isAboutToBreak { return true }
             guard other.isDirect == address.isDirect else { return false }
-            return answered >= path.oldestProbe ?? .distantFuture || path.lostInARow > 0
+            return answered >= path.oldestProbe ?? .distantFuture || path.consecutiveLosses > 0
         }
     }
 

@@ -55,7 +55,7 @@ package struct PortMapper {
     /// too.
     static let lifetime: UInt32 = 7_200
     /// An on-link gateway responds in milliseconds. A protocol is abandoned after three losses.
-    private static let answerTimeouts: [Duration] = [
+    private static let responseTimeouts: [Duration] = [
         .milliseconds(250), .milliseconds(500), .seconds(1),
     ]
     /// UPnP devices may delay a search response by the one second that MX allows, and are slow.
@@ -120,7 +120,7 @@ package struct PortMapper {
             renew(at: now, into: &actions)
         } else if attempts == 0 {
             begin(.pcp, at: now, into: &actions)
-        } else if attempts < Self.answerTimeouts.count, upnp.exchange == nil {
+        } else if attempts < Self.responseTimeouts.count, upnp.exchange == nil {
             sendRequest(at: now, into: &actions)
         } else {
             giveUp(at: now, into: &actions)
@@ -181,7 +181,7 @@ package struct PortMapper {
     ) {
         guard let gateway, let client else { return }
         let server = SocketAddress(ip: gateway, port: PCP.port)
-        let timeouts = method == .upnp ? Self.searchTimeouts : Self.answerTimeouts
+        let timeouts = method == .upnp ? Self.searchTimeouts : Self.responseTimeouts
         nextStep = now + timeouts[min(attempts, timeouts.count - 1)]
         attempts += 1
         switch method {

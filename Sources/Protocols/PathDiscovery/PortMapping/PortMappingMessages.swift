@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 /// A gateway's response to a mapping request.
-struct GatewayAnswer: Hashable {
+struct GatewayResponse: Hashable {
     /// The protocol's result code; 0 for success.
     var result: UInt16
     /// Seconds since the gateway's mapping table was initialized; `nil` if the response has no
@@ -56,10 +56,10 @@ enum PCP {
 
     /// Parses a response, or returns `nil` if it does not match `nonce`. A response in NAT-PMP
     /// format means that the gateway does not support this version.
-    static func answer(_ datagram: [UInt8], nonce: [UInt8]) -> GatewayAnswer? {
+    static func answer(_ datagram: [UInt8], nonce: [UInt8]) -> GatewayResponse? {
         guard datagram.count >= 4 else { return nil }
         if datagram[0] == NATPMP.version, datagram[1] & 0x80 != 0 {
-            return GatewayAnswer(result: unsupportedVersion)
+            return GatewayResponse(result: unsupportedVersion)
         }
         guard datagram[0] == version, datagram[1] == map | 0x80, datagram.count >= 24,
             datagram.count <= 1_100, datagram.count.isMultiple(of: 4)
@@ -67,12 +67,12 @@ enum PCP {
         let result = UInt16(datagram[3])
         let epoch = number(datagram, 8)
         if result != 0, datagram.count < 60 {
-            return GatewayAnswer(result: result, epoch: epoch, lifetime: number(datagram, 4))
+            return GatewayResponse(result: result, epoch: epoch, lifetime: number(datagram, 4))
         }
         guard datagram.count >= 60, Array(datagram[24..<36]) == nonce, datagram[36] == udp,
             let ip = IPAddress(bytes: datagram[44..<60])?.unmapped
         else { return nil }
-        return GatewayAnswer(
+        return GatewayResponse(
             result: result, epoch: epoch, internalPort: short(datagram, 40),
             external: SocketAddress(ip: ip, port: short(datagram, 42)),
             lifetime: number(datagram, 4))
@@ -115,7 +115,7 @@ enum NATPMP {
 
     enum Answer: Hashable {
         case address(IPAddress, epoch: UInt32)
-        case mapped(GatewayAnswer, externalPort: UInt16)
+        case mapped(GatewayResponse, externalPort: UInt16)
         case refused(UInt16)
     }
 
@@ -131,7 +131,7 @@ enum NATPMP {
             guard result == 0 else { return .refused(result) }
             guard datagram.count >= 16 else { return nil }
             return .mapped(
-                GatewayAnswer(
+                GatewayResponse(
                     result: 0, epoch: number(datagram, 4), internalPort: short(datagram, 8),
                     lifetime: number(datagram, 12)), externalPort: short(datagram, 10))
         default: return nil

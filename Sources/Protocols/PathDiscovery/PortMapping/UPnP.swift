@@ -163,13 +163,13 @@ enum UPnP {
         if head.contains(where: {
             $0.lowercased().hasPrefix("transfer-encoding:") && $0.lowercased().contains("chunked")
         }) {
-            body = unchunked(body)
+            body = dechunked(body)
         }
         return (status, String(decoding: body, as: UTF8.self))
     }
 
     /// Decodes a chunked body (RFC 9112 section 7.1), tolerating truncation.
-    private static func unchunked(_ body: [UInt8]) -> [UInt8] {
+    private static func dechunked(_ body: [UInt8]) -> [UInt8] {
         var result: [UInt8] = []
         var rest = body[...]
         while let newline = rest.firstIndex(of: 10) {

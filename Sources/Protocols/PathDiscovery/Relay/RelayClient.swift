@@ -41,13 +41,13 @@ struct RelayClient {
     private static let silentLifetime = Duration.seconds(15)
 
     private static let renewalInterval = Duration.seconds(20)
-    /// The request intervals while no relay is usable: initially, and after ``eagerRequests``.
+    /// The request intervals while no relay is usable: initially, and after ``fastRequestLimit``.
     private static let requestInterval = Duration.milliseconds(400)
     private static let lateRequestInterval = Duration.seconds(5)
     /// The request interval while the only relay in use is losing probes.
     private static let doubtfulInterval = Duration.seconds(1)
     /// Covers the closest 64 relays. If none of them reaches the peer, others are unlikely to.
-    private static let eagerRequests = 32
+    private static let fastRequestLimit = 32
 
     // MARK: - Requests
 
@@ -69,16 +69,16 @@ struct RelayClient {
     ) -> [NodeID] {
         guard let peer = peers[node] else { return [] }
         let former = requests[node] ?? Requests()
-        let isOnlyRelayInDoubt =
-            now - former.last >= Self.doubtfulInterval && peer.isOnlyRelayInDoubt(at: now)
-        guard former.next <= now || isOnlyRelayInDoubt, peer.needsRelay(at: now) else { return [] }
+        let isOnlyRelayFailing =
+            now - former.last >= Self.doubtfulInterval && peer.isOnlyRelayFailing(at: now)
+        guard former.next <= now || isOnlyRelayFailing, peer.needsRelay(at: now) else { return [] }
         let nearest = Self.relays(among: peers, at: now)
         let chosen = choose(among: nearest, for: node, peer, requests: former.count, at: now)
         guard !chosen.isEmpty else { return [] }
         let hasUsable = peer.paths.contains { $0.key.isRelayed && $0.value.isUsable(at: now) }
         // Try every relay before backing off.
         let turns = (nearest.count + 1) / 2
-        let isEager = former.count < min(max(5, turns), Self.eagerRequests)
+        let isEager = former.count < min(max(5, turns), Self.fastRequestLimit)
         let interval =
             hasUsable
             ? Self.renewalInterval : isEager ? Self.requestInterval : Self.lateRequestInterval
@@ -106,7 +106,7 @@ struct RelayClient {
     }
 
     /// Allows an immediate request for a peer after one of its paths broke.
-    mutating func hurry(for node: NodeID) { requests[node]?.next = .zero }
+    mutating func retryNow(for node: NodeID) { requests[node]?.next = .zero }
 
     // MARK: - Channels
 
@@ -129,7 +129,7 @@ struct RelayClient {
             $0.number != channel.number && $0.relay == channel.relay && $0.peer == channel.peer
         }
         if former == nil, channels.count >= Self.channelLimit {
-            guard let victim = channelToEnd(for: channel.relay, among: peers) else { return nil }
+            guard let victim = channelToEvict(for: channel.relay, among: peers) else { return nil }
             ended.merge(remove { $0 == victim }) { first, _ in first }
         }
         channels[address] = channel
@@ -139,7 +139,7 @@ struct RelayClient {
 
     /// Picks the oldest silent channel of the relay with the most silent ones. Failing that, picks
     /// the oldest channel of the relay with the most channels, unless that is `relay` itself.
-    private func channelToEnd(
+    private func channelToEvict(
         for relay: NodeID, among peers: PeerTable<PeerPaths>
     ) -> Channel? {
         var counts: [NodeID: (silent: Int, all: Int)] = [:]
@@ -219,8 +219,9 @@ extension PeerPaths {
     }
 
     /// Whether the selected relay is losing probes and no other path is live.
-    fileprivate func isOnlyRelayInDoubt(at now: BootInstant) -> Bool {
-        guard let selected, selected.isRelayed, let path = paths[selected], path.lostInARow > 0
+    fileprivate func isOnlyRelayFailing(at now: BootInstant) -> Bool {
+        guard let selected, selected.isRelayed, let path = paths[selected],
+            path.consecutiveLosses > 0
         else { return false }
         return !paths.contains { $0.key != selected && $0.value.state(at: now) == .live }
     }

@@ -32,14 +32,14 @@ struct StreamFallback {
     /// When to check next whether streams are needed.
     private(set) var deadline: BootInstant?
     /// When UDP started to work while streams were still open.
-    private var udpAnswersSince: BootInstant?
+    private var udpWorkingSince: BootInstant?
     /// When the members reached over TCP were last retried over UDP.
     private var lastRetry: BootInstant?
 
     /// The runtime that executes the socket commands has its own, much lower limits.
     private static let streamLimit = 1_024
     /// Long enough for two hellos and their responses.
-    private static let answerTime = Duration.milliseconds(1_500)
+    private static let responseWait = Duration.milliseconds(1_500)
     /// One stream, plus a standby.
     private static let wantedStreams = 2
     /// Concurrent attempts: plain TCP and TLS to two members.
@@ -47,7 +47,7 @@ struct StreamFallback {
     /// Longer than the runtime's connect timeout.
     private static let attemptTime = Duration.seconds(10)
     /// How long UDP must work before streams are closed, and how often UDP is retried.
-    private static let relapseTime = Duration.seconds(60)
+    private static let holdDownTime = Duration.seconds(60)
 
     // MARK: - Streams
 
@@ -83,12 +83,12 @@ struct StreamFallback {
     }
 
     /// Resets the backoff after a path over a stream closed.
-    mutating func forgetRounds() { rounds = 0 }
+    mutating func resetBackoff() { rounds = 0 }
 
     // MARK: - Whether streams are needed
 
     /// Schedules a check for when members have had time to respond over UDP.
-    mutating func checkSoon(at now: BootInstant) { check(by: now + Self.answerTime) }
+    mutating func checkSoon(at now: BootInstant) { check(by: now + Self.responseWait) }
 
     /// Schedules a check unless one is pending.
     mutating func checkIfIdle(at now: BootInstant) {
@@ -117,10 +117,10 @@ struct StreamFallback {
         rounds = 0
         let own = streams.filter { $0.value.kind != nil }.keys
         guard !own.isEmpty else { return [] }
-        let since = udpAnswersSince ?? now
-        udpAnswersSince = since
-        guard now - since >= Self.relapseTime else {
-            check(by: since + Self.relapseTime)
+        let since = udpWorkingSince ?? now
+        udpWorkingSince = since
+        guard now - since >= Self.holdDownTime else {
+            check(by: since + Self.holdDownTime)
             return []
         }
         return own.sorted { $0.port < $1.port }.map { .disconnect($0) }
@@ -128,8 +128,8 @@ struct StreamFallback {
 
     /// Returns the addresses reached over TCP that are due for a retry over UDP.
     mutating func retryByUDP(at now: BootInstant) -> [SocketAddress] {
-        udpAnswersSince = nil
-        guard !plainRemotes.isEmpty, now - (lastRetry ?? .zero) >= Self.relapseTime else {
+        udpWorkingSince = nil
+        guard !plainRemotes.isEmpty, now - (lastRetry ?? .zero) >= Self.holdDownTime else {
             return []
         }
         lastRetry = now
@@ -150,7 +150,7 @@ struct StreamFallback {
         to targets: [(address: SocketAddress, source: CandidateSource)],
         among peers: PeerTable<PeerPaths>, except reached: Set<IPAddress>, at now: BootInstant
     ) -> [SocketCommand] {
-        if !plainRemotes.isEmpty { check(by: now + Self.relapseTime) }
+        if !plainRemotes.isEmpty { check(by: now + Self.holdDownTime) }
         let all = possibleAttempts(
             to: addresses(of: targets, among: peers).filter { !reached.contains($0.ip) })
         guard !all.isEmpty, streams.values.count(where: { $0.kind != nil }) < Self.wantedStreams

@@ -9,7 +9,7 @@ package struct StreamFraming {
 
     /// The limit until this node has responded: enough for a hello
     /// (docs/development/protocols/envelope.md).
-    package static let strangerLimit = 1_232
+    package static let unauthenticatedLimit = 1_232
     /// The maximum UDP payload (RFC 768), so that the limit is the same on every transport.
     package static let memberLimit = 65_507
 

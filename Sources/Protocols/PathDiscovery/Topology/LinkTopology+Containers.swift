@@ -43,23 +43,23 @@ extension LinkTopology {
         switch link.kind {
         case .bridge:
             return role(of: link.index) == .local
-                && !ports(of: link.index).contains(where: isNetworkCard)
+                && !ports(of: link.index).contains(where: isUplinkPort)
         case .veth:
-            return role(of: link.index) == .local || isMachineEnd(link.name)
+            return role(of: link.index) == .local || isHostEnd(link.name)
         case .plain, .tun, .tunnel, .dummy: return false
         }
     }
 
     /// Whether a bridge port is this machine's uplink, which is a veth if the machine is itself a
     /// container.
-    private func isNetworkCard(_ link: NetworkLink) -> Bool {
+    private func isUplinkPort(_ link: NetworkLink) -> Bool {
         link.kind == .veth && link.lower == nil
             && ["eth", "en"].contains { link.name.hasPrefix($0) }
     }
 
     /// Whether `name` is the host end of a container's veth pair. Only the naming conventions of
     /// container runtimes distinguish the two ends.
-    private func isMachineEnd(_ name: String) -> Bool {
+    private func isHostEnd(_ name: String) -> Bool {
         // The CNI ptp plugin. Manually created pairs have names such as veth0.
         let digits = name.dropFirst("veth".count)
         if name.hasPrefix("veth"), digits.count == 8, digits.allSatisfy(\.isHexDigit) {

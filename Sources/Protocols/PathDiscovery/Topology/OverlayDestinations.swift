@@ -21,15 +21,17 @@ package struct OverlayDestinations: Hashable, Sendable {
     ) {
         devices = Set(topology.roles.filter { $0.value == .overlay }.keys)
         let routes = routes.filter { !$0.destination.address.isMulticast && !$0.isScoped }
-        let leadsInside = Set(
+        let overlayPrefixes = Set(
             routes.filter { route in route.hops.contains { devices.contains($0.interface) } }
                 .map(\.destination))
-        guard !leadsInside.isEmpty else { return }
+        guard !overlayPrefixes.isEmpty else { return }
         let all = Set(routes.map(\.destination)).sorted()
         var inside: IPPrefix?
         for position in all.indices {
             let block = all[position]
-            if inside?.covers(block) != true { inside = leadsInside.contains(block) ? block : nil }
+            if inside?.covers(block) != true {
+                inside = overlayPrefixes.contains(block) ? block : nil
+            }
             guard inside != nil, blocks.count < Self.limit,
                 let sample = Self.sample(of: position, in: all)
             else { continue }

@@ -14,7 +14,7 @@ extension ExposedPortLoop {
     /// Datagrams read from one socket before the others are served.
     private static let datagramBurst = 64
 
-    func receive(_ listener: DatagramSocket, _ place: ExposedPlace) {
+    func receive(_ listener: DatagramSocket, _ place: ExposedBinding) {
         for _ in 0..<Self.datagramBurst {
             switch listener.receive(limit: Self.datagramLimit) {
             case .datagram(let datagram):
@@ -33,7 +33,7 @@ extension ExposedPortLoop {
             limitLog.report(
                 "exposed ports reached their limit of \(Self.flowLimit) UDP flows; the flow that "
                     + "was idle longest was dropped")
-            endLongestSilent()
+            evictLongestIdleFlow()
         }
         guard let socket = loopbackSocket(isIPv4: true, port: port.target) else { return nil }
         let flow = ExposedFlow(key, listener, socket, target: port.target)
@@ -89,7 +89,7 @@ extension ExposedPortLoop {
         return true
     }
 
-    func endSilentFlows(at now: BootInstant) {
+    func expireIdleFlows(at now: BootInstant) {
         for token in flows.values {
             if case .flow(let flow) = endpoints[token], now - flow.lastUse >= Self.flowLifetime {
                 end(flow)
@@ -98,7 +98,7 @@ extension ExposedPortLoop {
         flowsDue = flows.isEmpty ? nil : now + Self.flowCheckInterval
     }
 
-    private func endLongestSilent() {
+    private func evictLongestIdleFlow() {
         let present = flows.values.compactMap { token -> ExposedFlow? in
             if case .flow(let flow) = endpoints[token] { flow } else { nil }
         }
@@ -113,7 +113,7 @@ extension ExposedPortLoop {
 /// A UDP flow between a peer's port and the local server.
 final class ExposedFlow {
     struct Key: Hashable {
-        let place: ExposedPlace
+        let place: ExposedBinding
         let member: SocketAddress
     }
 

@@ -10,7 +10,7 @@ extension ExposedPortLoop {
     /// Chunks relayed for one connection before the others are served.
     private static let burst = 8
 
-    func accept(_ listener: StreamListener, _ place: ExposedPlace, token: UInt64) {
+    func accept(_ listener: StreamListener, _ place: ExposedBinding, token: UInt64) {
         do throws(SystemCallError) {
             while let (socket, address) = try listener.accept() {
                 let member = RelaySocket(socket)
@@ -23,12 +23,12 @@ extension ExposedPortLoop {
                 guard let port = target(of: place) else { continue }
                 socket.keepAlive()
                 let stream = ExposedStream(member, at: place, target: port.target)
-                if port.announcesClients {
-                    stream.toProgram.rest = Array(proxyLine(from: address, to: place))[...]
+                if port.usesProxyProtocol {
+                    stream.toServer.rest = Array(proxyLine(from: address, to: place))[...]
                 }
                 streamCount += 1
                 stream.memberToken = register(.member(stream))
-                stream.programToken = register(.program(stream))
+                stream.serverToken = register(.program(stream))
                 connect(stream)
             }
         } catch {
@@ -49,7 +49,7 @@ extension ExposedPortLoop {
         if stream.isConnected { carry(stream) } else if event.hasFailed { end(stream) }
     }
 
-    func handleProgram(of stream: ExposedStream, _ event: ReadinessPoller.Event) {
+    func handleServer(of stream: ExposedStream, _ event: ReadinessPoller.Event) {
         guard let program = stream.program else { return }
         if stream.isConnected {
             program.handle(event)
@@ -64,19 +64,19 @@ extension ExposedPortLoop {
     private func carry(_ stream: ExposedStream) {
         guard let program = stream.program else { return }
         let member = stream.member
-        move(&stream.toProgram, from: member, to: program)
-        move(&stream.toMember, from: program, to: member)
+        move(&stream.toServer, from: member, to: program)
+        move(&stream.toPeer, from: program, to: member)
         // What the member sent just before its reset is still forwarded.
-        if member.hasFailed { move(&stream.toProgram, from: member, to: program) }
+        if member.hasFailed { move(&stream.toServer, from: member, to: program) }
         if member.hasFailed || program.hasFailed { return end(stream) }
-        if stream.toProgram.isOver, stream.toMember.isOver {
+        if stream.toServer.isOver, stream.toPeer.isOver {
             member.finish()
             program.finish()
             return end(stream)
         }
         watch(
-            stream, member: interest(from: stream.toProgram, to: stream.toMember),
-            program: interest(from: stream.toMember, to: stream.toProgram))
+            stream, member: interest(from: stream.toServer, to: stream.toPeer),
+            program: interest(from: stream.toPeer, to: stream.toServer))
     }
 
     private func move(
@@ -88,7 +88,7 @@ extension ExposedPortLoop {
             case .bytes(let bytes): direction.rest = ArraySlice(bytes.dropFirst(sink.send(bytes)))
             case .nothing: return
             case .ended:
-                sink.endSending()
+                sink.shutdownWrite()
                 direction.isOver = true
             }
         }
@@ -108,7 +108,7 @@ extension ExposedPortLoop {
     ) {
         do throws(SystemCallError) {
             try stream.member.watch(member, with: poller, token: stream.memberToken)
-            try stream.program?.watch(program, with: poller, token: stream.programToken)
+            try stream.program?.watch(program, with: poller, token: stream.serverToken)
         } catch {
             limitLog.report("a connection to an exposed port was reset: \(error)")
             end(stream)
@@ -118,12 +118,13 @@ extension ExposedPortLoop {
     /// Closes both sockets, which resets them unless the transfer was complete.
     func end(_ stream: ExposedStream) {
         guard endpoints.removeValue(forKey: stream.memberToken) != nil else { return }
-        endpoints[stream.programToken] = nil
+        endpoints[stream.serverToken] = nil
         streamCount -= 1
     }
 
     /// Version 1 of the PROXY protocol, section 2.1 of its specification by HAProxy's authors.
-    private func proxyLine(from member: SocketAddress, to place: ExposedPlace) -> String.UTF8View {
+    private func proxyLine(from member: SocketAddress, to place: ExposedBinding) -> String.UTF8View
+    {
         let family = member.ip.isIPv4 ? "TCP4" : "TCP6"
         return
             "PROXY \(family) \(member.ip) \(place.address) \(member.port) \(place.port.number)\r\n"
@@ -133,16 +134,16 @@ extension ExposedPortLoop {
 
 /// A peer's connection, paired with a connection to the local server.
 final class ExposedStream {
-    let place: ExposedPlace
+    let place: ExposedBinding
     let member: RelaySocket
     var memberToken: UInt64 = 0
     var program: RelaySocket?
-    var programToken: UInt64 = 0
+    var serverToken: UInt64 = 0
     var isConnected = false
     /// The local server's addresses that have not been tried yet.
     var candidates: ArraySlice<SocketAddress>
-    var toProgram = Direction()
-    var toMember = Direction()
+    var toServer = Direction()
+    var toPeer = Direction()
 
     /// One direction of the relay.
     struct Direction {
@@ -152,7 +153,7 @@ final class ExposedStream {
         var isOver = false
     }
 
-    init(_ member: RelaySocket, at place: ExposedPlace, target: UInt16) {
+    init(_ member: RelaySocket, at place: ExposedBinding, target: UInt16) {
         self.member = member
         self.place = place
         candidates = RelaySocket.loopbackAddresses(port: target)

@@ -18,7 +18,7 @@ final class ExposedPortLoop: @unchecked Sendable {
     private var nextToken: UInt64 = 1
     private var ports: [ServicePort: ExposedPort] = [:]
     private var addresses: [IPAddress] = []
-    private var listeners: [ExposedPlace: UInt64] = [:]
+    private var listeners: [ExposedBinding: UInt64] = [:]
     var pausedListeners = PausedListeners()
     /// When to retry binding ports that were in use.
     private var retryAt: BootInstant?
@@ -30,8 +30,8 @@ final class ExposedPortLoop: @unchecked Sendable {
     var flowsDue: BootInstant?
 
     enum Endpoint {
-        case streams(StreamListener, ExposedPlace)
-        case datagrams(DatagramSocket, ExposedPlace)
+        case streams(StreamListener, ExposedBinding)
+        case datagrams(DatagramSocket, ExposedBinding)
         case member(ExposedStream)
         case program(ExposedStream)
         case flow(ExposedFlow)
@@ -55,14 +55,14 @@ final class ExposedPortLoop: @unchecked Sendable {
         while true {
             for event in poller.wait(milliseconds: pollTimeout()) {
                 if event.token == Self.doorbellToken {
-                    guard takeOrders() else { return endpoints.removeAll() }
+                    guard applyCommands() else { return endpoints.removeAll() }
                 } else {
                     handle(event)
                 }
             }
             let now = SystemClock.boot()
             pausedListeners.resume(with: poller, at: now)
-            if let due = flowsDue, due <= now { endSilentFlows(at: now) }
+            if let due = flowsDue, due <= now { expireIdleFlows(at: now) }
             if let due = retryAt, due <= now { openListeners() }
         }
     }
@@ -80,7 +80,7 @@ final class ExposedPortLoop: @unchecked Sendable {
         case .streams(let listener, let place): accept(listener, place, token: event.token)
         case .datagrams(let listener, let place): receive(listener, place)
         case .member(let stream): handleMember(of: stream, event)
-        case .program(let stream): handleProgram(of: stream, event)
+        case .program(let stream): handleServer(of: stream, event)
         case .flow(let flow): handle(flow)
         case nil: break
         }
@@ -105,29 +105,29 @@ final class ExposedPortLoop: @unchecked Sendable {
         return token
     }
 
-    func target(of place: ExposedPlace) -> ExposedPort? { ports[place.port] }
+    func target(of place: ExposedBinding) -> ExposedPort? { ports[place.port] }
 
     // MARK: Commands
 
     /// Returns `false` if the thread should exit.
-    private func takeOrders() -> Bool {
+    private func applyCommands() -> Bool {
         let orders = mailbox.take()
         ports = Dictionary(orders.ports.map { ($0.port, $0) }) { first, _ in first }
         addresses = orders.addresses
         if !orders.isStopping {
-            closeOthers()
+            closeUnexposed()
             openListeners()
         }
         for waiter in orders.waiting { waiter.resume() }
         return !orders.isStopping
     }
 
-    private var places: Set<ExposedPlace> {
-        var places: Set<ExposedPlace> = []
+    private var places: Set<ExposedBinding> {
+        var places: Set<ExposedBinding> = []
         for port in ports.keys {
             for address in addresses {
                 for device in devices {
-                    places.insert(ExposedPlace(port: port, address: address, device: device))
+                    places.insert(ExposedBinding(port: port, address: address, device: device))
                 }
             }
         }
@@ -135,7 +135,7 @@ final class ExposedPortLoop: @unchecked Sendable {
     }
 
     /// Closes the sockets of ports and addresses that are no longer exposed.
-    private func closeOthers() {
+    private func closeUnexposed() {
         let places = places
         for (place, token) in listeners where !places.contains(place) {
             endpoints[token] = nil
@@ -169,7 +169,7 @@ final class ExposedPortLoop: @unchecked Sendable {
         mailbox.report(problems)
     }
 
-    private func open(_ place: ExposedPlace) throws(SystemCallError) -> UInt64? {
+    private func open(_ place: ExposedBinding) throws(SystemCallError) -> UInt64? {
         let address = SocketAddress(ip: place.address, port: place.port.number)
         switch place.port.transport {
         case .tcp:
@@ -183,7 +183,7 @@ final class ExposedPortLoop: @unchecked Sendable {
 }
 
 /// The port, address and interface of a listener.
-struct ExposedPlace: Hashable, Sendable {
+struct ExposedBinding: Hashable, Sendable {
     let port: ServicePort
     let address: IPAddress
     let device: String
@@ -191,7 +191,7 @@ struct ExposedPlace: Hashable, Sendable {
 
 /// Passes commands to the loop's thread, and errors back.
 final class ExposedPortMailbox: Sendable {
-    struct Orders {
+    struct Commands {
         var ports: [ExposedPort] = []
         var addresses: [IPAddress] = []
         var isStopping = false
@@ -199,7 +199,7 @@ final class ExposedPortMailbox: Sendable {
         fileprivate(set) var waiting: [CheckedContinuation<Void, Never>] = []
     }
 
-    private let orders = Mutex(Orders())
+    private let orders = Mutex(Commands())
     private let latest = Mutex<[ServicePort: SystemCallError]>([:])
     let doorbell: Doorbell
 
@@ -207,7 +207,7 @@ final class ExposedPortMailbox: Sendable {
         doorbell = try Doorbell()
     }
 
-    func post(_ change: (inout Orders) -> Void) {
+    func post(_ change: (inout Commands) -> Void) {
         orders.withLock { change(&$0) }
         doorbell.ring()
     }
@@ -223,7 +223,7 @@ final class ExposedPortMailbox: Sendable {
         }
     }
 
-    func take() -> Orders {
+    func take() -> Commands {
         doorbell.answer()
         return orders.withLock { orders in
             defer { orders.waiting = [] }

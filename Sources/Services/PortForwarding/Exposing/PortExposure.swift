@@ -48,8 +48,8 @@ package final class PortExposure: Sendable {
     package var problems: [ServicePort: SystemCallError] { mailbox.problems }
 
     /// Exposes a port persistently. Replaces an entry for the same port, and keeps its connections.
-    package func expose(_ port: ExposedPort) async throws(PortExposureProblem) {
-        try change { ports throws(PortExposureProblem) in
+    package func expose(_ port: ExposedPort) async throws(PortExposureError) {
+        try change { ports throws(PortExposureError) in
             ports.removeAll { $0.port == port.port }
             guard ports.count < PortExposure.limit else { throw .tooMany }
             ports.append(port)
@@ -58,8 +58,8 @@ package final class PortExposure: Sendable {
     }
 
     /// Stops exposing a port and closes its connections.
-    package func remove(_ port: ServicePort) async throws(PortExposureProblem) {
-        try change { ports throws(PortExposureProblem) in
+    package func remove(_ port: ServicePort) async throws(PortExposureError) {
+        try change { ports throws(PortExposureError) in
             guard let index = ports.firstIndex(where: { $0.port == port }) else { throw .missing }
             ports.remove(at: index)
         }
@@ -67,9 +67,9 @@ package final class PortExposure: Sendable {
     }
 
     private func change(
-        _ body: (inout [ExposedPort]) throws(PortExposureProblem) -> Void
-    ) throws(PortExposureProblem) {
-        try exposed.withLock { exposed throws(PortExposureProblem) in
+        _ body: (inout [ExposedPort]) throws(PortExposureError) -> Void
+    ) throws(PortExposureError) {
+        try exposed.withLock { exposed throws(PortExposureError) in
             var ports = exposed
             try body(&ports)
             ports.sort {
@@ -97,7 +97,7 @@ package final class PortExposure: Sendable {
 }
 
 /// Why a port could not be exposed or removed.
-package enum PortExposureProblem: Error, Hashable, Sendable {
+package enum PortExposureError: Error, Hashable, Sendable {
     /// ``PortExposure/limit`` is reached.
     case tooMany
     case missing
@@ -114,7 +114,7 @@ extension [ExposedPort] {
             writer.write(port.port.transport.rawValue)
             writer.write(port.port.number)
             writer.write(port.target)
-            writer.write(UInt8(port.announcesClients ? 1 : 0))
+            writer.write(UInt8(port.usesProxyProtocol ? 1 : 0))
         }
         return writer.bytes
     }
@@ -129,7 +129,7 @@ extension [ExposedPort] {
         {
             var port = ExposedPort(
                 ServicePort(transport: transport, number: number), target: target)
-            port.announcesClients = flags & 1 != 0
+            port.usesProxyProtocol = flags & 1 != 0
             append(port)
         }
     }

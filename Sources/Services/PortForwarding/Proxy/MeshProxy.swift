@@ -17,21 +17,21 @@ import Transport
 /// records and addresses through a mailbox, so neither side blocks.
 package final class MeshProxy: Sendable {
     /// Pending updates from the node. Each is consumed once.
-    struct News {
+    struct Updates {
         var addresses: (ipv4: IPAddress?, ipv6: IPAddress)?
         var names: NameTable?
         var isStopping = false
     }
 
-    package let choices: ProxyChoices
+    package let choices: ProxyOptions
     package let device: InProcessDevice
     let bell: Doorbell
-    private let news = Mutex(News())
+    private let updates = Mutex(Updates())
     private let openConnections = Atomic<Int>(0)
     private let loop: ProxyLoop
 
     /// Acquires every resource that can fail. The proxy stays idle until ``start()``.
-    package init(_ choices: ProxyChoices, mtu: Int, _ logger: Logger) throws(ServiceProblem) {
+    package init(_ choices: ProxyOptions, mtu: Int, _ logger: Logger) throws(NodeServiceError) {
         self.choices = choices
         let login = choices.login.map { ProxyLogin($0.text) }
         if case .some(.none) = login {
@@ -61,19 +61,19 @@ package final class MeshProxy: Sendable {
 
     private static func stack(
         _ device: InProcessDevice, mtu: Int
-    ) throws(ServiceProblem) -> UserStack {
-        do throws(UserStack.Problem) {
-            return try UserStack(
+    ) throws(NodeServiceError) -> UserspaceTCPStack {
+        do throws(UserspaceTCPStack.Problem) {
+            return try UserspaceTCPStack(
                 device: device.otherEnd.number, headerCount: TunDevice.headerCount, mtu: mtu,
                 seed: .random(in: 0...UInt32.max))
         } catch {
-            throw ServiceProblem(error)
+            throw NodeServiceError(error)
         }
     }
 
     private static func listeners(
-        _ choices: ProxyChoices
-    ) throws(ServiceProblem) -> [(StreamListener, PortForward?)] {
+        _ choices: ProxyOptions
+    ) throws(NodeServiceError) -> [(StreamListener, PortForward?)] {
         var wanted: [(SocketAddress, PortForward?)] = choices.forwards.map { ($0.listen, $0) }
         if let address = choices.address { wanted.append((address, nil)) }
         var listeners: [(StreamListener, PortForward?)] = []
@@ -104,18 +104,18 @@ package final class MeshProxy: Sendable {
 
     package func publish(_ names: NameTable) { post { $0.names = names } }
 
-    private func post(_ change: (inout News) -> Void) {
-        news.withLock { change(&$0) }
+    private func post(_ change: (inout Updates) -> Void) {
+        updates.withLock { change(&$0) }
         bell.ring()
     }
 
     // MARK: - For the thread
 
-    func takeNews() -> News {
+    func takeUpdates() -> Updates {
         bell.answer()
-        return news.withLock { news in
-            defer { news = News() }
-            return news
+        return updates.withLock { updates in
+            defer { updates = Updates() }
+            return updates
         }
     }
 
@@ -127,7 +127,7 @@ package final class MeshProxy: Sendable {
     package var connectionCount: Int { openConnections.load(ordering: .relaxed) }
 
     /// Returns sentences that describe what works without an interface, and what does not.
-    package static func introduction(_ config: NodeConfig) -> [String] {
+    package static func introduction(_ config: DaemonOptions) -> [String] {
         guard config.interfaceName == nil else { return [] }
         let proxy = config.proxy
         var lines: [String] = []
@@ -150,8 +150,8 @@ package final class MeshProxy: Sendable {
     }
 }
 
-extension ServiceProblem {
-    fileprivate init(_ problem: UserStack.Problem) {
+extension NodeServiceError {
+    fileprivate init(_ problem: UserspaceTCPStack.Problem) {
         self =
             switch problem {
             case .noLibrary:

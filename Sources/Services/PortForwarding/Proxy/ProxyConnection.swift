@@ -26,7 +26,7 @@ final class ProxyConnection {
     let isIncoming: Bool
     private(set) var phase: Phase
     private(set) var socket: RelaySocket
-    private(set) var stream: UserStream?
+    private(set) var stream: UserspaceTCPStream?
     /// Addresses of the member or the local server that were not tried yet.
     var candidates: ArraySlice<SocketAddress> = []
     private let limitLog: LimitLog
@@ -61,7 +61,8 @@ final class ProxyConnection {
     ///   - handshake: for a client of the SOCKS5 and HTTP proxy.
     ///   - stream: for a connection that a member opened.
     init(
-        _ token: UInt64, _ socket: RelaySocket, handshake: ProxyHandshake?, stream: UserStream?,
+        _ token: UInt64, _ socket: RelaySocket, handshake: ProxyHandshake?,
+        stream: UserspaceTCPStream?,
         _ limitLog: LimitLog
     ) {
         self.token = token
@@ -149,7 +150,7 @@ final class ProxyConnection {
         return nil
     }
 
-    func wait(for stream: UserStream) {
+    func wait(for stream: UserspaceTCPStream) {
         self.stream = stream
         phase = .connectingToMember
         deadline = SystemClock.boot() + Self.setupTimeout
@@ -211,7 +212,7 @@ final class ProxyConnection {
         case .rejecting: readSocket(through: buffer)
         }
         if phase == .rejecting, toSocket.isEmpty {
-            endSending()
+            shutdownWrite()
             if socketHasEnded { close() }
         }
         if socket.hasFailed { close() }
@@ -257,7 +258,7 @@ final class ProxyConnection {
         if stream?.hasFailed == true { sendToApplication() }
         readSocket(through: buffer)
         guard let stream, socketHasEnded, toStream.isEmpty else { return }
-        stream.endSending()
+        stream.shutdownWrite()
         // lwIP sends no keepalives after its FIN. Probing the socket instead frees the slot once the
         // application has closed it, even if the member never closes.
         if !isProbing, stream.isAcknowledged {
@@ -290,12 +291,12 @@ final class ProxyConnection {
         guard stream.hasEnded else { return fail(with: .noResponse) }
         guard stream.unread.isEmpty, toSocket.isEmpty else { return }
         guard exchange?.isAwaitingResponse != true else { return fail(with: .noResponse) }
-        endSending()
+        shutdownWrite()
         if stream.hasFailed || socketHasEnded && toStream.isEmpty { finish() }
     }
 
-    private func endSending() {
-        if !hasSentEnd { socket.endSending() }
+    private func shutdownWrite() {
+        if !hasSentEnd { socket.shutdownWrite() }
         hasSentEnd = true
     }
 

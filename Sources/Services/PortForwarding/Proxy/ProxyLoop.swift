@@ -16,7 +16,7 @@ final class ProxyLoop: @unchecked Sendable {
         case connection(ProxyConnection)
     }
 
-    private let stack: UserStack
+    private let stack: UserspaceTCPStack
     private let device: OwnedDescriptor
     private let poller: ReadinessPoller
     private let login: ProxyLogin?
@@ -39,7 +39,7 @@ final class ProxyLoop: @unchecked Sendable {
     private static let servedLimit = 128
 
     init(
-        _ stack: UserStack, device: OwnedDescriptor, bell: Doorbell,
+        _ stack: UserspaceTCPStack, device: OwnedDescriptor, bell: Doorbell,
         listeners: [(StreamListener, PortForward?)], login: ProxyLogin?, servedPorts: [UInt16],
         _ logger: Logger
     ) throws(SystemCallError) {
@@ -73,16 +73,16 @@ final class ProxyLoop: @unchecked Sendable {
                 switch event.token {
                 case ProxyLoop.deviceToken: break
                 case ProxyLoop.bellToken:
-                    let news = proxy.takeNews()
-                    if news.isStopping { return closeAll() }
-                    if let names = news.names { self.names = names }
-                    if let (ipv4, ipv6) = news.addresses {
+                    let updates = proxy.takeUpdates()
+                    if updates.isStopping { return closeAll() }
+                    if let names = updates.names { self.names = names }
+                    if let (ipv4, ipv6) = updates.addresses {
                         stack.setAddresses(ipv4: ipv4, ipv6: ipv6)
                     }
                 default: handle(event)
                 }
             }
-            endOverdue()
+            handleTimeouts()
         }
     }
 
@@ -113,7 +113,7 @@ final class ProxyLoop: @unchecked Sendable {
             }
             if connection.phase == .handshake, let target = connection.readHandshake(through: room)
             {
-                lead(connection, to: target)
+                connectToPeer(connection, to: target)
             }
             settle(connection)
         case nil: break
@@ -127,12 +127,12 @@ final class ProxyLoop: @unchecked Sendable {
             stream: nil, limitLog)
         add(connection)
         if let target = forward?.target {
-            lead(connection, to: ProxyTarget(host: target.host, port: target.port))
+            connectToPeer(connection, to: ProxyTarget(host: target.host, port: target.port))
         }
         settle(connection)
     }
 
-    private func lead(_ connection: ProxyConnection, to target: ProxyTarget) {
+    private func connectToPeer(_ connection: ProxyConnection, to target: ProxyTarget) {
         guard let names else { return connection.refuse(.unknownName) }
         switch names.route(to: target) {
         case .failure(let refusal): connection.refuse(refusal.outcome)
@@ -154,7 +154,7 @@ final class ProxyLoop: @unchecked Sendable {
 
     // MARK: - Members
 
-    private func handle(_ stream: UserStream) {
+    private func handle(_ stream: UserspaceTCPStream) {
         if stream.token == 0 { return serve(stream) }
         guard let connection = connections[stream.token] else { return stream.end() }
         if connection.phase == .connectingToMember {
@@ -168,7 +168,7 @@ final class ProxyLoop: @unchecked Sendable {
     }
 
     /// Connects a member to a server on this machine's loopback.
-    private func serve(_ stream: UserStream) {
+    private func serve(_ stream: UserspaceTCPStream) {
         var candidates = RelaySocket.loopbackAddresses(port: stream.servedPort)
         guard makeRoom(isIncoming: true), let socket = RelaySocket.connect(toNextOf: &candidates)
         else { return stream.end() }
@@ -210,13 +210,13 @@ final class ProxyLoop: @unchecked Sendable {
         if halfOpen > 0 {
             limitLog.report(
                 "the proxy reached its limit of half-open connections "
-                    + "(\(UserStack.halfOpenLimitPerAddress) per address, "
-                    + "\(UserStack.halfOpenLimit) in total) and dropped the oldest",
+                    + "(\(UserspaceTCPStack.halfOpenLimitPerAddress) per address, "
+                    + "\(UserspaceTCPStack.halfOpenLimit) in total) and dropped the oldest",
                 times: halfOpen)
         }
         if closing > 0 {
             limitLog.report(
-                "the proxy reached its limit of \(UserStack.closingLimit) closing connections and "
+                "the proxy reached its limit of \(UserspaceTCPStack.closingLimit) closing connections and "
                     + "reset the oldest", times: closing)
         }
     }
@@ -252,7 +252,7 @@ final class ProxyLoop: @unchecked Sendable {
         for connection in connections.values { close(connection) }
     }
 
-    private func endOverdue() {
+    private func handleTimeouts() {
         let now = SystemClock.boot()
         pausedListeners.resume(with: poller, at: now)
         for connection in connections.values {

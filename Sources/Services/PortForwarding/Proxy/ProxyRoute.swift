@@ -7,24 +7,24 @@ extension NameTable {
     ///
     /// The target must be a name in the mesh's zone, a bare hostname or a mesh address. Other names
     /// are never resolved upstream.
-    func route(to target: ProxyTarget) -> Result<[SocketAddress], ProxyRefusal> {
+    func route(to target: ProxyTarget) -> Result<[SocketAddress], ProxyRejection> {
         switch target.host {
         case .address(let address):
             guard isInMesh(address) else {
-                return .failure(ProxyRefusal(outcome: .outside))
+                return .failure(ProxyRejection(outcome: .outside))
             }
             return .success([SocketAddress(ip: address, port: target.port)])
         case .name(let text):
             guard let name = DNSName(text), !name.isRoot else {
-                return .failure(ProxyRefusal(outcome: .unknownName))
+                return .failure(ProxyRejection(outcome: .unknownName))
             }
             let full = name.labels.count == 1 ? name.appending(zone) : name
             guard let full, full.isWithin(zone) else {
-                return .failure(ProxyRefusal(outcome: .outside))
+                return .failure(ProxyRejection(outcome: .outside))
             }
             let found = [RecordType.aaaa, .a].flatMap { addresses(of: full, $0) }
             return found.isEmpty
-                ? .failure(ProxyRefusal(outcome: .unknownName))
+                ? .failure(ProxyRejection(outcome: .unknownName))
                 : .success(found.map { SocketAddress(ip: $0, port: target.port) })
         }
     }
@@ -43,6 +43,6 @@ extension NameTable {
 }
 
 /// Why the proxy rejected a target.
-struct ProxyRefusal: Error {
+struct ProxyRejection: Error {
     let outcome: ProxyOutcome
 }

@@ -25,7 +25,7 @@ struct ClusterCommand: AsyncParsableCommand {
             commandName: "status",
             abstract: "Show the cluster's phase, founder, members and bootstrap certificates.")
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {

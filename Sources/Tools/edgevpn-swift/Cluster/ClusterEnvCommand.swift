@@ -16,7 +16,7 @@ extension ClusterCommand {
                 is never the cluster. Run it again after servers have been added or replaced.
                 """)
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {

@@ -53,7 +53,8 @@ extension ClusterCommand {
         func run() throws {
             let verdict = UnitGate.verdict(
                 directory: try clusterDirectory(stateDir),
-                k3s: K3sPlaces(dataDirectory: k3sDataDir, configDirectory: k3sConfigDir).settings,
+                k3s: K3sDirectories(dataDirectory: k3sDataDir, configDirectory: k3sConfigDir)
+                    .settings,
                 role: agent ? .agent : .server)
             switch verdict {
             case .allowed(let reason):
@@ -92,7 +93,7 @@ extension ClusterCommand {
         func run() throws {
             let directory = try clusterDirectory(stateDir)
             let source = KubeconfigSource(in: directory)
-            let k3s = K3sPlaces(configDirectory: k3sConfigDir).settings
+            let k3s = K3sDirectories(configDirectory: k3sConfigDir).settings
             let path = (k3sConfigDir == nil ? source?.path : nil) ?? k3s.adminKubeconfig
             do throws(HostFailure) {
                 let text = try serverKubeconfig(directory: directory, path: path) { server in

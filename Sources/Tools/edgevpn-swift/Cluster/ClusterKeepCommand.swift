@@ -32,7 +32,7 @@ extension ClusterCommand {
                 valueName: "file"))
         var adminKey: String
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -41,7 +41,7 @@ extension ClusterCommand {
             let status = try await client.ask(ShowStatus())
             let cluster = try await client.ask(ShowCluster())
             guard cluster.meshID == admin.meshID.hex else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "--admin-key", "this admin key belongs to a different mesh",
                     fix: "use the admin key that was created with this mesh's token")
             }
@@ -51,7 +51,7 @@ extension ClusterCommand {
                 throw CommandFailure.refused(
                     "this mesh has no bootstrap policy", fix: "there is no cluster to keep")
             }
-            let choice = FoundingChoice(
+            let choice = SplitBrainChoice(
                 generation: UInt32(generation), founder: try founder(in: status),
                 meshID: admin.meshID, policyHash: policyHash
             ) { admin.rootKey.sign($0).bytes }
@@ -66,7 +66,7 @@ extension ClusterCommand {
             let found = machines.filter { $0.0 == founder || $0.1 == founder }
             guard found.count == 1, let bytes = [UInt8](hex: found[0].0).flatMap({ Bytes32($0) })
             else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "FOUNDER",
                     found.isEmpty
                         ? "no known node has this hostname or ID"

@@ -15,7 +15,7 @@ extension ClusterCommand {
                 restart the node.
                 """)
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         /// Long enough for requests to two servers in a row to time out.
@@ -52,7 +52,7 @@ extension ClusterCommand {
                 """)
 
         @Argument(help: "The machine's name in the datastore, or its hostname.") var machine: String
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         /// Several times as long as the datastore takes to change its members.
@@ -77,7 +77,7 @@ extension ClusterCommand {
 
         /// Repeats the removal request, which is idempotent.
         private func isThere(_ name: String, _ client: APIClient) async throws -> Bool {
-            do throws(APIClientFailure) {
+            do throws(APIClientError) {
                 _ = try await client.ask(RemoveMachine(name))
                 return true
             } catch {

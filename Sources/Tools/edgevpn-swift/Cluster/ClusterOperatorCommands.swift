@@ -12,7 +12,7 @@ extension ClusterCommand {
             commandName: "explain",
             abstract: "Explain the status of the cluster bootstrap and what you can do next.")
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -32,7 +32,7 @@ extension ClusterCommand {
                 count`, it bootstraps even if other machines have existing datastore data.
                 """)
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -50,7 +50,7 @@ extension ClusterCommand {
                 founder comes back, it renames its data and joins the new cluster.
                 """)
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -78,14 +78,14 @@ extension ClusterCommand {
         @Flag(name: .long, help: "Reset even if the cluster is ready.")
         var evenIfReady = false
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             let admin = try AdminKeyFile.read(adminKey)
             let status = try await node.ask(ShowCluster())
             guard status.meshID == admin.meshID.hex else {
-                throw CommandFailure.mistake(
+                throw CommandFailure.usageError(
                     "--admin-key", "this admin key belongs to a different mesh",
                     fix: "use the admin key that was created with this mesh's token")
             }
@@ -110,7 +110,7 @@ extension ClusterCommand {
 }
 
 private func give(
-    _ command: CommandFounding, to node: NodeOptions, _ output: OutputOptions
+    _ command: CommandFounding, to node: APIOptions, _ output: OutputOptions
 ) async throws {
     let status = try await node.ask(command)
     try output.show(status, isProse: true) {

@@ -14,7 +14,7 @@ extension ClusterCommand {
                 with status 3.
                 """)
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         /// A removal and a join, with one retry each.

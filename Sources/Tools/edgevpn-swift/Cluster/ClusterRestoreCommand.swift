@@ -33,7 +33,7 @@ extension ClusterCommand {
         @Flag(name: .long, help: "Accept a snapshot of another cluster. Plain etcd only.")
         var allowForeign = false
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -43,7 +43,7 @@ extension ClusterCommand {
                 RestoreCluster(
                     snapshot: try snapshot.map { try absolutePath($0, option: "SNAPSHOT") },
                     without: without, allowForeign: allowForeign))
-            try await OperationWatch(output: output).follow(
+            try await ProgressPrinter(output: output).follow(
                 begun,
                 fix: "the other servers continue with their existing data; nothing was deleted"
             ) {
@@ -56,7 +56,7 @@ extension ClusterCommand {
 /// Resolves a path for the node, which has a different working directory.
 func absolutePath(_ path: String, option: String) throws -> String {
     guard let real = realpath(path, nil) else {
-        throw CommandFailure.mistake(
+        throw CommandFailure.usageError(
             option, "\(path): \(String(cString: strerror(errno)))",
             fix: "specify a file on this machine")
     }
@@ -65,7 +65,7 @@ func absolutePath(_ path: String, option: String) throws -> String {
 }
 
 /// Prints the steps of a long-running operation as they complete.
-struct OperationWatch {
+struct ProgressPrinter {
     let output: OutputOptions
 
     /// - Parameter fix: the advice to print on failure.

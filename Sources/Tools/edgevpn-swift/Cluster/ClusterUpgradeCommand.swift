@@ -26,7 +26,7 @@ extension ClusterCommand {
             help: "Allow a downgrade to an earlier minor version, or skipping a minor version.")
         var anyVersion = false
 
-        @OptionGroup var node: NodeOptions
+        @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
@@ -34,7 +34,7 @@ extension ClusterCommand {
             let begun = try await client.ask(
                 UpgradeCluster(
                     file: try absolutePath(file, option: "--k3s"), anyVersion: anyVersion))
-            try await OperationWatch(output: output).follow(
+            try await ProgressPrinter(output: output).follow(
                 begun,
                 fix:
                     "the upgrade stopped at that machine; fix it and run this command "

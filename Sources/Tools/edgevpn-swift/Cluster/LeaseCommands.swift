@@ -36,7 +36,7 @@ struct ElectCommand: AsyncParsableCommand {
     func run() async throws {
         var isKnown = false
         while true {
-            switch try await LeaseWork(lease, nodeIsKnown: isKnown).run() {
+            switch try await LeaseRunner(lease, hasReachedNode: isKnown).run() {
             case .ended(let code): Glibc.exit(code)
             case .lost:
                 printError("lost the leadership of \(lease.name); waiting to be elected again")
@@ -66,7 +66,7 @@ struct LockCommand: AsyncParsableCommand {
     @OptionGroup var lease: LeaseOptions
 
     func run() async throws {
-        switch try await LeaseWork(lease).run() {
+        switch try await LeaseRunner(lease).run() {
         case .ended(let code): Glibc.exit(code)
         case .lost:
             throw CommandFailure.operating(
@@ -77,7 +77,7 @@ struct LockCommand: AsyncParsableCommand {
 }
 
 struct LeaseOptions: ParsableArguments {
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
 
     @Argument(help: "The lease name: 1 to 64 bytes without spaces, the same on every machine.")
     var name: String
@@ -113,7 +113,7 @@ struct LeaseOptions: ParsableArguments {
 }
 
 /// A lease session: waits for the lease, runs the command and releases the lease.
-private final class LeaseWork {
+private final class LeaseRunner {
     enum End {
         case ended(Int32)
         case lost
@@ -129,23 +129,23 @@ private final class LeaseWork {
     private var told: Set<[String?]> = []
     private let begin = SystemClock.boot()
 
-    init(_ options: LeaseOptions, nodeIsKnown: Bool = false) throws {
+    init(_ options: LeaseOptions, hasReachedNode: Bool = false) throws {
         self.options = options
-        hasAnswered = nodeIsKnown
+        hasAnswered = hasReachedNode
         // A slower response is useless for determining how long the lease is valid.
         client = try options.node.client(timeout: .seconds(2))
         session = String(UInt64.random(in: 1 ... .max), radix: 16)
     }
 
     func run() async throws -> End {
-        EndingSignals.catchThem()
+        TerminationSignals.installHandlers()
         while true {
             let before = SystemClock.boot()
-            do throws(APIClientFailure) {
+            do throws(APIClientError) {
                 let lease = try await client.ask(RequestLease(options.name, session: session))
                 hasAnswered = true
                 take(lease, askedAt: before)
-                tellWhyItWaits(lease)
+                reportWaitReason(lease)
                 if job == nil, lease.isLost { return .lost }
             } catch {
                 // The node is restarting or hung; the job continues until its deadline.
@@ -158,7 +158,7 @@ private final class LeaseWork {
     }
 
     /// Prints each reason for waiting once.
-    private func tellWhyItWaits(_ lease: LeaseModel) {
+    private func reportWaitReason(_ lease: LeaseModel) {
         guard job == nil, lease.state != .held else { return }
         // Deciding is usually brief, so report it only if it takes long.
         let isDeciding = lease.cause == .deciding
@@ -167,12 +167,12 @@ private final class LeaseWork {
         let subject = [
             lease.cause?.rawValue ?? lease.reason, lease.holder, lease.answering.map(String.init),
         ]
-        guard told.count < LeaseWork.toldLimit, told.insert(subject).inserted else { return }
+        guard told.count < LeaseRunner.reportedLimit, told.insert(subject).inserted else { return }
         printError("\(options.name) is waiting: \(lease.reason)")
     }
 
     /// Bounds the output, because holders can change indefinitely during a long wait.
-    private static let toldLimit = 1_000
+    private static let reportedLimit = 1_000
 
     private func take(_ lease: LeaseModel, askedAt: BootInstant) {
         guard lease.state == .held, let number = lease.number, let valid = lease.validMs else {
@@ -183,7 +183,7 @@ private final class LeaseWork {
             job.extend(to: deadline)
             return
         }
-        guard EndingSignals.last == nil else { return }
+        guard TerminationSignals.last == nil else { return }
         var environment = ProcessInfo.processInfo.environment
         environment["EDGEVPN_LEASE_NAME"] = options.name
         environment["EDGEVPN_LEASE_NUMBER"] = "\(number)"
@@ -198,7 +198,7 @@ private final class LeaseWork {
 
     /// Returns the result if the session has ended.
     private func check() async throws -> End? {
-        if let signal = EndingSignals.last {
+        if let signal = TerminationSignals.last {
             if let job {
                 job.terminate()
                 let limit = SystemClock.boot() + .seconds(10)
@@ -207,18 +207,18 @@ private final class LeaseWork {
                     try await Task.sleep(for: .milliseconds(20))
                 }
             }
-            await giveBack()
+            await releaseLease()
             return .ended(128 + signal)
         }
         guard let end = job?.hasEnded() else { return nil }
-        await giveBack()
+        await releaseLease()
         return switch end {
         case .ended(let code): .ended(code)
         case .lost: .lost
         }
     }
 
-    private func giveBack() async {
+    private func releaseLease() async {
         _ = try? await client.ask(RequestLease(options.name, session: session, isOver: true))
     }
 }
@@ -252,7 +252,7 @@ struct WaitForCommand: AsyncParsableCommand {
             "Time out after this many seconds; 0 waits forever.", valueName: "seconds"))
     var timeout = 0
 
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
 
     func run() async throws {
         let words = condition.split(separator: ":", maxSplits: 1).map(String.init)
@@ -267,7 +267,7 @@ struct WaitForCommand: AsyncParsableCommand {
             default: false
             }
         guard isKnown, timeout >= 0 else {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "CONDITION", "\(condition.prefix(60)) is not a valid condition",
                 fix: "use node, peers:N, machine:NAME, cluster or ledger:BUCKET/KEY")
         }
@@ -289,7 +289,7 @@ struct WaitForCommand: AsyncParsableCommand {
 
     private func holds(
         _ kind: String, _ argument: String, _ parts: [String], _ client: APIClient
-    ) async throws(APIClientFailure) -> Bool {
+    ) async throws(APIClientError) -> Bool {
         if kind == "ledger" {
             return try await !client.ask(ListEntries(bucket: parts[0], key: parts[1])).isEmpty
         }

@@ -37,17 +37,17 @@ struct DemoCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        var problems: [ConfigProblem] = []
+        var problems: [ConfigError] = []
         if !(1...32).contains(nodes) {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: "--nodes", message: "\(nodes) is not between 1 and 32",
                     fix: "use 3, for example"))
         }
         let shown = [DatastoreKind.etcd, .none].first { $0.choice == cluster.lowercased() }
         if shown == nil {
             problems.append(
-                ConfigProblem(
+                ConfigError(
                     path: "--cluster", message: "the demo does not support \(cluster)",
                     fix: "use etcd or none"))
         }
@@ -62,7 +62,7 @@ struct DemoCommand: AsyncParsableCommand {
         }
         Interruption.watch()
         DemoLab.removeLeftovers(alsoKept: false)
-        var show = try DemoShow(count: nodes, cluster: cluster, silent: output.json)
+        var show = try DemoRunner(count: nodes, cluster: cluster, silent: output.json)
         let success = await show.run()
         try output.show(show.report) { show.summary }
         if keep, success {

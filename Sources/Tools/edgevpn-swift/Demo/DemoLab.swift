@@ -90,9 +90,9 @@ struct DemoLab: Sendable {
 
     /// Starts a command in the namespace of `node`.
     func start(_ arguments: [String], in node: DemoNode, log: String?) throws(CommandFailure)
-        -> ChildRun
+        -> DemoProcess
     {
-        try ChildRun.start(
+        try DemoProcess.start(
             ["ip", "netns", "exec", node.namespace] + arguments, log: log,
             environment: environment)
     }

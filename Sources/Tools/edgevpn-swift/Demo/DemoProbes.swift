@@ -103,7 +103,7 @@ final class ByteSink: Sendable {
 }
 
 /// Sends zeros to `address` for `duration`.
-func pour(to address: SocketAddress, for duration: Duration) throws {
+func sendZeros(to address: SocketAddress, for duration: Duration) throws {
     let socket = try ProbeSocket(address.ip.isIPv4 ? AF_INET : AF_INET6, .stream)
     try socket.connect(to: address)
     let block = [UInt8](repeating: 0, count: 1 << 17)

@@ -29,7 +29,7 @@ struct InstallCommand: ParsableCommand {
         try k3s.check()
         if asPackage {
             try Installation(root: directory, layout: .package).write(
-                options: NodeOptionsFile.text([:]), token: nil)
+                options: ServiceConfigFile.text([:]), token: nil)
             return
         }
         let installation = Installation(root: directory, layout: .local)
@@ -50,7 +50,7 @@ struct InstallCommand: ParsableCommand {
     }
 
     /// Returns the given token, or `nil` to keep the installed one.
-    private func newToken(_ config: NodeConfig, _ installation: Installation) throws -> String? {
+    private func newToken(_ config: DaemonOptions, _ installation: Installation) throws -> String? {
         let installed =
             (try? readFile(installation.root + InstalledService.tokenFile, limit: 65_536))
             .map(trimmedText)
@@ -59,7 +59,7 @@ struct InstallCommand: ParsableCommand {
             ?? config.tokenFile.map { try tokenText(inFile: $0, path: "token-file") }
         guard let text else {
             if installed != nil { return nil }
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "--token-file", "no token was provided",
                 fix: "pass --token-file FILE; to create a token, run `edgevpn-swift token new "
                     + "--nodes 3 > token`")
@@ -75,25 +75,27 @@ struct InstallCommand: ParsableCommand {
     }
 
     /// Returns the configuration file for the given options, or `nil` to keep the installed one.
-    private func newOptions(_ config: NodeConfig, _ installation: Installation) throws -> String? {
+    private func newOptions(_ config: DaemonOptions, _ installation: Installation) throws -> String?
+    {
         let path = installation.root + InstalledService.configFile
         var flags = node.flags
         flags[.token] = nil
         flags[.tokenFile] = nil
-        let isSaid = flags.values.contains { !$0.isEmpty }
-        if node.config != nil, isSaid {
-            throw CommandFailure.mistake(
+        let hasOptions = flags.values.contains { !$0.isEmpty }
+        if node.config != nil, hasOptions {
+            throw CommandFailure.usageError(
                 "--config", "cannot be combined with other options",
                 fix: "move those options into the file")
         }
         let text =
             try node.config.map { try readFile($0, limit: 65_536) }.map {
-                String(decoding: savedText($0), as: UTF8.self)
-            } ?? NodeOptionsFile.text(flags)
+                String(decoding: normalizedText($0), as: UTF8.self)
+            } ?? ServiceConfigFile.text(flags)
         guard let old = try? readFile(path, limit: 65_536) else { return text }
-        if !isSaid, node.config == nil { return nil }
-        let present = NodeOptionsFile.meaning(String(decoding: old, as: UTF8.self), path: path)
-        guard present == NodeOptionsFile.meaning(text, path: path) else {
+        if !hasOptions, node.config == nil { return nil }
+        let present = ServiceConfigFile.parsedConfig(
+            String(decoding: old, as: UTF8.self), path: path)
+        guard present == ServiceConfigFile.parsedConfig(text, path: path) else {
             throw CommandFailure.refused(
                 "\(path) already sets different options",
                 fix: "edit that file, or run `uninstall` first")
@@ -156,7 +158,7 @@ struct UninstallCommand: ParsableCommand {
         guard installation.root.isEmpty else { return false }
         let result: HostCleanup.Result
         do throws(NetlinkError) {
-            let config = installation.config ?? NodeConfig(hostname: "")
+            let config = installation.config ?? DaemonOptions(hostname: "")
             result = try HostCleanup.removeLeftovers(of: config.interfaceName)
         } catch {
             throw .operating("\(error)", fix: "run this command with CAP_NET_ADMIN")
@@ -198,7 +200,7 @@ struct RootOptions: ParsableArguments {
         while path.hasSuffix("/") { path.removeLast() }
         if path.isEmpty {
             guard root == nil || root?.hasPrefix("/") == true else {
-                throw .mistake("--root", "the path is empty", fix: "specify a directory")
+                throw .usageError("--root", "the path is empty", fix: "specify a directory")
             }
             guard geteuid() == 0 else {
                 throw .operating(
@@ -207,7 +209,7 @@ struct RootOptions: ParsableArguments {
             return ""
         }
         guard access(path + "/.", W_OK | X_OK) == 0 else {
-            throw .mistake(
+            throw .usageError(
                 "--root", "\(path) is not a writable directory", fix: "create it first")
         }
         return path
@@ -215,6 +217,6 @@ struct RootOptions: ParsableArguments {
 }
 
 private func trimmedText(_ bytes: [UInt8]) -> String {
-    let text = String(decoding: savedText(bytes), as: UTF8.self)
+    let text = String(decoding: normalizedText(bytes), as: UTF8.self)
     return text.split(whereSeparator: \.isWhitespace).joined(separator: "\n")
 }

@@ -69,17 +69,17 @@ struct Installation {
     }
 
     /// The installed configuration; `nil` if it is missing or invalid.
-    var config: NodeConfig? {
+    var config: DaemonOptions? {
         let path = root + InstalledService.configFile
         let text = (try? readFile(path, limit: 65_536)).map { String(decoding: $0, as: UTF8.self) }
-        return text.flatMap { NodeOptionsFile.meaning($0, path: path) }
+        return text.flatMap { ServiceConfigFile.parsedConfig($0, path: path) }
     }
 
     /// Where the installed node keeps its state.
     var stateDirectory: String {
         let chosen = config?.stateDirectory
         let usual = root.isEmpty ? try? StateLocation.find(chosen: nil).path : nil
-        return root + (chosen ?? usual ?? StateLocation.usualPath)
+        return root + (chosen ?? usual ?? StateLocation.defaultStatePath)
     }
 
     // MARK: - Writing

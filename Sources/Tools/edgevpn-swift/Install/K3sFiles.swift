@@ -35,7 +35,7 @@ struct K3sFiles: ParsableArguments {
     }
 
     /// The archive types that K3s imports from its images directory.
-    private static let imageEndings = [
+    private static let imageExtensions = [
         ".tar", ".tar.gz", ".tgz", ".tar.zst", ".tzst", ".tar.lz4", ".tar.bz2", ".tbz",
     ]
 
@@ -47,16 +47,16 @@ struct K3sFiles: ParsableArguments {
             // Compare ELF's e_machine with this binary's. A script runs on any architecture.
             let isOwnKind = start.starts(with: own.prefix(4)) && start[18..<20] == own[18..<20]
             guard isOwnKind || start.starts(with: Array("#!".utf8)) else {
-                throw .mistake(
+                throw .usageError(
                     "--k3s", "\(k3s) is not an executable for this machine's architecture",
                     fix: "download the K3s binary for this architecture")
             }
         }
         for file in k3sImages {
             _ = try K3sFiles.start(of: file, option: "--k3s-images")
-            guard K3sFiles.imageEndings.contains(where: file.hasSuffix)
+            guard K3sFiles.imageExtensions.contains(where: file.hasSuffix)
             else {
-                throw .mistake(
+                throw .usageError(
                     "--k3s-images",
                     "K3s ignores \(file) without an archive extension such as .tar.zst",
                     fix: "use the file name from the K3s release")
@@ -67,14 +67,14 @@ struct K3sFiles: ParsableArguments {
     private static func start(of path: String, option: String) throws(CommandFailure) -> [UInt8] {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else {
-            throw .mistake(
+            throw .usageError(
                 option, "cannot read \(path): \(String(cString: strerror(errno)))",
                 fix: "specify a readable file")
         }
         defer { close(file) }
         var bytes = [UInt8](repeating: 0, count: 64)
         guard read(file, &bytes, bytes.count) == bytes.count else {
-            throw .mistake(
+            throw .usageError(
                 option, "\(path) is truncated or is not a file", fix: "download it again")
         }
         return bytes

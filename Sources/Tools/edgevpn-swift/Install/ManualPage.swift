@@ -49,7 +49,7 @@ enum ManualPage {
     private static let files: [Entry] = [
         (InstalledService.configFile, "The service's configuration file."),
         (InstalledService.tokenFile, "The token that the service uses."),
-        (StateLocation.usualPath, "The default state directory, with the node's identity."),
+        (StateLocation.defaultStatePath, "The default state directory, with the node's identity."),
         ("/run/edgevpn/api.sock", "The default API socket."),
     ]
 

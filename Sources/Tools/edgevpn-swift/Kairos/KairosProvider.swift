@@ -28,14 +28,14 @@ enum KairosProvider {
     static func run(_ arguments: [String]) -> CommandExit {
         guard arguments.count == 1, let name = ProviderEventName(rawValue: arguments[0]) else {
             printError("error: expected one argument, the name of a Kairos agent event")
-            return .userMistake
+            return .invalidUsage
         }
         // Enough for the config and its tokens; the agent accepts no larger files.
         guard let input = try? readFile("/dev/stdin", limit: 1 << 22),
             var event = ProviderEvent(json: input)
         else {
             printError("error: standard input does not contain a Kairos agent event")
-            return .userMistake
+            return .invalidUsage
         }
         if let file = event.file {
             guard let data = try? readFile(file, limit: 1 << 22) else {
@@ -48,17 +48,18 @@ enum KairosProvider {
         return .done
     }
 
-    private static func answer(to name: ProviderEventName, _ event: ProviderEvent) -> ProviderAnswer
+    private static func answer(to name: ProviderEventName, _ event: ProviderEvent)
+        -> ProviderResponse
     {
         let hasK3s = locateProgram("k3s") != nil
-        if let answer = ProviderAnswer(
+        if let answer = ProviderResponse(
             to: name, hasK3s: hasK3s, newToken: EdgeVPNCompatibility.newToken)
         {
             return answer
         }
         if name == .providerInfo { return versions() }
         guard let config = event.cloudConfig else {
-            return ProviderAnswer(error: "the event contains no cloud-config")
+            return ProviderResponse(error: "the event contains no cloud-config")
         }
         do throws(CommandFailure) {
             var answer = try bootstrap(config)
@@ -67,35 +68,35 @@ enum KairosProvider {
             return answer
         } catch {
             // The agent adds its own error prefix.
-            return ProviderAnswer(error: error.description.replacing("error: ", with: ""))
+            return ProviderResponse(error: error.description.replacing("error: ", with: ""))
         }
     }
 
     /// Reports the Kubernetes distribution and version in the image.
-    private static func versions() -> ProviderAnswer {
+    private static func versions() -> ProviderResponse {
         for name in ["k3s", "k0s"] {
             guard let program = locateProgram(name) else { continue }
             let words = [program, name == "k3s" ? "--version" : "version"]
-            let output = ChildProgram.output(of: words, limit: 4_096) ?? ""
+            let output = ChildCommand.output(of: words, limit: 4_096) ?? ""
             let version =
                 name == "k3s"
                 ? K3sVersion(output: output)?.text
                 : output.split(whereSeparator: \.isNewline).first.map(String.init)
-            return ProviderAnswer(provider: name, version: version ?? "")
+            return ProviderResponse(provider: name, version: version ?? "")
         }
-        return ProviderAnswer(state: "non-applicable")
+        return ProviderResponse(state: "non-applicable")
     }
 
     // MARK: - Bootstrap
 
     private static func bootstrap(_ config: CloudConfigFile) throws(CommandFailure)
-        -> ProviderAnswer
+        -> ProviderResponse
     {
         let input = try CloudConfigInput([config])
         var log = input.settings.warnings.map { "warning: \($0)\n" }.joined()
         guard input.boot == .installed else {
             let what = input.boot == .recovery ? "recovery" : "installation"
-            return ProviderAnswer(
+            return ProviderResponse(
                 state:
                     "this system booted in \(what) mode: no service is started, and this machine "
                     + "does not vote",
@@ -103,10 +104,10 @@ enum KairosProvider {
         }
         let settings = input.settings
         guard settings.token != nil || settings.plainK3s != nil || settings.plainK0s != nil else {
-            return ProviderAnswer(
+            return ProviderResponse(
                 state: "the cloud-config enables neither a mesh nor Kubernetes", log: log)
         }
-        try refuseRivals()
+        try rejectConflictingProvider()
         log += runBootStage()
         var started: [String] = []
         do throws(HostFailure) {
@@ -131,7 +132,7 @@ enum KairosProvider {
             try KairosServices.start(InstalledService.name, isChanged: try files.write())
             started.append(InstalledService.name)
         }
-        return ProviderAnswer(state: "started: \(started.joined(separator: ", "))", log: log)
+        return ProviderResponse(state: "started: \(started.joined(separator: ", "))", log: log)
     }
 
     /// Runs what provider-kairos runs at each boot before it starts anything (internal/provider/bootstrap.go).
@@ -144,7 +145,7 @@ enum KairosProvider {
         ]
         return commands.map { words in
             guard let program = locateProgram(words[0]),
-                (try? ChildProgram.run([program] + words.dropFirst())) != 0
+                (try? ChildCommand.run([program] + words.dropFirst())) != 0
             else { return "" }
             return "warning: `\(words.joined(separator: " "))` failed\n"
         }.joined()
@@ -152,7 +153,7 @@ enum KairosProvider {
 
     /// Kairos' own provider receives the same events, and would start a second mesh and a second
     /// cluster.
-    private static func refuseRivals() throws(CommandFailure) {
+    private static func rejectConflictingProvider() throws(CommandFailure) {
         for directory in ["/system/providers", "/usr/local/system/providers"] {
             let rival = "\(directory)/agent-provider-kairos"
             guard access(rival, F_OK) != 0 else {
@@ -163,7 +164,7 @@ enum KairosProvider {
     }
 }
 
-extension ProviderAnswer {
+extension ProviderResponse {
     fileprivate init(provider: String, version: String) {
         self.init(state: "success", data: #"{"provider":"\#(provider)","version":"\#(version)"}"#)
     }
@@ -180,7 +181,7 @@ private struct NodeServiceFiles {
         // Keep the state on the partition that survives upgrades.
         if given[.stateDirectory] == nil { given[.stateDirectory] = ["/usr/local/.edgevpn"] }
         self.token = token.text + "\n"
-        options = Self.mark + "\n" + NodeOptionsFile.text(given)
+        options = Self.mark + "\n" + ServiceConfigFile.text(given)
     }
 
     /// - Returns: whether anything changed.

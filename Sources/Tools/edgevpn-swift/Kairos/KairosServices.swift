@@ -18,8 +18,8 @@ enum KairosServices {
             throw .operating(
                 "neither systemd nor OpenRC is running", fix: "run `edgevpn-swift up` manually")
         }
-        let program = ChildProgram.find(words[0]) ?? words[0]
-        guard (try? ChildProgram.run([program] + words.dropFirst())) == 0 else {
+        let program = ChildCommand.find(words[0]) ?? words[0]
+        guard (try? ChildCommand.run([program] + words.dropFirst())) == 0 else {
             throw .operating(
                 "`\(words.joined(separator: " "))` failed",
                 fix: "check that the image includes the \(name) service")

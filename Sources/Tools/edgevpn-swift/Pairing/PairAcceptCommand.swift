@@ -53,14 +53,14 @@ struct PairAcceptCommand: AsyncParsableCommand {
             valueName: "host[:port]"))
     var address: String?
 
-    @OptionGroup var node: NodeOptions
+    @OptionGroup var node: APIOptions
 
     func run() async throws {
         let code: PairingCode
-        do throws(PairingCodeProblem) {
+        do throws(PairingCodeError) {
             code = try PairingCode(parsing: self.code)
         } catch {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "CODE", "\(error)", fix: "copy the code that the new machine shows")
         }
         var token = try readToken()
@@ -96,12 +96,13 @@ struct PairAcceptCommand: AsyncParsableCommand {
         if config == nil, access(path, F_OK) != 0 { return [] }
         let text: String
         do throws(ReadFailure) {
-            text = String(decoding: savedText(try readFile(path, limit: 65_536)), as: UTF8.self)
+            text = String(
+                decoding: normalizedText(try readFile(path, limit: 65_536)), as: UTF8.self)
         } catch {
-            throw .mistake(
+            throw .usageError(
                 "--config", "cannot read \(path): \(error.reason)", fix: "specify a readable file")
         }
-        do throws(ConfigProblems) {
+        do throws(ConfigErrors) {
             let all = try ConfigSources.options(inFile: text, path: path)
             return NodeOption.allCases.compactMap { option in
                 guard option.isShared, let values = all[option] else { return nil }
@@ -128,7 +129,7 @@ struct PairAcceptCommand: AsyncParsableCommand {
             SocketAddress(address).map { [$0] }
             ?? HostResolver.addresses(of: place.host, port: place.port)
         guard !found.isEmpty else {
-            throw .mistake(
+            throw .usageError(
                 "--address", "\(address) is not an IP address or a resolvable hostname",
                 fix: "use ADDRESS or ADDRESS:PORT")
         }

@@ -69,7 +69,7 @@ struct PairAcceptDialogue {
         }
     }
 
-    private mutating func perform(_ action: ConfiguratorAction) -> ConfiguratorEnd? {
+    private mutating func perform(_ action: ConfiguratorAction) -> ConfiguratorResult? {
         switch action {
         case .find(let bytes):
             if destinations.isEmpty { network.sendToGroups(bytes) }
@@ -116,7 +116,7 @@ struct PairAcceptDialogue {
         return answer == words || hasTerminal && answer == "yes"
     }
 
-    private func finish(_ end: ConfiguratorEnd) throws(CommandFailure) {
+    private func finish(_ end: ConfiguratorResult) throws(CommandFailure) {
         switch end {
         case .delivered(let host): say("\(host.printable) received the token and the options")
         case .notFound:
@@ -126,7 +126,7 @@ struct PairAcceptDialogue {
                     "run `edgevpn-swift pair` on the new machine and allow inbound UDP port "
                     + "\(PairingNetwork.port) there; without multicast, pass --address HOST")
         case .wrongCode(let left):
-            throw .mistake(
+            throw .usageError(
                 "CODE",
                 "wrong code (\(counted(left, "attempt")) left)",
                 fix: "compare it with the new machine's screen")
@@ -140,7 +140,7 @@ struct PairAcceptDialogue {
                 fix: "copy the whole code again; if that fails too, look for an impostor on "
                     + "this network")
         case .cancelled where isInputClosed:
-            throw .mistake(
+            throw .usageError(
                 "CODE", "input ended before the words were confirmed, so nothing was sent",
                 fix: "in scripts, use the long code from the new machine's QR code")
         case .cancelled:

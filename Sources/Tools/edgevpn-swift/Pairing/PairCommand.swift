@@ -52,7 +52,7 @@ struct PairWaitCommand: ParsableCommand {
 
     func run() throws {
         guard (1...1440).contains(validFor) else {
-            throw CommandFailure.mistake(
+            throw CommandFailure.usageError(
                 "--valid-for", "\(validFor) is out of range",
                 fix: "use 1 to 1440 minutes")
         }
@@ -110,7 +110,7 @@ struct PairWaitCommand: ParsableCommand {
     }
 
     /// - Returns: the outcome of the last code; `nil` if a signal interrupted it.
-    private func showCodes(_ network: PairingNetwork, _ files: PairedFiles) -> EnrolleeEnd? {
+    private func showCodes(_ network: PairingNetwork, _ files: PairedFiles) -> EnrolleeResult? {
         var random = SystemRandom.generator()
         while true {
             let key = SigningKey(seed: SecretBytes(SystemRandom.bytes32()))
@@ -133,7 +133,7 @@ struct PairWaitCommand: ParsableCommand {
 
     private func show(_ code: PairingCode) {
         let isConsole = isatty(STDOUT_FILENO) == 1
-        let picture = isConsole ? QRPicture(code.long)?.text : nil
+        let picture = isConsole ? TerminalQRCode(code.long)?.text : nil
         say(
             (picture ?? "")
                 + """
@@ -150,7 +150,7 @@ struct PairWaitCommand: ParsableCommand {
     private func wait(
         _ network: PairingNetwork, _ enrollee: inout Enrollee, _ random: inout SeededGenerator,
         _ files: PairedFiles
-    ) -> EnrolleeEnd? {
+    ) -> EnrolleeResult? {
         while Interruption.signal == nil {
             // An interface may have come up since.
             network.joinGroups()
@@ -181,7 +181,7 @@ struct PairWaitCommand: ParsableCommand {
         return nil
     }
 
-    private func finish(_ end: EnrolleeEnd, _ files: PairedFiles) throws(CommandFailure) {
+    private func finish(_ end: EnrolleeResult, _ files: PairedFiles) throws(CommandFailure) {
         switch end {
         case .paired: break
         case .storingFailed(let reason):
@@ -193,12 +193,12 @@ struct PairWaitCommand: ParsableCommand {
                 "too many wrong codes were tried, by mistake or by an attacker",
                 fix: "run `pair` again for a new code")
         }
-        guard files.areUsual else {
+        guard files.areDefaultPaths else {
             let options = "--config \(files.options) --token-file \(files.token)"
             return say(
                 "next: run `edgevpn-swift up \(options)`, or `install` with the same options")
         }
-        guard let manager = ServiceManager.present, manager.knowsService else {
+        guard let manager = ServiceManager.present, manager.isServiceInstalled else {
             return say("next: run `edgevpn-swift install` to install and start the service")
         }
         try manager.start(InstalledService.name)
@@ -206,7 +206,7 @@ struct PairWaitCommand: ParsableCommand {
     }
 }
 
-extension EnrolleeNews {
+extension EnrolleeEvent {
     /// The message for the new machine's screen.
     fileprivate var text: String {
         switch self {
@@ -218,12 +218,12 @@ extension EnrolleeNews {
                 \(words)
 
             """
-        case .memberSilent:
+        case .memberTimedOut:
             "the member stopped responding and sent nothing; the code is still valid"
         case .memberCancelled: "pairing was canceled on the member; the code is still valid"
         case .wrongCode(let address, let left):
             "\(address.ip) tried a wrong code; \(counted(left, "attempt")) left"
-        case .rivalRefused(let name, let mesh, let address):
+        case .secondMemberRejected(let name, let mesh, let address):
             "warning: \(name.printable) (mesh \(mesh.printable)) at \(address.ip) also used this "
                 + "code and was rejected"
         }
@@ -232,15 +232,15 @@ extension EnrolleeNews {
 
 extension ServiceManager {
     /// Whether the service is installed.
-    fileprivate var knowsService: Bool {
+    fileprivate var isServiceInstalled: Bool {
         let name = InstalledService.name
         let question =
             switch self {
             case .systemd: ["systemctl", "cat", name]
             case .openRC: ["rc-service", "--exists", name]
             }
-        guard let program = ChildProgram.find(question[0]) else { return false }
-        return (try? ChildProgram.run([program] + question.dropFirst())) == 0
+        guard let program = ChildCommand.find(question[0]) else { return false }
+        return (try? ChildCommand.run([program] + question.dropFirst())) == 0
     }
 }
 

@@ -13,7 +13,7 @@ struct PairedFiles {
     var options: String
 
     /// Whether these are the paths that the service reads.
-    var areUsual: Bool {
+    var areDefaultPaths: Bool {
         token == InstalledService.tokenFile && options == InstalledService.configFile
     }
 
@@ -108,7 +108,7 @@ struct PairedFiles {
     ) throws(ReadFailure) -> String? {
         var known: [NodeOption: [String]] = [:]
         if let old {
-            do throws(ConfigProblems) {
+            do throws(ConfigErrors) {
                 known = try ConfigSources.options(inFile: old, path: options)
             } catch {
                 throw ReadFailure(reason: "\(error)")
@@ -127,13 +127,13 @@ struct PairedFiles {
             missing[option] = entry.values
         }
         if old != nil, missing.isEmpty { return nil }
-        let new = NodeOptionsFile.text(missing)
+        let new = ServiceConfigFile.text(missing)
         var text = new
         if let old, !known.isEmpty {
             let lines = new.split(separator: "\n").filter { !$0.hasPrefix("#") }
             text = old + (old.hasSuffix("\n") ? "" : "\n") + lines.map { $0 + "\n" }.joined()
         }
-        guard NodeOptionsFile.meaning(text, path: options) != nil else {
+        guard ServiceConfigFile.parsedConfig(text, path: options) != nil else {
             throw ReadFailure(reason: "the received options conflict with \(options)")
         }
         return text

@@ -23,7 +23,7 @@ package struct LogHeader {
     package var lines: [String] {
         let flags = [
             founding.isVoter, founding.isDurable, founding.mayFound, founding.hasLocalData,
-            founding.isAmnesiac, founding.mayBecomeVoter,
+            founding.hasLostVotes, founding.mayBecomeVoter,
         ].map { word($0) }.joined(separator: " ")
         let policy = founding.policy.map { word($0.encoded) } ?? "-"
         let root = founding.root.map { "\($0)" } ?? "-"
@@ -44,33 +44,33 @@ extension LogHeader {
     ///   - datastores: the datastore kinds that the header may refer to.
     package init(
         _ lines: some Sequence<Substring>, datastores: [DatastoreKind]
-    ) throws(LogProblem) {
+    ) throws(LogParseError) {
         var rest = lines.makeIterator()
-        func next(_ name: String) throws(LogProblem) -> LogWords {
-            var words = LogWords(rest.next() ?? "")
-            guard try words.word() == name else { throw LogProblem() }
+        func next(_ name: String) throws(LogParseError) -> LogFieldReader {
+            var words = LogFieldReader(rest.next() ?? "")
+            guard try words.word() == name else { throw LogParseError() }
             return words
         }
         var words = try next("founding")
         let node = try words.node()
         let meshID = try words.bytes()
-        let policy = try words.optional { words throws(LogProblem) in
+        let policy = try words.optional { words throws(LogParseError) in
             guard let policy = try? GenesisPolicy(decoding: try words.bytes()) else {
-                throw LogProblem()
+                throw LogParseError()
             }
             return policy
         }
-        let root = try words.optional { words throws(LogProblem) in try words.node() }
+        let root = try words.optional { words throws(LogParseError) in try words.node() }
         founding = FoundingConfiguration(
             meshID: meshID, policy: policy, node: node, isVoter: try words.flag(),
             isDurable: try words.flag(), mayFound: try words.flag(),
-            hasLocalData: try words.flag(), isAmnesiac: try words.flag(), root: root)
+            hasLocalData: try words.flag(), hasLostVotes: try words.flag(), root: root)
         founding.mayBecomeVoter = try words.lastFlag()
         try words.finish()
         words = try next("cluster")
         let datastore = try words.word()
         guard let kind = ([.none] + datastores).first(where: { $0.name == datastore }) else {
-            throw LogProblem()
+            throw LogParseError()
         }
         cluster = ClusterConfiguration(
             kind: kind, role: try words.code(RolePreference.self),
@@ -79,7 +79,7 @@ extension LogHeader {
         try words.finish()
         words = try next("start")
         start = try words.instant()
-        record = try words.optional { words throws(LogProblem) in try words.bytes() }
+        record = try words.optional { words throws(LogParseError) in try words.bytes() }
         wall = try words.number()
         try words.finish()
     }

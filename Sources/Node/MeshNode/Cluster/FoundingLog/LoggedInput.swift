@@ -20,7 +20,7 @@ extension LoggedInput {
         }
     }
 
-    package init(_ words: inout LogWords) throws(LogProblem) {
+    package init(_ words: inout LogFieldReader) throws(LogParseError) {
         switch try words.word() {
         case "founding": self = .founding(try FoundingInput(&words))
         case "cluster":
@@ -29,7 +29,7 @@ extension LoggedInput {
             } else {
                 self = .summary
             }
-        default: throw LogProblem()
+        default: throw LogParseError()
         }
         try words.finish()
     }
@@ -45,7 +45,7 @@ extension FoundingInput {
         case .namesVoters(let voter): "names-voters \(voter)"
         case .reachable(let nodes): "reachable \(words(nodes) { "\($0)" })"
         case .datastoreReady(let caHash, let facts):
-            "datastore-ready \(word(caHash))\(factsWord(facts))"
+            "datastore-ready \(word(caHash))\(factsField(facts))"
         case .datastoreFailed(let reason): "datastore-failed \(quoted(reason))"
         case .datastoreFenced: "datastore-fenced"
         case .addressable(let isAddressable): "addressable \(word(isAddressable))"
@@ -56,7 +56,7 @@ extension FoundingInput {
         }
     }
 
-    fileprivate init(_ words: inout LogWords) throws(LogProblem) {
+    fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
         switch try words.word() {
         case "message":
             let peer = try words.node()
@@ -66,11 +66,11 @@ extension FoundingInput {
         case "voter-seen": self = .voterSeen(try words.node())
         case "names-voters": self = .namesVoters(try words.node())
         case "reachable":
-            self = .reachable(try words.list { words throws(LogProblem) in try words.node() })
+            self = .reachable(try words.list { words throws(LogParseError) in try words.node() })
         case "datastore-ready":
             let caHash = try words.bytes32()
             let facts = try words.lastBytes()
-            guard facts.count <= Outcome.factsLimit else { throw LogProblem() }
+            guard facts.count <= Outcome.factsLimit else { throw LogParseError() }
             self = .datastoreReady(caHash: caHash, facts: facts)
         case "datastore-failed": self = .datastoreFailed(reason: try words.text())
         case "datastore-fenced": self = .datastoreFenced
@@ -79,7 +79,7 @@ extension FoundingInput {
         case "operator-takeover": self = .operatorTakeover
         case "operator-reset": self = .operatorReset(try words.bytes())
         case "timeout": self = .timeout
-        default: throw LogProblem()
+        default: throw LogParseError()
         }
     }
 }
@@ -101,16 +101,16 @@ extension ClusterInput {
     }
 
     /// Returns `nil` for a bootstrap summary.
-    fileprivate init?(_ words: inout LogWords) throws(LogProblem) {
+    fileprivate init?(_ words: inout LogFieldReader) throws(LogParseError) {
         switch try words.word() {
         case "founding": return nil
         case "peers":
             self = .peers(
-                try words.list { words throws(LogProblem) in try ClusterPeer(&words) })
+                try words.list { words throws(LogParseError) in try ClusterPeer(&words) })
         case "fact":
             self = .fact(
                 owner: try words.node(), key: try words.text(),
-                value: try words.optional { words throws(LogProblem) in try words.bytes() })
+                value: try words.optional { words throws(LogParseError) in try words.bytes() })
         case "message":
             let sender = try words.node()
             self = .message(try words.bytes(), from: sender)
@@ -119,7 +119,7 @@ extension ClusterInput {
         case "rejoin": self = .rejoin
         case "remove": self = .remove(machine: try words.text())
         case "timeout": self = .timeout
-        default: throw LogProblem()
+        default: throw LogParseError()
         }
     }
 }
@@ -130,13 +130,13 @@ extension ClusterPeer {
             + "\(quoted(dnsLabel)) \(isObserved ? word(isAlive) : "-") \(word(mayServe))"
     }
 
-    fileprivate init(_ words: inout LogWords) throws(LogProblem) {
+    fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
         self.init(
             id: try words.node(), staticKey: StaticPublicKey(try words.bytes32()),
-            ipv4: try words.optional { words throws(LogProblem) in try words.address() },
+            ipv4: try words.optional { words throws(LogParseError) in try words.address() },
             ipv6: try words.address(), hostname: try words.text(), dnsLabel: try words.text(),
             isAlive: true)
-        let state = try words.optional { words throws(LogProblem) in try words.flag() }
+        let state = try words.optional { words throws(LogParseError) in try words.flag() }
         (isAlive, isObserved, mayServe) = (state ?? true, state != nil, try words.flag())
     }
 }

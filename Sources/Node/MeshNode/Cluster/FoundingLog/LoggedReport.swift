@@ -32,7 +32,7 @@ extension HostReport {
         }
     }
 
-    init(_ words: inout LogWords) throws(LogProblem) {
+    init(_ words: inout LogFieldReader) throws(LogParseError) {
         switch try words.word() {
         case "inspected": self = .inspected(try LocalDatastore(&words))
         case "founded":
@@ -54,7 +54,7 @@ extension HostReport {
         case "refused":
             self = .refused(
                 joiner: try words.node(), nonce: try words.bytes(),
-                try words.code(RefusalReason.self))
+                try words.code(JoinRejectionReason.self))
         case "must-confirm":
             self = .mustConfirm(
                 joiner: try words.node(), nonce: try words.bytes(),
@@ -70,7 +70,7 @@ extension HostReport {
         case "retired": self = .retired
         case "failed": self = .failed(reason: try words.text())
         case "exited": self = .exited(reason: try words.text())
-        default: throw LogProblem()
+        default: throw LogParseError()
         }
     }
 }
@@ -78,14 +78,14 @@ extension HostReport {
 extension ClusterIdentity {
     var text: String { "\(generation) \(word(caHash))" }
 
-    init(_ words: inout LogWords) throws(LogProblem) {
+    init(_ words: inout LogFieldReader) throws(LogParseError) {
         self.init(generation: try words.number(), caHash: try words.bytes32())
     }
 }
 
 extension GenesisFacts {
     /// The field with a leading space, or empty if there are no facts, as in older logs.
-    var word: String { factsWord(encoded) }
+    var word: String { factsField(encoded) }
 }
 
 extension LocalDatastore {
@@ -100,7 +100,7 @@ extension LocalDatastore {
         }
     }
 
-    fileprivate init(_ words: inout LogWords) throws(LogProblem) {
+    fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
         switch try words.word() {
         case "none": self = .none
         case "founding": self = .founding(try ClusterIdentity(&words))
@@ -108,7 +108,7 @@ extension LocalDatastore {
         case "agent": self = .agent(try ClusterIdentity(&words))
         case "foreign": self = .foreign(caHash: try words.bytes32())
         case "retired": self = .retired
-        default: throw LogProblem()
+        default: throw LogParseError()
         }
     }
 }
@@ -124,22 +124,22 @@ extension Observation {
         return "\(word(isHealthy)) \(members) \(agents) \(clients)"
     }
 
-    fileprivate init(_ words: inout LogWords) throws(LogProblem) {
+    fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
         self.init(
             isHealthy: try words.flag(),
-            members: try words.list { words throws(LogProblem) in
+            members: try words.list { words throws(LogParseError) in
                 DatastoreMember(
                     id: try words.number(), name: try words.text(),
-                    ipv4: try words.optional { words throws(LogProblem) in try words.address() },
+                    ipv4: try words.optional { words throws(LogParseError) in try words.address() },
                     isStarted: try words.flag(), isLearner: try words.flag())
             },
-            agents: try words.list { words throws(LogProblem) in
+            agents: try words.list { words throws(LogParseError) in
                 ClusterAgent(name: try words.text(), node: try words.node())
             },
-            clients: try words.list { words throws(LogProblem) in
+            clients: try words.list { words throws(LogParseError) in
                 DatastoreClient(
                     name: try words.text(),
-                    ipv4: try words.optional { words throws(LogProblem) in try words.address() })
+                    ipv4: try words.optional { words throws(LogParseError) in try words.address() })
             })
     }
 }

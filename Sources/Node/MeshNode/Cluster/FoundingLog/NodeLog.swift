@@ -16,7 +16,7 @@ import MeshBase
 /// only values drawn in that step, which are sent on the wire anyway. Signatures are public, and a
 /// replay does not need the key. Sealed grants are replaced with zeros of the same length.
 struct NodeLog: Sendable {
-    let signer: WitnessedSigner
+    let signer: RecordingSigner
 
     /// The lines of one step.
     func lines(
@@ -49,14 +49,14 @@ package enum NodeLogText {
         line.split(separator: " " as Character).compactMap { word in
             if word.first == "x", word.count > 8 { return nil }
             guard word.first == "\"" else { return word.count > 32 ? nil : String(word) }
-            var words = LogWords(word)
+            var words = LogFieldReader(word)
             return try? words.text()
         }.joined(separator: " ")
     }
 }
 
 /// A signer that records its signatures until they are collected.
-final class WitnessedSigner: FoundingSigner, @unchecked Sendable {
+final class RecordingSigner: FoundingSigner, @unchecked Sendable {
     private let signer: NodeKeySigner
     /// Accessed only during a step of the owning node, and steps never overlap.
     private var signatures: [[UInt8]] = []
@@ -85,11 +85,11 @@ extension NodeLog {
     /// Returns the bootstrap signer and, if logging is enabled, the log that records its
     /// signatures.
     static func signer(
-        _ configuration: NodeConfiguration
+        _ configuration: NodeParameters
     ) -> (signer: any FoundingSigner, log: NodeLog?) {
         let signer = NodeKeySigner(configuration.identity.signingKey)
         guard configuration.keepsFoundingLog else { return (signer, nil) }
-        let witness = WitnessedSigner(signer)
+        let witness = RecordingSigner(signer)
         return (witness, NodeLog(signer: witness))
     }
 }
@@ -99,7 +99,7 @@ extension Cluster {
     ///
     /// - Parameter record: the bootstrap record as read from disk.
     func beginLog(
-        _ configuration: NodeConfiguration, record: [UInt8]?, _ context: inout StepContext
+        _ configuration: NodeParameters, record: [UInt8]?, _ context: inout StepContext
     ) {
         guard log != nil else { return }
         let header = LogHeader(
@@ -112,11 +112,11 @@ extension Cluster {
     mutating func loggedStep(
         _ input: FoundingInput, into results: inout [FoundingAction],
         _ context: inout StepContext
-    ) -> FoundingRefusal? {
+    ) -> FoundingCommandError? {
         let now = context.now
         let seed = log == nil ? 0 : context.random.next()
-        var refusal: FoundingRefusal?
-        do throws(FoundingRefusal) {
+        var refusal: FoundingCommandError?
+        do throws(FoundingCommandError) {
             if log == nil {
                 try founding.take(
                     input, at: now.boot, random: &context.random, into: &results)
@@ -142,11 +142,11 @@ extension Cluster {
     mutating func loggedStep(
         _ input: ClusterInput, into results: inout [ClusterAction],
         _ context: inout StepContext
-    ) -> Result<String?, ClusterRefusal> {
+    ) -> Result<String?, ClusterCommandError> {
         let now = context.now
         let seed = log == nil ? 0 : context.random.next()
-        var outcome: Result<String?, ClusterRefusal>
-        do throws(ClusterRefusal) {
+        var outcome: Result<String?, ClusterCommandError>
+        do throws(ClusterCommandError) {
             if log == nil {
                 outcome = .success(
                     try coordinator.take(

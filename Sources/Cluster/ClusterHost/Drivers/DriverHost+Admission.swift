@@ -1,0 +1,138 @@
+import ClusterPlan
+import Cryptography
+import MeshBase
+import NetAddress
+
+extension DriverHost {
+    /// Enough rounds to remove stale entries, acquire the join lock and issue a grant. Needing more
+    /// means that the cluster is being changed concurrently.
+    private static let roundLimit = 6
+
+    func admit(_ admission: Admission) -> HostReport {
+        let joiner = admission.joiner.node
+        let nonce = admission.nonce
+        let postponed = { (reason: PostponeReason) in
+            HostReport.postponed(joiner: joiner, nonce: nonce, reason)
+        }
+        guard admission.request == makeRequest(admission.joiner) else {
+            return .refused(joiner: joiner, nonce: nonce, .badRequest)
+        }
+        do throws(HostFailure) {
+            let record = try loadRecord()
+            guard record.phase == .server, record.cluster == admission.cluster,
+                try computeCAHash(record) == record.cluster.caHash,
+                try hasCertifiedSettings(record)
+            else { return postponed(.notServing) }
+            if let reason = driver.refusal(of: admission.joiner) {
+                return .refused(joiner: joiner, nonce: nonce, reason)
+            }
+            for _ in 0..<DriverHost.roundLimit {
+                var nodes = try driver.nodes(record)
+                let admission = checkPredecessor(of: admission, in: &nodes)
+                let step = K3sPlan.admissionStep(
+                    admission, nodes: nodes,
+                    reservation: try driver.place.holder(nodes.filter { !$0.isLeaving }))
+                switch step {
+                case .postpone(let reason): return postponed(reason)
+                case .refuse(let reason):
+                    return .refused(joiner: joiner, nonce: nonce, reason)
+                case .confirm(let memberID):
+                    return .mustConfirm(joiner: joiner, nonce: nonce, memberID: memberID)
+                case .remove(let name):
+                    guard let node = nodes.first(where: { $0.name == name }) else { continue }
+                    let reason = admission.removalReason(name: node.name, ipv4: node.ipv4)
+                    try remove(node, record, reason: reason)
+                case .reserve:
+                    guard try driver.place.take(for: admission.joiner.name) else {
+                        return postponed(.anotherJoining)
+                    }
+                case .grantServer:
+                    guard nodes.allSatisfy({ !$0.isLearner || $0.isLeaving })
+                    else { return postponed(.anotherJoining) }
+                    return try grant(admission, .server, record, nodes) ?? postponed(.unhealthy)
+                case .grantAgent:
+                    return try grant(admission, .agent, record, nodes) ?? postponed(.unhealthy)
+                }
+            }
+            return postponed(.busy)
+        } catch {
+            return postponed(.unhealthy)
+        }
+    }
+
+    /// Whether the settings that this server would put in a grant are the certified ones.
+    private func hasCertifiedSettings(_ record: HostRecord) throws(HostFailure) -> Bool {
+        guard let certified = record.settings else { return true }
+        return try driver.settingsHash() == certified
+    }
+
+    /// Adds what this server can observe of the Node that the joiner may replace.
+    private func checkPredecessor(of admission: Admission, in nodes: inout [K3sNode]) -> Admission {
+        var admission = admission
+        let name = admission.predecessor(among: nodes.filter { !$0.isLeaving }.map(\.name))
+        guard let index = nodes.firstIndex(where: { $0.name == name }) else { return admission }
+        let node = nodes[index]
+        if admission.liveSameHostnameMembers.contains(node.name) {
+            admission.isHostnameShared = node.isServer && driver.acceptsConnections(node)
+        }
+        if node.isReady, !admission.isHostnameShared {
+            nodes[index].isReady = !driver.isSilent(node, at: bootTime)
+        }
+        return admission
+    }
+
+    private func grant(
+        _ admission: Admission, _ role: DatastoreRole, _ record: HostRecord, _ nodes: [K3sNode]
+    ) throws(HostFailure) -> HostReport? {
+        guard var secret = try driver.grant(record, to: admission.joiner, role: role) else {
+            return nil
+        }
+        defer { zeroize(&secret) }
+        let others = nodes.filter {
+            $0.isVoter && $0.isReady && !$0.isLeaving && $0.ipv4 != record.address
+        }.compactMap(\.ipv4).sorted()
+        let grant = DatastoreGrant(
+            role: role, admission: admission,
+            endpoints: Array(([record.address] + others).prefix(EtcdPlan.memberLimit)),
+            secret: secret)
+        guard let sealed = grant.sealed(to: admission.joinerKey) else {
+            throw HostFailure("cannot encrypt the join grant for the joining node's key")
+        }
+        return .admitted(
+            joiner: admission.joiner.node, nonce: admission.nonce, role: role, sealed: sealed)
+    }
+
+    func expel(_ identity: HostIdentity, reason: String) throws(HostFailure) {
+        let record = try loadRecord()
+        for node in try driver.nodes(record)
+        where identity.isMember(named: node.name, at: node.ipv4) {
+            try driver.place.release(from: node.name)
+            try remove(node, record, reason: reason)
+        }
+    }
+
+    /// Removes a node, and repeats the removal to finish a deletion that is stuck.
+    private func remove(_ node: K3sNode, _ record: HostRecord, reason: String) throws(HostFailure) {
+        // Logged first, because a removal that fails halfway has already deleted something.
+        if !node.isLeaving {
+            let role = node.isServer ? "server" : "agent"
+            log(
+                "removing the \(role) \(node.name) and its credentials from \(serviceName): \(reason)"
+            )
+        }
+        try driver.remove(node, record)
+        for rest in try driver.nodes(record) where rest.id == node.id && rest.isLeaving {
+            try driver.remove(rest, record)
+        }
+    }
+
+    func evict(_ memberID: UInt64) {
+        if let record = try? loadRecord(), let nodes = try? driver.nodes(record),
+            let node = nodes.first(where: { $0.id == memberID && $0.isLearner })
+        {
+            try? driver.place.release(from: node.name)
+            try? remove(node, record, reason: "it did not become a voting member in time")
+        }
+        report(.evicted(memberID: memberID))
+    }
+}

@@ -1,0 +1,96 @@
+import Cryptography
+import MeshBase
+import SwiftASN1
+import X509
+
+/// K3s' server CA file. It holds one certificate that K3s generated, or several after `k3s
+/// certificate rotate-ca` or with a custom CA chain. The first one is the signing CA.
+struct K3sServerCA {
+    private let file: [UInt8]
+    private let certificates: [Certificate]
+
+    /// A rotated CA comes with its root, the cross-signed root and the previous root.
+    private static let limit = 16
+
+    init(_ file: [UInt8]) {
+        self.file = file
+        let text = String(decoding: file, as: UTF8.self)
+        let documents = (try? PEMDocument.parseMultiple(pemString: text)) ?? []
+        certificates = documents.prefix(K3sServerCA.limit).compactMap {
+            try? Certificate(pemDocument: $0)
+        }
+    }
+
+    /// The CA hash in K3s' tokens: the hash of the file if it has one certificate, and otherwise
+    /// the hash of the first certificate's root (K3s' pkg/clientaccess/token.go, `hashCA`).
+    var tokenHash: Bytes32 {
+        var visited: Set<Certificate> = []
+        guard certificates.count > 1, let root = root(of: certificates[0], visited: &visited),
+            let der = try? root.derBytes
+        else { return sha256(file) }
+        return sha256(der)
+    }
+
+    /// Returns the certified hash if this is the certified CA or was rotated from it, and otherwise
+    /// K3s' token hash. A rotated CA chains to the certified CA, or to a CA that this server has
+    /// used since.
+    func hash(_ record: HostRecord?) -> Bytes32 {
+        let own = tokenHash
+        guard let record else { return own }
+        let certified = record.cluster.caHash
+        if [own, sha256(file)].contains(certified) { return certified }
+        let former = [certified, record.renewed].compactMap { $0 }
+        let isRenewed = ancestors.contains { certificate in
+            guard let der = try? certificate.derBytes else { return false }
+            // A CA that K3s generated is hashed as a PEM file with only that certificate.
+            return former.contains(sha256(der))
+                || former.contains(sha256(Array(certificatePEM(der).utf8)))
+        }
+        return isRenewed ? certified : own
+    }
+
+    /// Returns the CA hash for tokens of the record's cluster when its servers present this CA. A
+    /// single certificate has only one hash.
+    func tokenHash(_ record: HostRecord) -> Bytes32 {
+        let certified = record.cluster.caHash
+        return certificates.count > 1 && hash(record) == certified ? tokenHash : certified
+    }
+
+    /// The first certificate and every certificate that it chains to.
+    private var ancestors: [Certificate] {
+        var found = Array(certificates.prefix(1))
+        var next = 0
+        while next < found.count {
+            let child = found[next]
+            next += 1
+            found += certificates.filter { !found.contains($0) && $0.isIssuer(of: child) }
+        }
+        return found
+    }
+
+    /// Self-signed issuers come first, as in Go's `Certificate.Verify`.
+    private func root(of child: Certificate, visited: inout Set<Certificate>) -> Certificate? {
+        guard visited.insert(child).inserted else { return nil }
+        let issuers = certificates.dropFirst().filter { $0.isIssuer(of: child) }
+        if let root = issuers.first(where: { $0.isRoot }) { return root }
+        for issuer in issuers {
+            if let root = root(of: issuer, visited: &visited) { return root }
+        }
+        return nil
+    }
+}
+
+extension Certificate {
+    /// Uses the same test as K3s to distinguish roots from intermediates.
+    fileprivate var isRoot: Bool {
+        guard let authority = try? extensions.authorityKeyIdentifier?.keyIdentifier else {
+            return true
+        }
+        return authority == (try? extensions.subjectKeyIdentifier?.keyIdentifier)
+    }
+
+    fileprivate func isIssuer(of child: Certificate) -> Bool {
+        guard case .isCertificateAuthority? = try? extensions.basicConstraints else { return false }
+        return subject == child.issuer && publicKey.isValidSignature(child.signature, for: child)
+    }
+}

@@ -1,0 +1,71 @@
+import Glibc
+import HTTPAPI
+import ProcessSupport
+
+extension CommandFailure {
+    package init(_ failure: APIClientError) {
+        if case .answered(let problem) = failure {
+            let code: CommandExit =
+                switch problem.kind {
+                case .invalid, .notFound: .invalidUsage
+                case .refused: .refusedForSafety
+                case .unavailable: .operatingFailure
+                }
+            let word = problem.kind == .refused ? "refused" : "error"
+            self.init(code: code, description: "\(word): \(problem.message); \(problem.fix)")
+        } else {
+            let (text, fix) = failure.words
+            self = .operating(text, fix: fix)
+        }
+    }
+}
+
+extension APIClientError {
+    /// The error message and its fix.
+    package var words: (text: String, fix: String) {
+        switch self {
+        case .unreachable(let address):
+            (
+                "cannot connect to a node at \(address)",
+                "start it with `\(nodeStartCommand)`, or specify its socket with --api"
+            )
+        case .forbidden(let address):
+            (
+                "only root or the user running the node can access the node at \(address)",
+                "use sudo: `\(commandWithSudo)`"
+            )
+        case .timedOut(let address):
+            (
+                "the node at \(address) did not respond in time",
+                "check its log, and restart it if the problem persists"
+            )
+        case .invalidResponse(let what): (what, "use the same version for the command and the node")
+        case .answered(let problem): (problem.message, problem.fix)
+        }
+    }
+}
+
+/// The command that starts the node, through its service manager if it is installed as a service.
+private var nodeStartCommand: String {
+    let name = InstalledService.name
+    let isUnit = ["/etc", "/usr/lib", "/lib"].contains {
+        access("\($0)/systemd/system/\(name).service", F_OK) == 0
+    }
+    if isUnit, ServiceManager.present != .openRC { return "systemctl start \(name)" }
+    return access("/etc/init.d/\(name)", F_OK) == 0
+        ? "rc-service \(name) start" : "\(name) up"
+}
+
+/// The current command line with `sudo`. Values that may be secret are omitted.
+private var commandWithSudo: String {
+    let words = Array(CommandLine.arguments.dropFirst())
+    let harmless = ["status", "peers", "ping", "doctor", "cluster", "wait-for"]
+    guard let first = words.first, harmless.contains(first) else { return "sudo edgevpn-swift ..." }
+    let plain = words.prefix { word in
+        word.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F && !"`'\"$\\;&|<>()*?#~!".utf8.contains($0) }
+    }
+    // sudo clears the environment.
+    let place = getenv("EDGEVPN_API").map { ["--api", String(cString: $0)] } ?? []
+    let isNamed = plain.contains { $0.hasPrefix("--api") }
+    return (["sudo", "edgevpn-swift"] + plain + (isNamed ? [] : place)).joined(separator: " ")
+}

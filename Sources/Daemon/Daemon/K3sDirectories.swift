@@ -1,0 +1,36 @@
+import ClusterHost
+import Glibc
+
+/// The K3s directories, for commands that read local files.
+package struct K3sDirectories {
+    package var dataDirectory: String?
+    package var configDirectory: String?
+
+    package init(dataDirectory: String? = nil, configDirectory: String? = nil) {
+        self.dataDirectory = dataDirectory
+        self.configDirectory = configDirectory
+    }
+
+    package var settings: K3sSettings {
+        K3sSettings(
+            dataDirectory: dataDirectory ?? K3sSettings.defaultDataDirectory,
+            configDirectory: configDirectory ?? K3sSettings.defaultConfigDirectory,
+            interface: "")
+    }
+
+    /// Returns the command that the K3s service runs before it starts.
+    func gate(stateDirectory: String?) -> [String] {
+        var words = [ownProgram, "cluster", "may-start"]
+        if let stateDirectory { words += ["--state-dir", stateDirectory] }
+        if let dataDirectory { words += ["--k3s-data-dir", dataDirectory] }
+        if let configDirectory { words += ["--k3s-config-dir", configDirectory] }
+        return words
+    }
+}
+
+/// The path of this executable.
+private var ownProgram: String {
+    guard let path = realpath("/proc/self/exe", nil) else { return "edgevpn-swift" }
+    defer { free(path) }
+    return String(cString: path)
+}

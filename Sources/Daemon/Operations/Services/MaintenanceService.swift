@@ -1,0 +1,59 @@
+import ClusterHost
+import ClusterPlan
+import LinuxIO
+import Logging
+import MeshBase
+import Runtime
+import ServiceLifecycle
+
+/// Takes snapshots if the datastore does not, and publishes this machine's maintenance report.
+package actor MaintenanceService: Service {
+    private let runtime: NodeRuntime
+    private let host: DatastoreMaintenance
+    private let logger: Logger
+    private var lastProblem = ""
+
+    /// Snapshots and certificates change over hours, but a new machine should report soon.
+    private static let interval = Duration.seconds(300)
+    private static let firstInterval = Duration.seconds(20)
+
+    package init(runtime: NodeRuntime, host: DatastoreMaintenance, logger: Logger) {
+        self.runtime = runtime
+        self.host = host
+        self.logger = logger
+    }
+
+    package func run() async throws {
+        await cancelWhenGracefulShutdown {
+            var isKnown = false
+            while true {
+                do {
+                    try await Task.sleep(
+                        for: isKnown
+                            ? MaintenanceService.interval : MaintenanceService.firstInterval)
+                } catch {
+                    return
+                }
+                isKnown = await self.look() || isKnown
+            }
+        }
+    }
+
+    /// - Returns: whether this machine is a part of the datastore.
+    private func look() async -> Bool {
+        let now = SystemClock.wallSeconds
+        do throws(HostFailure) {
+            try await runBlocking { [host] () throws(HostFailure) in
+                try host.takeSnapshot(at: now)
+            }
+            lastProblem = ""
+        } catch {
+            if error.description != lastProblem { logger.warning("\(error)") }
+            lastProblem = error.description
+        }
+        let found = try? await runBlocking { [host] () throws(HostFailure) in host.report() }
+        guard let report = found else { return false }
+        await runtime.publish(MaintenanceReport.key, report.encoded, logger)
+        return true
+    }
+}

@@ -1,0 +1,20 @@
+import ClusterPlan
+
+/// Executes the cluster planner's commands on this machine. The CLI injects the real executor; a
+/// node without a datastore uses ``NoOpExecutor``.
+package protocol HostCommandExecutor: Sendable {
+    /// Returns immediately. The result goes to ``NodeRuntime/report(_:)``.
+    func execute(_ command: HostCommand)
+
+    /// Called on graceful shutdown. Returns when everything that must not outlive the node has
+    /// stopped.
+    func shutDown()
+}
+
+/// The executor of a node without a datastore.
+package struct NoOpExecutor: HostCommandExecutor {
+    package init() {}
+
+    package func execute(_ command: HostCommand) {}
+    package func shutDown() {}
+}

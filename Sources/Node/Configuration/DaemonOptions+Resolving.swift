@@ -1,0 +1,235 @@
+import ClusterPlan
+import MeshNode
+
+extension DaemonOptions {
+    /// Merges the sources over the defaults and validates the result.
+    ///
+    /// - Parameter machineHostname: its first label is the default hostname, with characters that
+    ///   are invalid in a DNS label replaced.
+    /// - Parameter datastores: the supported cluster types.
+    /// - Throws: all errors from all sources.
+    package static func resolve(
+        _ sources: ConfigSources, machineHostname: String, datastores: [DatastoreKind]
+    ) throws(ConfigErrors) -> DaemonOptions {
+        var problems: [ConfigError] = []
+        let settings = sources.settings(&problems)
+        var config = DaemonOptions(hostname: defaultHostname(machineHostname))
+        for option in NodeOption.allCases {
+            guard let setting = settings[option] else { continue }
+            problems += option.apply(setting, to: &config, datastores)
+        }
+        problems += OptionConflicts(config, settings, datastores).problems
+        guard problems.isEmpty else { throw ConfigErrors(problems) }
+        return config
+    }
+
+    /// Converts the first label of `machineHostname` to a DNS label, or returns `node` if that
+    /// fails.
+    static func defaultHostname(_ machineHostname: String) -> String {
+        let label = machineHostname.lowercased().prefix { $0 != "." }.prefix(63)
+        let sanitized = String(label.map { isLabelCharacter($0) ? $0 : "-" })
+        return hostLabel(sanitized) ?? "node"
+    }
+}
+
+/// Finds conflicts between options.
+private struct OptionConflicts {
+    private(set) var problems: [ConfigError] = []
+    private let settings: [NodeOption: Setting]
+
+    init(
+        _ config: DaemonOptions, _ settings: [NodeOption: Setting], _ datastores: [DatastoreKind]
+    ) {
+        self.settings = settings
+        checkDatastore(config, datastores)
+        checkNames(config.dnsClients.clients)
+        checkDHT(config)
+        checkRoutes(config)
+        checkProxy(config)
+        if config.relaysOverTLS, config.relay == .off {
+            addError(
+                .relayTLS, "relaying over TLS is on, but the relay is off",
+                fix: "remove this option, or remove --relay off")
+        }
+        if config.opensFirewall, config.interfaceName == nil {
+            addError(
+                .openFirewall, "this option requires a mesh interface",
+                fix: "remove it, or remove --interface none")
+        }
+    }
+
+    private mutating func checkRoutes(_ config: DaemonOptions) {
+        if config.offeredNetworks.count > MachineFacts.networkLimit {
+            addError(
+                .route, "too many advertised subnets (\(config.offeredNetworks.count))",
+                fix: "advertise at most \(MachineFacts.networkLimit), for example by "
+                    + "combining them into wider prefixes")
+        }
+        checkMappings(config)
+        if config.acceptedNetworks.count > MachineFacts.networkLimit {
+            addError(
+                .acceptRoutes, "too many accepted prefixes (\(config.acceptedNetworks.count))",
+                fix: "accept at most \(MachineFacts.networkLimit), for example by combining "
+                    + "them into wider prefixes")
+        }
+        if let accepted = settings[.acceptRoutes], accepted.values.count > 1,
+            accepted.values.contains("off")
+        {
+            addError(
+                .acceptRoutes, "off cannot be combined with other values",
+                fix: "remove off, or remove the other values")
+        }
+        let stray = config.networkResolvers.first { resolver in
+            !config.offeredNetworks.contains {
+                (config.mappedNetworks[$0] ?? $0).contains(resolver.server.ip)
+            }
+        }
+        if let stray,
+            let route = config.mappedNetworks.first(where: { $0.key.contains(stray.server.ip) })
+        {
+            addError(
+                .routeDNS, "\(stray.server.ip) is a mapped address",
+                fix: "specify the server's real address in \(route.value)")
+        } else if let stray {
+            addError(
+                .routeDNS, "\(stray.server.ip) is not in a subnet that this machine advertises",
+                fix: "advertise its subnet with --route, or remove this option")
+        }
+        var facts = MachineFacts()
+        facts.networkResolvers = config.networkResolvers
+        if facts.networkResolvers.count < Set(config.networkResolvers).count {
+            addError(
+                .routeDNS, "the DNS suffixes are too large to advertise",
+                fix: "use fewer or shorter suffixes")
+        }
+        if config.offersExit, config.exitNode != nil {
+            addError(
+                .offerExit, "a machine cannot both use and be an exit node",
+                fix: "remove either --offer-exit or --exit-node")
+        }
+        if settings[.exitFallback] != nil, config.exitNode == nil {
+            addError(
+                .exitFallback, "this option requires an exit node",
+                fix: "add --exit-node NAME, or remove this option")
+        }
+        guard config.interfaceName == nil else { return }
+        for (option, isGiven) in [
+            (NodeOption.route, !config.offeredNetworks.isEmpty),
+            (.acceptRoutes, !config.acceptedNetworks.isEmpty),
+            (.offerExit, config.offersExit), (.exitNode, config.exitNode != nil),
+        ] where isGiven {
+            addError(
+                option, "this option requires a mesh interface",
+                fix: "remove it, or remove --interface none")
+        }
+    }
+
+    private mutating func checkMappings(_ config: DaemonOptions) {
+        let limit = MachineFacts.networkLimit
+        guard config.offeredNetworks.count <= limit else { return }
+        let routes = (settings[.route]?.values ?? []).compactMap { SubnetRoute($0) }
+        for conflict in SubnetRoute.conflicts(among: routes) {
+            addError(.route, conflict.message, fix: conflict.fix)
+        }
+        // A mapped IPv6 route needs twice the space in the machine's facts.
+        if routes.count + routes.count(where: { $0.isMapped && !$0.lan.address.isIPv4 }) > limit {
+            addError(
+                .route, "too many routes: a mapped IPv6 route counts as two",
+                fix: "advertise at most \(limit), for example by combining them into wider prefixes"
+            )
+        }
+    }
+
+    private mutating func checkProxy(_ config: DaemonOptions) {
+        let proxy = config.proxy
+        if config.interfaceName != nil {
+            for (option, isGiven) in [
+                (NodeOption.proxy, proxy.address != nil), (.forward, !proxy.forwards.isEmpty),
+                (.serve, !proxy.servedPorts.isEmpty),
+            ] where isGiven {
+                addError(
+                    option, "this option works only without a mesh interface",
+                    fix: "remove it, or add --interface none")
+            }
+        }
+        if proxy.loginFile != nil, proxy.address == nil {
+            addError(
+                .proxyLogin, "this option requires a proxy",
+                fix: "add --proxy, or remove this option")
+        }
+        if let address = proxy.address, !address.ip.isLoopback, proxy.loginFile == nil {
+            addError(
+                .proxy, "any client that can reach \(address) would have access to the mesh",
+                fix: "listen on 127.0.0.1, or require a password with --proxy-login FILE")
+        }
+    }
+
+    private mutating func checkDatastore(_ config: DaemonOptions, _ datastores: [DatastoreKind]) {
+        let (kind, role) = (config.clusterKind, config.clusterRole)
+        if kind == .none, role == .server || role == .agent {
+            addError(
+                .role, "a cluster role is set, but no cluster type",
+                fix: "add --cluster \(datastores.choices), or remove --role")
+        }
+        for option in [NodeOption.k3sBinary, .k3sDataDirectory, .k3sConfigDirectory]
+        where settings[option] != nil && !kind.options.contains(option.rawValue) {
+            addError(
+                option, "this option requires a K3s cluster",
+                fix: "add --cluster k3s, or remove this option")
+        }
+        if !kind.options.contains(NodeOption.initSystem.rawValue),
+            config.initSystem == .systemd || config.initSystem == .openrc
+        {
+            addError(
+                .initSystem, "only K3s can run under systemd or OpenRC",
+                fix: "add --cluster k3s, or use --init supervise")
+        }
+        if kind != .none, role != .none, config.interfaceName == nil {
+            // Such a node could be elected founder and then never bootstrap the cluster.
+            addError(
+                .interface,
+                "the datastore listens on the mesh addresses, which require an interface",
+                fix: "remove --interface none, or add --role none")
+        }
+    }
+
+    private mutating func checkNames(_ clients: [DNSClient]) {
+        if clients.contains(.none), clients.count > 1 {
+            addError(
+                .dnsClient, "none cannot be combined with other values",
+                fix: "remove none, or remove the other values")
+        }
+        if let all = clients.lazy.compactMap(\.network).first(where: { $0.length == 0 }) {
+            addError(
+                .dnsClient,
+                "\(all) would make this node an open resolver, which attackers can use "
+                    + "to flood other hosts",
+                fix: "list only the subnets of your DNS clients")
+        }
+    }
+
+    private mutating func checkDHT(_ config: DaemonOptions) {
+        if config.isDHTPlain, config.dhtMode != .private {
+            addError(
+                .dhtPlain, "plain KRPC requires a private DHT",
+                fix: "add --dht private, or remove this option")
+        }
+        guard config.dhtMode == .off else { return }
+        for (option, isGiven) in [
+            (NodeOption.dhtBootstrap, !config.dhtBootstrap.isEmpty),
+            (.dhtAnnounce, config.announcesOnDHT),
+        ] where isGiven {
+            addError(
+                option, "this option has no effect because the DHT is off",
+                fix: "remove it, or set --dht to private or public")
+        }
+    }
+
+    private mutating func addError(_ option: NodeOption, _ message: String, fix: String) {
+        let setting = settings[option]
+        problems.append(
+            ConfigError(
+                path: setting?.path ?? option.flag, line: setting?.line, message: message, fix: fix)
+        )
+    }
+}

@@ -1,0 +1,185 @@
+import Cryptography
+import Logging
+import MeshNode
+import NetAddress
+
+/// The validated configuration of `up`. ``NodeOption`` defines the options that set it.
+@dynamicMemberLookup
+package struct DaemonOptions: Hashable, Sendable {
+    /// The settings that are passed to the node unchanged.
+    package var choices: NodeSettings
+    /// The unparsed token.
+    package var token: RedactedText?
+    /// Read by the caller, so that the token never appears in an argument list.
+    package var tokenFile: String?
+    /// `nil` selects the default location.
+    package var stateDirectory: String?
+    /// The name of the TUN interface. `nil` means no interface, which does not require root.
+    package var interfaceName: String? = "edgevpn0"
+    /// The address range's prefix length as given with a fixed address, 8...28.
+    package var addressLength: Int?
+    /// The UDP port. `nil` selects a random port, which is reused after restarts.
+    package var listenPort: UInt16?
+    /// Static peer addresses, used in addition to automatic discovery.
+    package var peers: [HostAndPort] = []
+    /// DHT bootstrap nodes. If empty, public mode uses the well-known nodes.
+    package var dhtBootstrap: [HostAndPort] = []
+    package var dns = DNSListen.overlay
+    /// `nil` means the servers in resolv.conf, excluding this node.
+    package var dnsUpstreams: [DNSUpstream]?
+    /// Upstreams for specific domain suffixes (split DNS).
+    package var dnsRoutes: [DNSRoute] = []
+    /// The DNS clients that are allowed in addition to this machine and the mesh.
+    package var dnsClients = AllowedDNSClients.usual
+    /// Whether to log every answered query. Off by default, because queries reveal user activity.
+    package var logsDNSQueries = false
+    /// How to point the system resolver at this node. `nil` decides based on the node's stored
+    /// defaults and on whether the change is safe.
+    package var dnsIntegration: DNSIntegrationMode?
+    /// `nil` means no API.
+    package var api: APIAddress? = DaemonOptions.defaultAPI
+    /// What manages the datastore's process.
+    package var initSystem = InitSystemMode.auto
+    /// A path, or a name to look up in the standard directories.
+    package var k3sBinary: String?
+    package var k3sDataDirectory: String?
+    package var k3sConfigDirectory: String?
+    /// The number of packet threads, 0...16; 0 selects it automatically.
+    package var shards = 0
+    /// The library that encrypts packets; `nil` selects the fastest on this machine.
+    package var cipherLibrary: CipherLibrary?
+    /// Whether to accept TLS on port 443 from peers whose network blocks all other traffic.
+    package var relaysOverTLS = false
+    /// Whether to configure the host firewall to accept traffic from the mesh interface.
+    package var opensFirewall = false
+    /// Whether to apply source NAT to traffic forwarded to advertised subnets.
+    package var masqueradesRoutes = true
+    package var proxy = ProxyOptions()
+    /// The path of the bootstrap log; `nil` disables it.
+    package var foundingLog: String?
+    package var logLevel = Logger.Level.info
+
+    package static let defaultAPI = APIAddress.unix(path: "/run/edgevpn/api.sock")
+
+    package init(hostname: String) {
+        choices = NodeSettings(hostname: hostname)
+    }
+
+    package subscript<Value>(dynamicMember choice: WritableKeyPath<NodeSettings, Value>) -> Value {
+        get { choices[keyPath: choice] }
+        set { choices[keyPath: choice] = newValue }
+    }
+}
+
+/// Text that must not appear in a log, a description or a dump.
+package struct RedactedText: Hashable, Sendable, CustomStringConvertible,
+    CustomDebugStringConvertible, CustomReflectable
+{
+    package let text: String
+
+    package init(_ text: String) {
+        self.text = text
+    }
+
+    package var description: String { "(redacted)" }
+    package var debugDescription: String { "(redacted)" }
+    package var customMirror: Mirror { Mirror(self, children: [:]) }
+}
+
+/// A hostname or IP address, and a port.
+package struct HostAndPort: Hashable, Sendable, CustomStringConvertible {
+    package var host: String
+    package var port: UInt16
+
+    package init(host: String, port: UInt16) {
+        self.host = host
+        self.port = port
+    }
+
+    package var description: String {
+        host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+    }
+}
+
+/// Where the DNS server listens.
+package enum DNSListen: Hashable, Sendable {
+    /// Port 53 of the node's own overlay addresses.
+    case overlay
+    case address(SocketAddress)
+    case off
+}
+
+/// An upstream DNS server for names outside the mesh.
+package struct DNSUpstream: Hashable, Sendable {
+    package var address: SocketAddress
+    /// The name that the server's certificate must match for DNS over TLS. An empty string means
+    /// its address, and `nil` means plain DNS.
+    package var tlsName: String?
+
+    package init(address: SocketAddress, tlsName: String? = nil) {
+        self.address = address
+        self.tlsName = tlsName
+    }
+}
+
+/// An upstream for a domain suffix. Routes with the same suffix are combined.
+package struct DNSRoute: Hashable, Sendable {
+    package var suffix: String
+    package var upstream: DNSUpstream
+}
+
+/// The DNS clients that are allowed in addition to this machine and the mesh.
+package struct AllowedDNSClients: Hashable, Sendable {
+    let clients: [DNSClient]
+
+    init(_ clients: [DNSClient]) {
+        self.clients = clients
+    }
+
+    package var networks: [IPPrefix] { clients.compactMap(\.network) }
+    /// Whether containers on this machine are allowed, on any subnet.
+    package var includesContainers: Bool { clients.contains(.containers) }
+
+    package static let usual = AllowedDNSClients([.containers])
+}
+
+enum DNSClient: Hashable, Sendable {
+    case none
+    case containers
+    case network(IPPrefix)
+
+    init?(_ text: String) {
+        switch text {
+        case "none": self = .none
+        case "containers": self = .containers
+        default:
+            guard let network = IPPrefix(text) else { return nil }
+            self = .network(network)
+        }
+    }
+
+    var network: IPPrefix? { if case .network(let network) = self { network } else { nil } }
+}
+
+/// How the system resolver is pointed at this node.
+package enum DNSIntegrationMode: String, Hashable, Sendable, CaseIterable {
+    /// The first of the methods below that the machine supports.
+    case auto
+    case off
+    /// systemd-resolved forwards only the mesh's names to this node.
+    case resolved
+    /// resolvconf or openresolv lists this node in resolv.conf.
+    case resolvconf
+    /// A file is mounted over /etc/resolv.conf while the node runs.
+    case file
+}
+
+/// What manages the datastore's process.
+package enum InitSystemMode: String, Hashable, Sendable, CaseIterable {
+    /// systemd or OpenRC if it is running and has the service; otherwise a supervised child
+    /// process.
+    case auto
+    case systemd
+    case openrc
+    case supervise
+}

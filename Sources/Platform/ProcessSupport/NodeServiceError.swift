@@ -1,0 +1,105 @@
+import LinuxIO
+import Storage
+
+/// Why a node cannot start. The disk is unchanged, and everything that was opened is closed.
+package enum NodeServiceError: Error, CustomStringConvertible {
+    case notRoot
+    case missingCapability
+    /// `hasDriver` is true if the driver is loaded and only the device file is missing.
+    case noTunDevice(hasDriver: Bool)
+    case interfaceTaken(String)
+    case portTaken(UInt16)
+    /// The proxy cannot start, with the reason and a fix.
+    case noProxy(String, fix: String)
+    case otherMesh(path: String)
+    case noIssuer
+    case system(SystemCallError)
+    case netlink(NetlinkError)
+    case storage(StorageError)
+    /// The exit node cannot be used, with the reason.
+    case noExit(String, fix: String)
+    /// The datastore of a copied machine cannot be stopped or renamed, with the reason.
+    case copiedDatastore(String)
+    /// The running node hit a fatal error.
+    case failed(String)
+
+    /// What went wrong, in one sentence.
+    package var description: String {
+        switch self {
+        case .notRoot: "creating a network interface requires root"
+        case .missingCapability:
+            "cannot create an interface: the process lacks CAP_NET_ADMIN or access to /dev/net/tun"
+        case .noTunDevice: "/dev/net/tun is missing"
+        case .interfaceTaken(let name): "the interface \(name) already exists"
+        case .portTaken(let port): "UDP port \(port) is already in use"
+        case .noProxy(let reason, _): reason
+        case .otherMesh(let path): "\(path) holds the state of a different mesh"
+        case .noIssuer: "the token cannot admit new members"
+        case .system(let error): "\(error)"
+        case .netlink(let error): "\(error)"
+        case .storage(let error): "\(error)"
+        case .noExit(let reason, _): "the exit node cannot be used: \(reason)"
+        case .copiedDatastore(let reason):
+            "this machine is a copy, and its datastore cannot be moved aside: \(reason)"
+        case .failed(let reason): reason
+        }
+    }
+
+    /// How to fix it, in one sentence.
+    package var fix: String {
+        switch self {
+        case .notRoot: "run as root, or use --interface none"
+        case .missingCapability:
+            "in a container, pass --cap-add NET_ADMIN --device /dev/net/tun, or use --interface none"
+        case .noTunDevice(hasDriver: true):
+            "create it with `mkdir -p /dev/net && mknod /dev/net/tun c 10 200`, "
+                + "or use --interface none"
+        case .noTunDevice(hasDriver: false):
+            "load its driver with `modprobe tun`, or use --interface none"
+        case .interfaceTaken: "choose another name with --interface"
+        case .portTaken(let port):
+            "stop the process that uses it (see `ss -lunp sport = :\(port)`), or use another port, "
+                + "such as `edgevpn-swift up --listen \(port < .max ? port + 1 : port - 1)`"
+        case .noProxy(_, let fix): fix
+        case .otherMesh(let path):
+            "to leave that mesh, run `mv \(path) \(path).old` and start again; or choose another "
+                + "directory with --state-dir"
+        case .noIssuer: "create a token with `edgevpn-swift token new`"
+        case .noExit(_, let fix): "\(fix), or remove --exit-node"
+        case .copiedDatastore:
+            "fix that error and start the node again; it then gets a new identity"
+        case .system, .netlink, .failed: "check the log for the cause"
+        case .storage(let error): error.fix
+        }
+    }
+
+    /// Whether the node could continue, but doing so would be unsafe.
+    package var isRefusal: Bool {
+        if case .otherMesh = self { true } else { false }
+    }
+
+    /// Whether a retry may succeed, because a disk is not mounted yet.
+    package var isRetryable: Bool {
+        if case .storage(.notMountedYet) = self { true } else { false }
+    }
+}
+
+extension CommandFailure {
+    package init(_ problem: NodeServiceError) {
+        self =
+            problem.isRefusal
+            ? .refused("\(problem)", fix: problem.fix) : .operating("\(problem)", fix: problem.fix)
+    }
+}
+
+/// Wraps a system call error in a ``NodeServiceError``.
+package func wrapSystem<Result>(_ body: () throws(SystemCallError) -> Result)
+    throws(NodeServiceError)
+    -> Result
+{
+    do {
+        return try body()
+    } catch {
+        throw .system(error)
+    }
+}

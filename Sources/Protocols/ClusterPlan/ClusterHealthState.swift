@@ -1,0 +1,176 @@
+import MeshBase
+
+/// The liveness of a node in the mesh.
+package enum MachinePresence: Hashable, Sendable {
+    case here
+    /// The node announced a graceful shutdown.
+    case stopped
+    /// The node was reachable and stopped responding.
+    case silent
+    /// The node has not been seen since this node started.
+    case unheard
+}
+
+/// A snapshot of the inputs for evaluating cluster health: the datastore's member list, each node's
+/// published state, and liveness.
+package struct ClusterHealthState: Hashable, Sendable {
+    package struct Machine: Hashable, Sendable {
+        /// The hostname, with ID digits appended if several machines share it.
+        package var name: String
+        package var presence: MachinePresence
+        /// The published role; `nil` if there is none yet.
+        package var role: DatastoreRole?
+        /// Whether its local datastore works.
+        package var isReady: Bool
+        /// `nil` for older releases, which do not publish it.
+        package var standing: ClusterJoinStatus?
+        /// See ``ClusterPeer/mayServe``.
+        package var mayServe: Bool
+        /// Whether it has not been seen since this node's recent start, or shut down recently.
+        package var mayBeBooting: Bool
+
+        package init(
+            name: String, presence: MachinePresence = .here, role: DatastoreRole? = nil,
+            isReady: Bool = true, standing: ClusterJoinStatus? = nil, mayServe: Bool = true,
+            mayBeBooting: Bool = false
+        ) {
+            self.name = name
+            self.presence = presence
+            self.role = role
+            self.isReady = isReady
+            self.standing = standing
+            self.mayServe = mayServe
+            self.mayBeBooting = mayBeBooting
+        }
+    }
+
+    package struct Member: Hashable, Sendable {
+        /// The datastore name; empty before the member's first start.
+        package var name: String
+        /// The node that has the member's address, if any.
+        package var node: NodeID?
+        package var isVoter: Bool
+        package var isStarted: Bool
+        /// Whether it has failed to start or catch up for longer than a join takes.
+        package var isStalled: Bool
+
+        package init(
+            name: String, node: NodeID?, isVoter: Bool = true, isStarted: Bool = true,
+            isStalled: Bool = false
+        ) {
+            self.name = name
+            self.node = node
+            self.isVoter = isVoter
+            self.isStarted = isStarted
+            self.isStalled = isStalled
+        }
+    }
+
+    /// The local node.
+    package var node: NodeID
+    package var founding: FoundingSummary.Phase
+    /// All known machines, including this one.
+    package var machines: [NodeID: Machine]
+    package var members: [Member]
+    package var agents: [ClusterAgent]
+    /// The target number of servers.
+    package var serverLimit: Int
+    /// Nodes that were revoked with the admin key.
+    package var revoked: Set<NodeID>
+    /// The local datastore's last error message, for display only.
+    package var detail: String
+    /// Whether this machine is the founder and its datastore failed to start.
+    package var isFounderStartFailing = false
+    /// Whether the cluster can be restored from a single server's data.
+    package var isRestorable: Bool
+    package var condition = LocalCondition.working
+    /// Whether this machine's datastore exited or failed to start several times in a row.
+    package var isCrashLooping = false
+    /// Whether this machine's datastore has been down for longer than a start takes.
+    package var isOutageLong = false
+    /// Whether the other servers have a quorum. Set only while this machine's datastore is down.
+    package var othersHaveQuorum = false
+    /// Whether machines that were powered on together with this one may still be booting.
+    package var hasJustStarted = false
+    /// Whether ``members`` is the newest list that can be expected.
+    package var isMemberListReliable = true
+
+    package init(
+        node: NodeID, founding: FoundingSummary.Phase = .ready,
+        machines: [NodeID: Machine] = [:], members: [Member] = [], agents: [ClusterAgent] = [],
+        serverLimit: Int = 3, revoked: Set<NodeID> = [], detail: String = "",
+        isRestorable: Bool = false
+    ) {
+        self.node = node
+        self.founding = founding
+        self.machines = machines
+        self.members = members
+        self.agents = agents
+        self.serverLimit = serverLimit
+        self.revoked = revoked
+        self.detail = detail
+        self.isRestorable = isRestorable
+    }
+}
+
+// MARK: - Servers and the quorum
+
+extension ClusterHealthState {
+    package var voters: [Member] { members.filter { $0.isVoter && $0.isStarted } }
+
+    /// Whether the member's node is reachable and has not reported a datastore failure.
+    package func answers(_ member: Member) -> Bool {
+        guard let machine = member.node.flatMap({ machines[$0] }) else { return false }
+        return machine.presence == .here && (machine.isReady || machine.role != .server)
+    }
+
+    /// The number of responsive voters.
+    package var answering: Int { voters.count { answers($0) } }
+
+    /// Whether the datastore has a quorum; `true` while its members are unknown.
+    package var hasQuorum: Bool { voters.isEmpty || answering * 2 > voters.count }
+
+    /// The number of voters whose nodes are reachable, regardless of datastore health.
+    var present: Int { voters.count { $0.node.flatMap { machines[$0] }?.presence == .here } }
+
+    /// Whether unreachable machines alone explain a lost quorum.
+    var isMajorityUnreachable: Bool { present * 2 <= voters.count }
+
+    /// The unreachable servers.
+    var unreachableServers: [NodeID] {
+        members.compactMap(\.node).filter { machines[$0]?.presence != .here }
+    }
+}
+
+// MARK: - Agent promotion
+
+/// Which agent, if any, replaces a server that left or was removed.
+package enum AgentPromotion: Hashable, Sendable {
+    /// The cluster has enough servers, or its members are not known yet.
+    case complete
+    /// Membership changes only while all voters respond and no node is joining.
+    case postponed
+    /// No agent is eligible.
+    case nobody
+    case promotionCandidate(NodeID)
+}
+
+extension ClusterHealthState {
+    /// Selects the eligible agent with the lowest ID, so that all nodes agree on one candidate.
+    package var agentPromotion: AgentPromotion {
+        guard founding == .ready, !members.isEmpty, members.count < serverLimit else {
+            return .complete
+        }
+        let isUnderWay = machines.values.contains {
+            $0.presence == .here && $0.standing?.obstacle == .becomesServer
+        }
+        guard isMemberListReliable, !isUnderWay,
+            members.allSatisfy({ $0.isVoter && $0.isStarted && answers($0) })
+        else { return .postponed }
+        let promotionCandidates = machines.filter { _, machine in
+            machine.presence == .here && machine.role == .agent && machine.isReady
+                && machine.mayServe && machine.standing?.preference == .auto
+        }
+        return promotionCandidates.keys.min().map { .promotionCandidate($0) } ?? .nobody
+    }
+}

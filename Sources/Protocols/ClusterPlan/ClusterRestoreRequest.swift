@@ -1,0 +1,126 @@
+import Cryptography
+import MeshBase
+
+/// The keys for `cluster restore` in the ledger bucket `cluster`. Older releases replicate but
+/// ignore them, so they appear unreachable to the restoring machine.
+package enum RestoreKey {
+    /// The restoring machine's ``ClusterRestoreRequest``.
+    package static let order = "restore"
+    /// The ``ClusterRestoreResponse`` of a server that was requested to stop.
+    package static let answer = "restore-answer"
+}
+
+/// The restoring machine's request to the other servers. A later release may append fields.
+package struct ClusterRestoreRequest: Hashable, Sendable {
+    package enum Phase: UInt8, Hashable, Sendable {
+        /// Stop the datastore and keep its data.
+        case stop = 1
+        /// The restore is complete: archive older data and join.
+        case restored = 2
+        /// The restore was canceled: restart with the existing data.
+        case cancelled = 3
+    }
+
+    package var cluster: ClusterIdentity
+    /// Larger than that of every earlier restore.
+    package var number: UInt32
+    package var phase: Phase
+    /// The servers that hold older data.
+    package var members: [NodeID]
+    /// Proves that the publisher knows the servers' shared secret.
+    package var proof: Bytes32
+
+    /// The datastore's member limit. 32 IDs fit in one ledger value.
+    package static let memberLimit = MemberListFact.memberLimit
+
+    package init(
+        cluster: ClusterIdentity, number: UInt32, phase: Phase, members: [NodeID], proof: Bytes32
+    ) {
+        self.cluster = cluster
+        self.number = number
+        self.phase = phase
+        self.members = Array(members.prefix(ClusterRestoreRequest.memberLimit))
+        self.proof = proof
+    }
+
+    package var encoded: [UInt8] {
+        var writer = ByteWriter(capacity: 1_200)
+        writer.write(UInt8(1))
+        writer.write(cluster.generation)
+        writer.write(cluster.caHash)
+        writer.write(number)
+        writer.write(phase.rawValue)
+        writer.write(proof)
+        writer.write(UInt8(members.count))
+        for member in members { writer.write(member.bytes) }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        guard try reader.readByte() >= 1 else { throw .field("version") }
+        let generation = try reader.readUInt32()
+        let caHash = try reader.readBytes32()
+        number = try reader.readUInt32()
+        guard let phase = Phase(rawValue: try reader.readByte()) else { throw .field("phase") }
+        proof = try reader.readBytes32()
+        let count = Int(try reader.readByte())
+        guard count <= ClusterRestoreRequest.memberLimit else { throw .field("count") }
+        var members: [NodeID] = []
+        for _ in 0..<count { members.append(try reader.readNodeID()) }
+        cluster = ClusterIdentity(generation: generation, caHash: caHash)
+        self.phase = phase
+        self.members = members
+    }
+
+    /// Computes an HMAC that only a holder of cluster admin credentials can produce.
+    ///
+    /// - Parameter secret: the servers' shared secret.
+    package static func proof(
+        cluster: ClusterIdentity, number: UInt32, restorer: NodeID, secret: [UInt8]
+    ) -> Bytes32 {
+        var writer = ByteWriter()
+        writer.write(short: Array("edgevpn-swift cluster restore v1".utf8))
+        writer.write(cluster.generation)
+        writer.write(cluster.caHash)
+        writer.write(number)
+        writer.write(restorer.bytes)
+        return hmacSHA256(key: secret, writer.bytes)
+    }
+}
+
+/// A server's progress on a request to stop. A later release may append fields.
+package struct ClusterRestoreResponse: Hashable, Sendable {
+    package enum State: UInt8, Hashable, Sendable {
+        case stopping = 1
+        case stopped = 2
+    }
+
+    package var restorer: NodeID
+    package var number: UInt32
+    package var state: State
+
+    package init(restorer: NodeID, number: UInt32, state: State) {
+        self.restorer = restorer
+        self.number = number
+        self.state = state
+    }
+
+    package var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(UInt8(1))
+        writer.write(restorer.bytes)
+        writer.write(number)
+        writer.write(state.rawValue)
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        guard try reader.readByte() >= 1 else { throw .field("version") }
+        restorer = try reader.readNodeID()
+        number = try reader.readUInt32()
+        guard let state = State(rawValue: try reader.readByte()) else { throw .field("state") }
+        self.state = state
+    }
+}

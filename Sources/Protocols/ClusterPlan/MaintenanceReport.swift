@@ -1,0 +1,155 @@
+import MeshBase
+
+/// A machine's maintenance status, such as missed snapshots and expiring certificates. Every
+/// machine publishes its own, so that `status` and `doctor` can show it on any node.
+package struct MaintenanceReport: Hashable, Sendable {
+    /// In the ledger bucket `cluster`.
+    package static let key = "upkeep"
+
+    /// Seconds since 1970; `nil` while there is none, and on agents.
+    package var newestSnapshot: UInt64?
+    /// Whether snapshots are taken at all.
+    package var takesSnapshots = true
+    /// When this machine began to store datastore data; `nil` on agents.
+    package var since: UInt64?
+    /// The longest time between two snapshots, in seconds.
+    package var interval: UInt32 = MaintenanceReport.k3sInterval
+    /// The earliest expiry among the certificates that K3s renews at startup.
+    package var certificateExpiry: UInt64?
+    /// The earliest CA expiry. K3s issues CAs for ten years and never renews them.
+    package var caExpiry: UInt64?
+    /// Whether K3s has run for a while and has no container images, imported or pulled.
+    package var lacksImages = false
+    /// The datastore's version, such as `v1.32.4+k3s1`.
+    package var version = ""
+
+    /// By default, K3s takes snapshots at 0:00 and 12:00.
+    package static let k3sInterval: UInt32 = 12 * 3_600
+    private static let versionLimit = 64
+    private static let day: UInt64 = 86_400
+    /// The warning period. An operator who checks weekly sees the warning at least three times.
+    package static let notice = 30 * day
+
+    package init() {}
+
+    // A later release may append fields.
+
+    package var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(UInt8(1))
+        writer.write(UInt8((takesSnapshots ? 1 : 0) | (lacksImages ? 2 : 0)))
+        writer.write(interval)
+        for time in [newestSnapshot, since, certificateExpiry, caExpiry] {
+            writer.write(time ?? 0)
+        }
+        writer.write(shortText: version, limit: MaintenanceReport.versionLimit)
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        guard try reader.readByte() >= 1 else { throw .field("version") }
+        let flags = try reader.readByte()
+        takesSnapshots = flags & 1 != 0
+        lacksImages = flags & 2 != 0
+        interval = try reader.readUInt32()
+        var times: [UInt64?] = []
+        for _ in 0..<4 {
+            let time = try reader.readUInt64()
+            // Ignore times after the year 9999, which also prevents overflow.
+            times.append(time == 0 || time > 253_402_300_799 ? nil : time)
+        }
+        (newestSnapshot, since, certificateExpiry, caExpiry) = (
+            times[0], times[1], times[2], times[3]
+        )
+        version = try reader.readShortText()
+    }
+}
+
+/// A condition that will cause a failure unless an operator acts.
+package struct MaintenanceFinding: Hashable, Sendable {
+    /// One sentence without a final period.
+    package var problem: String
+    package var remedy: String
+}
+
+extension MaintenanceReport {
+    /// - Parameters:
+    ///   - now: seconds since 1970 by this machine's clock.
+    ///   - host: the machine's name.
+    package func findings(at now: UInt64, host: String) -> [MaintenanceFinding] {
+        [
+            snapshotFinding(now, host), certificateFinding(now, host), caExpiryFinding(now, host),
+            imagesFinding(host),
+        ].compactMap { $0 }
+    }
+
+    /// Returns a finding if the machines run different K3s versions.
+    package static func versionFinding(
+        _ versions: [(host: String, version: String)]
+    ) -> MaintenanceFinding? {
+        let hosts = Dictionary(grouping: versions.filter { !$0.version.isEmpty }, by: \.version)
+        guard hosts.count > 1 else { return nil }
+        let groups = hosts.keys.sorted().map { version in
+            "\(version) on \((hosts[version] ?? []).map(\.host).sorted().joined(separator: ", "))"
+        }
+        return MaintenanceFinding(
+            problem: "K3s versions differ: \(groups.joined(separator: " and "))",
+            remedy: "run `edgevpn-swift cluster upgrade --k3s FILE` to install one version on all "
+                + "machines")
+    }
+
+    private func imagesFinding(_ host: String) -> MaintenanceFinding? {
+        guard lacksImages else { return nil }
+        return MaintenanceFinding(
+            problem: "K3s on \(host) has no container images and cannot pull any",
+            remedy: "without Internet access, run `edgevpn-swift install --k3s-images FILE` there "
+                + "with the images for its K3s version, and restart K3s")
+    }
+
+    private func snapshotFinding(_ now: UInt64, _ host: String) -> MaintenanceFinding? {
+        guard let since else { return nil }
+        guard takesSnapshots else {
+            return MaintenanceFinding(
+                problem: "datastore snapshots are disabled on \(host)",
+                remedy: "remove `etcd-disable-snapshots` from the K3s configuration there")
+        }
+        // Report only after two consecutive missed snapshots.
+        let limit = 2 * UInt64(interval) + 3_600
+        let last = max(newestSnapshot ?? 0, since)
+        guard now > last, now - last > limit else { return nil }
+        let age = newestSnapshot.map {
+            "is \(MaintenanceReport.words(now > $0 ? now - $0 : 0)) old"
+        }
+        return MaintenanceFinding(
+            problem: "the latest datastore snapshot on \(host) \(age ?? "is missing")",
+            remedy: "search the K3s log there for `snapshot`, and check whether the disk is full")
+    }
+
+    private func certificateFinding(_ now: UInt64, _ host: String) -> MaintenanceFinding? {
+        guard let end = certificateExpiry, end < now + MaintenanceReport.notice else { return nil }
+        return MaintenanceFinding(
+            problem: end <= now
+                ? "K3s certificates on \(host) have expired"
+                : "K3s certificates on \(host) expire in \(MaintenanceReport.words(end - now))",
+            remedy: "restart K3s there to renew them")
+    }
+
+    private func caExpiryFinding(_ now: UInt64, _ host: String) -> MaintenanceFinding? {
+        guard let end = caExpiry, end < now + MaintenanceReport.notice else { return nil }
+        return MaintenanceFinding(
+            problem: end <= now
+                ? "the cluster CA has expired"
+                : "the cluster CA expires in \(MaintenanceReport.words(end - now))",
+            remedy: "K3s does not renew the CA automatically; see `k3s certificate rotate-ca`")
+    }
+
+    /// Formats a duration, such as `3 days`, `5 h` or `20 min`.
+    package static func words(_ seconds: UInt64) -> String {
+        switch seconds {
+        case (2 * day)...: "\(seconds / day) days"
+        case 7_200...: "\(seconds / 3_600) h"
+        default: "\(seconds / 60) min"
+        }
+    }
+}

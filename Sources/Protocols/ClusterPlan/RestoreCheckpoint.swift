@@ -1,0 +1,117 @@
+import MeshBase
+
+/// The persisted state of the last restore that involved this machine, so that it can resume or
+/// roll back after a crash at any step.
+package struct RestoreCheckpoint: Hashable, Sendable {
+    package enum Stage: String, Hashable, Sendable {
+        /// This machine is restoring: the other servers are stopping, and its data is untouched.
+        case stopping
+        /// This machine is restoring, and its data may be partly overwritten.
+        case resetting
+        /// This machine completed the restore.
+        case restored
+        /// The local datastore is stopped for another machine's restore.
+        case held
+        /// The local data was archived in order to join the restored cluster.
+        case joined
+        /// The restore was canceled, and this machine resumed with its own data.
+        case resumed
+    }
+
+    package var number: UInt32
+    package var restorer: NodeID
+    package var stage: Stage
+    /// The snapshot's path; empty when restoring from the machine's current data.
+    package var snapshot = ""
+    /// The servers that the operator declared to be stopped or lost.
+    package var excluded: [String] = []
+
+    package init(
+        number: UInt32, restorer: NodeID, stage: Stage, snapshot: String = "",
+        excluded: [String] = []
+    ) {
+        self.number = number
+        self.restorer = restorer
+        self.stage = stage
+        self.snapshot = snapshot
+        self.excluded = excluded
+    }
+
+    /// Human-readable `key=value` lines.
+    package var text: String {
+        """
+        number=\(number)
+        restorer=\(restorer)
+        stage=\(stage.rawValue)
+        excluded=\(excluded.joined(separator: ","))
+        snapshot=\(snapshot)
+
+        """
+    }
+
+    /// Returns `nil` for malformed text. Ignores unknown keys from later releases.
+    package init?(_ text: String) {
+        var fields: [Substring: Substring] = [:]
+        for line in text.split(separator: "\n") {
+            guard let equals = line.firstIndex(of: "=") else { continue }
+            fields[line[..<equals]] = line[line.index(after: equals)...]
+        }
+        guard let number = fields["number"].flatMap({ UInt32($0) }),
+            let restorer = fields["restorer"].flatMap({ [UInt8](hex: $0) })
+                .flatMap({ Bytes32($0) }),
+            let stage = fields["stage"].flatMap({ Stage(rawValue: String($0)) })
+        else { return nil }
+        self.init(
+            number: number, restorer: NodeID(restorer), stage: stage,
+            snapshot: fields["snapshot"].map(String.init) ?? "",
+            excluded: (fields["excluded"] ?? "").split(separator: ",").map(String.init))
+    }
+}
+
+/// A server's next step in another machine's restore.
+package enum RestoreStep: Hashable, Sendable {
+    case ignore
+    /// Stop the datastore, keep it stopped and acknowledge, even if it was stopped before a
+    /// restart.
+    case hold
+    /// The local data is outdated: archive it and join.
+    case join
+    /// The restore was canceled: resume with the local data.
+    case resume
+
+    /// Returns the step to take for `order`.
+    ///
+    /// Restore numbers only increase, so no request is handled twice. Of two restores that start at
+    /// the same time, neither stops the other: both detect the conflict and cancel. A machine in
+    /// the middle of its own reset obeys only a completed restore.
+    ///
+    /// - Parameters:
+    ///   - owner: the node that published the request.
+    ///   - note: this machine's persisted state.
+    ///   - cluster: the cluster whose data is on this machine; `nil` for an agent or an empty
+    ///     machine.
+    package static func next(
+        _ order: ClusterRestoreRequest, of owner: NodeID, note: RestoreCheckpoint?, node: NodeID,
+        cluster: ClusterIdentity?
+    ) -> RestoreStep {
+        guard owner != node, order.members.contains(node), order.cluster == cluster else {
+            return .ignore
+        }
+        let known = note?.number ?? 0
+        if order.number == known, owner == note?.restorer {
+            guard note?.stage == .held else { return .ignore }
+            return switch order.phase {
+            case .stop: .hold
+            case .restored: .join
+            case .cancelled: .resume
+            }
+        }
+        guard order.number > known else { return .ignore }
+        return switch order.phase {
+        case .stop: note?.stage == .resetting ? .ignore : .hold
+        case .restored: .join
+        // This also releases a hold for an earlier restore by the same node.
+        case .cancelled: note?.stage == .held && owner == note?.restorer ? .resume : .ignore
+        }
+    }
+}

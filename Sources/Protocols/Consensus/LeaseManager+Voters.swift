@@ -1,0 +1,225 @@
+import MeshBase
+
+/// This node's view of who should vote. It is only a hint; the current voters decide.
+struct VoterPreferences: Hashable, Sendable {
+    /// Live candidates, in order of preference.
+    var candidates: [NodeID] = []
+    /// When each absent voter became unreachable.
+    var absent: [NodeID: BootInstant] = [:]
+    var nextTry = BootInstant.zero
+    /// When to next query a server for voter changes.
+    var nextVoterQuery = BootInstant.zero
+
+    func fingerprint(into fingerprint: inout Fingerprint) {
+        for node in candidates { fingerprint.mix(node) }
+        for node in absent.keys.sorted() {
+            fingerprint.mix(node)
+            fingerprint.mix(absent[node])
+        }
+        fingerprint.mix(nextTry)
+        fingerprint.mix(nextVoterQuery)
+    }
+}
+
+extension LeaseManager {
+    /// Updates the voter candidates and peer liveness.
+    ///
+    /// - Parameters:
+    ///   - candidates: ready servers with durable state, in order of preference.
+    ///   - alive: all nodes that appear to be alive, including this one.
+    package mutating func voterCandidatesChanged(
+        candidates: [NodeID], alive: Set<NodeID>, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [LeaseAction]
+    ) {
+        guard chain != nil else { return }
+        voterPreferences.candidates = Array(candidates.filter(alive.contains).prefix(64))
+        for voter in voters {
+            if alive.contains(voter) {
+                voterPreferences.absent[voter] = nil
+            } else if voterPreferences.absent[voter] == nil {
+                voterPreferences.absent[voter] = now
+            }
+        }
+        voterPreferences.absent = voterPreferences.absent.filter { voters.contains($0.key) }
+        advance(at: now, random: &random, into: &actions)
+    }
+
+    /// The voter set that this node should propose; `nil` if no change is needed.
+    private func wantedVoters(at now: BootInstant) -> [NodeID]? {
+        // Only the first live voter proposes, to avoid competing proposals.
+        guard isVoter, voters.first(where: { voterPreferences.absent[$0] == nil }) == node,
+            let chain, !chain.isFull
+        else { return nil }
+        let members = chain.members
+        if members.count < CertifiedVoters.memberLimit,
+            let newcomer = voterPreferences.candidates.first(where: { !members.contains($0) })
+        {
+            return (members + [newcomer]).sorted()
+        }
+        let gone = members.first { member in
+            voterPreferences.absent[member].map { now >= $0 + timing.absence } ?? false
+        }
+        guard let gone, members.count > 1 else { return nil }
+        return members.filter { $0 != gone }
+    }
+
+    /// The earliest time to accept a voter change: all holds granted under the previous voter set
+    /// have expired by then.
+    private var voterBarrier: BootInstant {
+        rules.honorsHolds ? max(votersSince + timing.hold * 2, startBarrier) : .zero
+    }
+
+    var nextVoterStep: BootInstant? {
+        guard isVoter else { return nil }
+        var next: BootInstant?
+        if wantedVoters(at: latest) != nil { next = max(voterBarrier, voterPreferences.nextTry) }
+        for since in voterPreferences.absent.values where since + timing.absence > latest {
+            next = earlier(next, since + timing.absence)
+        }
+        return next
+    }
+
+    mutating func stepVoters(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LeaseAction]
+    ) {
+        guard let wanted = wantedVoters(at: now), now >= max(voterBarrier, voterPreferences.nextTry)
+        else {
+            return
+        }
+        voterPreferences.nextTry = now + timing.look * Double.random(in: 0.5...1.5, using: &random)
+        guard rounds[.voters] == nil else { return }
+        let names = unsettled.union(ownUnsettled).sorted().prefix(8)
+        if names.isEmpty || !rules.settlesFirst {
+            begin(.change(wanted), on: .voters, at: now, into: &actions)
+        }
+        for name in names { begin(.settle, on: .lease(name), at: now, into: &actions) }
+    }
+
+    /// Periodically queries a server for voter changes. Voters notify only each other, and all
+    /// voters that a non-voter knows may have been replaced.
+    mutating func stepVoterQuery(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LeaseAction]
+    ) {
+        guard let next = voterQueryDue, now >= next else { return }
+        let others = voterPreferences.candidates.filter { $0 != node }
+        guard let server = others.randomElement(using: &random) else { return }
+        voterPreferences.nextVoterQuery =
+            now + timing.inquiry * Double.random(in: 0.5...1.5, using: &random)
+        send(.want, to: server, into: &actions)
+    }
+
+    var voterQueryDue: BootInstant? {
+        guard rules.queriesVoterChanges, voterPreferences.candidates.contains(where: { $0 != node })
+        else {
+            return nil
+        }
+        return voterPreferences.nextVoterQuery
+    }
+
+    /// The leases whose local value has not been rewritten under the current voters.
+    private var ownUnsettled: [String] {
+        (record?.slots ?? [:]).filter { $0.value.accepted != nil && $0.value.settledEpoch < epoch }
+            .map(\.key)
+    }
+
+    mutating func resetVoterSlot() {
+        let present = epoch
+        guard let known = record?.voterEpoch, known < present else { return }
+        record?.voterEpoch = present
+        record?.voters = VoterSlot()
+    }
+
+    mutating func accept(
+        _ members: [NodeID], _ ballot: Ballot, at now: BootInstant,
+        into actions: inout [LeaseAction]
+    ) -> LeaseMessage.Body {
+        resetVoterSlot()
+        if let promised = record?.voters.promised, promised > ballot {
+            return .refusal(.voters, ballot, .promisedHigher(promised))
+        }
+        guard CertifiedVoters.isOneStep(from: voters, to: members), chain?.isFull == false else {
+            return .refusal(.voters, ballot, .full)
+        }
+        if now < voterBarrier { return .refusal(.voters, ballot, .held) }
+        if rules.settlesFirst, let name = ownUnsettled.min() {
+            return .refusal(.voters, ballot, .unsettled(name))
+        }
+        if let accepted = record?.voters.accepted, accepted.ballot == ballot,
+            accepted.members != members
+        {
+            return .refusal(.voters, ballot, .held)
+        }
+        record?.voters.promised = ballot
+        record?.voters.accepted = VoterSlot.Accepted(ballot: ballot, members: members)
+        persist(into: &actions)
+        let bytes = signedVoters(members, ballot)
+        return .accepted(.voters, ballot, vote: signer.sign(bytes))
+    }
+
+    private func signedVoters(_ members: [NodeID], _ ballot: Ballot) -> [UInt8] {
+        CertifiedVoters.signedBytes(
+            meshID: configuration.meshID, generation: chain?.generation ?? 0, epoch: epoch + 1,
+            members: members, ballot: ballot)
+    }
+
+    func isVote(
+        _ vote: [UInt8], of voter: NodeID, for members: [NodeID], _ ballot: Ballot
+    ) -> Bool {
+        signer.verify(vote, signedVoters(members, ballot), by: voter)
+    }
+
+    mutating func receive(
+        _ link: CertifiedVoters, from peer: NodeID, at now: BootInstant,
+        into actions: inout [LeaseAction]
+    ) {
+        guard let chain, link.epoch > chain.epoch else {
+            actions.append(.dropped(.stale))
+            return
+        }
+        guard link.epoch == chain.epoch + 1 else {
+            actions.append(.dropped(.otherEpoch))
+            send(.want, to: peer, into: &actions)
+            return
+        }
+        guard
+            link.isValid(
+                after: (chain.epoch, chain.members), meshID: configuration.meshID,
+                generation: chain.generation, signer: signer)
+        else {
+            actions.append(.dropped(.badVote))
+            return
+        }
+        learn(link, at: now, into: &actions)
+        // There may be more voter changes than fit in one response.
+        voterPreferences.nextVoterQuery = min(voterPreferences.nextVoterQuery, now + timing.resend)
+    }
+
+    /// Applies a verified voter change, and cancels the rounds of the previous voter set.
+    mutating func learn(
+        _ link: CertifiedVoters, at now: BootInstant, into actions: inout [LeaseAction]
+    ) {
+        let former = voters
+        chain?.append(link)
+        rounds = [:]
+        unsettled = []
+        votersSince = now
+        voterPreferences.absent = voterPreferences.absent.filter { link.members.contains($0.key) }
+        resetVoterSlot()
+        persistVoters(into: &actions)
+        persist(into: &actions)
+        let concerned = Set(former).union(link.members)
+        if concerned.contains(node) {
+            for voter in concerned.sorted() where voter != node {
+                send(.voters(link), to: voter, into: &actions)
+            }
+        }
+        actions.append(.votersChanged(epoch: epoch, voters))
+    }
+
+    /// Sends up to eight voter changes, so a new node catches up in a few exchanges.
+    func sendLinks(after epoch: UInt32, to peer: NodeID, into actions: inout [LeaseAction]) {
+        for link in (chain?.links(after: epoch) ?? []).prefix(8) {
+            send(.voters(link), to: peer, into: &actions)
+        }
+    }
+}

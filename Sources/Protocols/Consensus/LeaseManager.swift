@@ -1,0 +1,228 @@
+import MeshBase
+
+/// Leases with fencing numbers, decided by a majority of certified voters after the bootstrap.
+///
+/// 1. Voters: initially the founder, then changed one at a time (LeaseManager+Voters).
+/// 2. Campaign: query the holder. If the lease appears free, write the next number with this
+///    session as its holder in a CASPaxos round (LeaseManager+Sessions, +Rounds).
+/// 3. Hold: repeatedly collect a majority of grants under a fresh nonce. The deadline is measured
+///    from the request, and the holder must stop its work by then.
+/// 4. Vote: reject later numbers while a hold lasts (LeaseManager+Voting).
+///
+/// Each number goes to one session, numbers only increase, and a later number is chosen only after
+/// every hold on an earlier one has expired. See docs/development/protocols/leases.md.
+package struct LeaseManager: Sendable {
+    package let configuration: LeaseConfiguration
+    let signer: any FoundingSigner
+    var record: LeaseRecord?
+    var chain: VoterChain?
+    /// Whether a later release wrote the stored state, which must then not be overwritten.
+    private let hasNewerStoredState: Bool
+    let startBarrier: BootInstant
+    var latest: BootInstant
+
+    // Voting
+    var holds: [String: Hold] = [:]
+    /// When this node learned the current voter set.
+    var votersSince: BootInstant
+    var requestLimits = LeaseRequestLimits()
+
+    // Sessions and rounds
+    /// This node's sessions by lease name, in arrival order.
+    var sessions: [String: [Session]] = [:]
+    var rounds: [LeaseMessage.Key: Round] = [:]
+    var highestRound: UInt32 = 0
+    /// Leases that must be rewritten before the voters may change.
+    var unsettled: Set<String> = []
+
+    // Voters
+    var voterPreferences = VoterPreferences()
+
+    struct Hold: Hashable, Sendable {
+        var number: UInt64
+        var until: BootInstant
+    }
+
+    /// 256 names, and a few sessions of this node for one of them.
+    static let sessionLimit = 256
+
+    /// - Parameters:
+    ///   - record: the bytes of the last ``LeaseAction/persist(_:)``.
+    ///   - voters: the bytes of the last ``LeaseAction/persistVoters(_:)``.
+    package init(
+        configuration: LeaseConfiguration, record: [UInt8]?, voters: [UInt8]?,
+        at now: BootInstant, signer: any FoundingSigner
+    ) {
+        var configuration = configuration
+        self.record = record.flatMap { try? LeaseRecord(decoding: $0) }
+        chain = voters.flatMap { try? VoterChain(decoding: $0) }
+        hasNewerStoredState =
+            record?.first ?? 0 > LeaseRecord.layoutVersion
+            || voters?.first ?? 0 > VoterChain.layoutVersion
+        // Unreadable state means lost votes, so never vote again under this identity.
+        if record != nil, self.record == nil { configuration.mayVote = false }
+        if voters != nil, chain == nil { configuration.mayVote = false }
+        // The record is persisted before the voter list, so a missing record was lost.
+        if let chain, self.record == nil, !configuration.rules.persistsVotes {
+            self.record = LeaseRecord(generation: chain.generation)
+        }
+        self.configuration = configuration
+        self.signer = signer
+        latest = now
+        votersSince = now
+        startBarrier =
+            configuration.rules.waitsAfterStart ? now + configuration.timing.hold * 2 : now
+    }
+
+    var node: NodeID { configuration.node }
+    var timing: LeaseTiming { configuration.timing }
+    var rules: LeaseRules { configuration.rules }
+    var epoch: UInt32 { chain?.epoch ?? 0 }
+    package var voters: [NodeID] { chain?.members ?? [] }
+    package var voterEpoch: UInt32 { epoch }
+
+    /// Starts a generation once its cluster is ready, with the founder as the first voter.
+    package mutating func founded(
+        generation: UInt32, founder: NodeID, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [LeaseAction]
+    ) {
+        guard chain?.generation ?? 0 < generation else { return }
+        chain = VoterChain(generation: generation, founder: founder)
+        // If only the voter list was lost, this generation's votes remain valid.
+        if record?.generation != generation { record = LeaseRecord(generation: generation) }
+        holds = [:]
+        rounds = [:]
+        unsettled = []
+        // These voters are new, so no hold has been granted under them.
+        votersSince = now
+        // The order matters: see `init`.
+        persist(into: &actions)
+        persistVoters(into: &actions)
+        actions.append(.votersChanged(epoch: epoch, voters))
+        advance(at: now, random: &random, into: &actions)
+    }
+
+    /// Handles a message from `peer`, which the tunnel has authenticated.
+    package mutating func receive(
+        _ bytes: [UInt8], from peer: NodeID, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [LeaseAction]
+    ) {
+        guard let message = try? LeaseMessage(decoding: bytes) else {
+            actions.append(.dropped(.malformed))
+            return
+        }
+        guard let chain, message.generation == chain.generation else {
+            actions.append(.dropped(.noCluster))
+            return
+        }
+        switch message.body {
+        case .want:
+            sendLinks(after: message.epoch, to: peer, into: &actions)
+            return
+        case .voters(let link):
+            receive(link, from: peer, at: now, into: &actions)
+            advance(at: now, random: &random, into: &actions)
+            return
+        default: break
+        }
+        guard message.epoch == epoch else {
+            actions.append(.dropped(.otherEpoch))
+            if message.epoch < epoch {
+                sendLinks(after: message.epoch, to: peer, into: &actions)
+            } else {
+                send(.want, to: peer, into: &actions)
+            }
+            return
+        }
+        handle(message.body, from: peer, at: now, random: &random, into: &actions)
+        advance(at: now, random: &random, into: &actions)
+    }
+
+    private mutating func handle(
+        _ body: LeaseMessage.Body, from peer: NodeID, at now: BootInstant,
+        random: inout SeededGenerator, into actions: inout [LeaseAction]
+    ) {
+        switch body {
+        case .look, .prepare, .accept, .hold, .settled:
+            handleWithinLimits(body, from: peer, at: now, into: &actions)
+        case .seen, .promise, .accepted, .refusal, .holdGrant, .holdRefusal:
+            guard voters.contains(peer) else {
+                actions.append(.dropped(.notAVoter))
+                return
+            }
+            take(body, from: peer, at: now, random: &random, into: &actions)
+        case .want, .voters: break
+        }
+    }
+
+    package mutating func timeout(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LeaseAction]
+    ) {
+        advance(at: now, random: &random, into: &actions)
+    }
+
+    /// When to call ``timeout(at:random:into:)`` next.
+    package var deadline: BootInstant? {
+        guard chain != nil else { return nil }
+        var next: BootInstant?
+        for round in rounds.values { next = earlier(next, min(round.resendAt, round.endsAt)) }
+        for session in sessions.values.joined() { next = earlier(next, session.nextStep) }
+        return earlier(earlier(next, nextVoterStep), voterQueryDue)
+    }
+
+    mutating func advance(
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LeaseAction]
+    ) {
+        latest = now
+        guard chain != nil else { return }
+        stepRounds(at: now, random: &random, into: &actions)
+        for name in sessions.keys.sorted() {
+            stepSessions(name, at: now, random: &random, into: &actions)
+        }
+        stepVoters(at: now, random: &random, into: &actions)
+        stepVoterQuery(at: now, random: &random, into: &actions)
+    }
+
+    mutating func persist(into actions: inout [LeaseAction]) {
+        guard let record, rules.persistsVotes, !hasNewerStoredState else { return }
+        actions.append(.persist(record.encoded))
+    }
+
+    func persistVoters(into actions: inout [LeaseAction]) {
+        if let chain, !hasNewerStoredState { actions.append(.persistVoters(chain.encoded)) }
+    }
+
+    func send(_ body: LeaseMessage.Body, to peer: NodeID, into actions: inout [LeaseAction]) {
+        guard let chain else { return }
+        let message = LeaseMessage(generation: chain.generation, epoch: chain.epoch, body: body)
+        actions.append(.send(to: peer, message.encode()))
+    }
+
+    /// Sends to every voter but this node.
+    func sendVoters(_ body: LeaseMessage.Body, into actions: inout [LeaseAction]) {
+        for voter in voters where voter != node { send(body, to: voter, into: &actions) }
+    }
+
+    /// Hashes all state that affects future behavior.
+    package func fingerprint(into fingerprint: inout Fingerprint) {
+        fingerprint.mix(record?.encoded ?? [])
+        fingerprint.mix(chain?.encoded ?? [])
+        fingerprint.mix(votersSince)
+        requestLimits.fingerprint(into: &fingerprint)
+        for name in holds.keys.sorted() {
+            fingerprint.mix(name)
+            fingerprint.mix(holds[name]?.number ?? 0)
+            fingerprint.mix(holds[name]?.until)
+        }
+        for name in sessions.keys.sorted() {
+            fingerprint.mix(name)
+            for session in sessions[name] ?? [] { session.fingerprint(into: &fingerprint) }
+        }
+        for round in rounds.values.sorted(by: { $0.ballot < $1.ballot }) {
+            round.fingerprint(into: &fingerprint)
+        }
+        fingerprint.mix(UInt64(highestRound))
+        for name in unsettled.sorted() { fingerprint.mix(name) }
+        voterPreferences.fingerprint(into: &fingerprint)
+    }
+}

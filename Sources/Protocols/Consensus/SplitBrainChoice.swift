@@ -1,0 +1,121 @@
+import MeshBase
+
+/// Resolves a split brain: a statement, signed with the admin key, that selects which of two
+/// independently bootstrapped clusters to keep.
+///
+///     size  field
+///     4     the generation in which both were certified
+///     32    the founder of the cluster to keep
+///     64    admin key signature over the label, the length-prefixed mesh ID, the policy hash
+///           and the fields above
+package struct SplitBrainChoice: Hashable, Sendable {
+    package let generation: UInt32
+    package let founder: NodeID
+    /// 64 bytes.
+    let signature: [UInt8]
+
+    package static let encodedCount = 100
+
+    /// - Parameter sign: signs bytes with the admin key.
+    package init(
+        generation: UInt32, founder: NodeID, meshID: [UInt8], policyHash: Bytes32,
+        sign: ([UInt8]) -> [UInt8]
+    ) {
+        self.generation = generation
+        self.founder = founder
+        signature = sign(
+            Self.signedBytes(
+                generation: generation, founder: founder, meshID: meshID, policyHash: policyHash))
+        precondition(signature.count == 64, "a signature has 64 bytes")
+    }
+
+    func isValid(
+        meshID: [UInt8], policyHash: Bytes32, root: NodeID, signer: any FoundingSigner
+    ) -> Bool {
+        let bytes = Self.signedBytes(
+            generation: generation, founder: founder, meshID: meshID, policyHash: policyHash)
+        return signer.verify(signature, bytes, by: root)
+    }
+
+    private static func signedBytes(
+        generation: UInt32, founder: NodeID, meshID: [UInt8], policyHash: Bytes32
+    ) -> [UInt8] {
+        var writer = ByteWriter(capacity: 160)
+        writer.write(shortText: "edgevpn-swift founding choice v1")
+        writer.write(short: meshID)
+        writer.write(policyHash)
+        writer.write(generation)
+        writer.write(founder)
+        return writer.bytes
+    }
+
+    package var encoded: [UInt8] {
+        var writer = ByteWriter(capacity: Self.encodedCount)
+        writer.write(generation)
+        writer.write(founder)
+        writer.write(raw: signature)
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        generation = try reader.readUInt32()
+        guard (1...FoundingMessage.generationLimit).contains(generation) else {
+            throw .field("generation")
+        }
+        founder = try reader.readNodeID()
+        signature = try reader.readBytes(64)
+        try reader.finish()
+    }
+}
+
+extension Founding {
+    /// Whether the operator chose between two clusters of this generation.
+    package var isChosen: Bool { choice?.generation == record.generation }
+
+    /// Whether a statement belongs to the cluster that the operator discarded.
+    func isFromDiscardedCluster(_ statement: VoteStatement) -> Bool {
+        guard let choice, statement.generation == choice.generation else { return false }
+        return switch statement.value {
+        case .claim(let claim): claim.owner != choice.founder
+        case .outcome(.ready(let owner, _, _)): owner != choice.founder
+        case .outcome(.abandoned): true
+        }
+    }
+
+    /// Whether the choice is signed with the admin key and is for this generation.
+    func isSignedByAdminKey(_ choice: SplitBrainChoice) -> Bool {
+        guard let root = configuration.root, choice.generation == record.generation else {
+            return false
+        }
+        return choice.isValid(
+            meshID: configuration.meshID, policyHash: policyHash, root: root, signer: signer)
+    }
+
+    /// Applies the operator's choice. A node of the discarded cluster drops its certificates, keeps
+    /// its votes, and waits for the chosen cluster's certificates.
+    mutating func receiveChoice(
+        _ choice: SplitBrainChoice, at now: BootInstant, into actions: inout [FoundingAction]
+    ) {
+        guard self.choice != choice else { return }
+        guard isSignedByAdminKey(choice) else {
+            actions.append(.dropped(choice.generation == record.generation ? .badVote : .stale))
+            return
+        }
+        self.choice = choice
+        record.hasContradiction = false
+        if let owner, owner != choice.founder {
+            if start != nil {
+                stopDatastore(reason: "an operator chose to keep another cluster", into: &actions)
+            }
+            abortEverything(reason: "an operator chose to keep another cluster", into: &actions)
+            record.claim.certificate = nil
+            record.outcome.certificate = nil
+            observingSince = now
+            scheduleEarlyProbe(at: now)
+        }
+        tally = VoteTally()
+        save(into: &actions)
+        actions.append(.choice(choice))
+    }
+}

@@ -1,0 +1,288 @@
+import DNS
+import LinuxIO
+import MeshBase
+import NetAddress
+import Synchronization
+
+/// The static configuration of a node's DNS server.
+package struct DNSServerConfiguration: Sendable {
+    /// Addresses to always listen on, in addition to those passed to ``DNSServer/listen(on:)``.
+    package var fixedAddresses: [SocketAddress]
+    /// The port on overlay addresses.
+    package var port: UInt16
+    package var upstreams: [SocketAddress]
+    /// Files in resolv.conf format that override ``upstreams``. The first file that lists a server
+    /// other than this one is used, and changes are reloaded.
+    package var upstreamFiles: [String] = []
+    /// The DNS over TLS upstreams, including those of routes, with the name that each certificate
+    /// must match. An empty name means the address.
+    package var secureUpstreams: [SocketAddress: String] = [:]
+    /// The clients allowed in addition to the mesh. If empty, all clients are allowed.
+    package var clients: [IPPrefix]
+    /// Whether this machine's containers are also allowed.
+    package var servesContainers = false
+    package var cacheCapacity: Int
+    /// Upstreams for specific suffixes.
+    package var routes: [ResolverRoute]
+    /// Suffixes whose names may resolve to private addresses, in addition to those with a route.
+    package var localSuffixes: [DNSName]
+    /// The rate limit per source address; 0 means unlimited.
+    package var queriesPerSecond: Int
+    /// Called on the server's thread for every response. Off by default, because queries reveal
+    /// user activity.
+    package var queryLog: (@Sendable (AnsweredQuery) -> Void)?
+
+    package init(
+        fixedAddresses: [SocketAddress] = [], port: UInt16 = 53, upstreams: [SocketAddress] = [],
+        clients: [IPPrefix] = [], cacheCapacity: Int = 10_000, routes: [ResolverRoute] = [],
+        localSuffixes: [DNSName] = [], queriesPerSecond: Int = 200,
+        queryLog: (@Sendable (AnsweredQuery) -> Void)? = nil
+    ) {
+        self.routes = routes
+        self.localSuffixes = localSuffixes
+        self.queriesPerSecond = queriesPerSecond
+        self.queryLog = queryLog
+        self.fixedAddresses = fixedAddresses
+        self.port = port
+        self.upstreams = upstreams
+        self.clients = clients
+        self.cacheCapacity = cacheCapacity
+    }
+}
+
+/// Serves DNS over UDP and TCP on its own thread.
+///
+/// Other threads pass tables, addresses and upstreams through a mailbox, so they and the queries
+/// never block each other.
+package final class DNSServer: Sendable {
+    private let configuration: DNSServerConfiguration
+    private let mailbox: DNSServerMailbox
+    private let warn: @Sendable (String) -> Void
+    private let state: Mutex<State>
+
+    private struct State: ~Copyable {
+        var thread: WorkerThread?
+        var listeners: [SocketAddress: DNSListener] = [:]
+        var upstreams: [SocketAddress]
+        /// The DNS routes that peers advertise for their subnets.
+        var offeredRoutes: [ResolverRoute] = []
+    }
+
+    /// Starts the thread. Until ``listen(on:)`` is called, only the fixed addresses are bound.
+    ///
+    /// - Parameter warn: called on the requesting thread if an address cannot be bound.
+    package init(
+        _ configuration: DNSServerConfiguration, table: NameTable,
+        warn: @escaping @Sendable (String) -> Void
+    ) throws(SystemCallError) {
+        self.configuration = configuration
+        self.warn = warn
+        mailbox = try DNSServerMailbox()
+        state = Mutex(State(thread: nil, upstreams: configuration.upstreams))
+        var settings = ResolverConfiguration(
+            localSuffixes: configuration.localSuffixes, clients: configuration.clients,
+            cacheCapacity: configuration.cacheCapacity,
+            queriesPerSecond: configuration.queriesPerSecond,
+            logsQueries: configuration.queryLog != nil)
+        settings.secureUpstreams = Set(configuration.secureUpstreams.keys)
+        let resolver = Resolver(table: table, configuration: settings)
+        let loop = try DNSServerLoop(
+            resolver: resolver, mailbox: mailbox,
+            certificateNames: configuration.secureUpstreams.filter { !$0.value.isEmpty },
+            upstreamFiles: configuration.upstreamFiles,
+            queryLog: configuration.queryLog)
+        let thread = try WorkerThread(name: "evpn-names") { loop.run() }
+        start(thread)
+        listen(on: [])
+    }
+
+    private func start(_ thread: consuming WorkerThread) {
+        var slot: WorkerThread? = consume thread
+        state.withLock { $0.thread = slot.take() }
+    }
+
+    deinit {
+        stop()
+    }
+
+    /// Replaces the DNS records, starting with the next query.
+    package func publish(_ table: NameTable) {
+        mailbox.post { $0.table = table }
+    }
+
+    /// Listens on exactly `addresses` and the fixed addresses, over UDP and TCP. Existing listeners
+    /// are not interrupted. A bind failure is a warning, and is retried on the next call.
+    package func listen(on addresses: [SocketAddress]) {
+        let wanted = Set(addresses + configuration.fixedAddresses)
+        let effective = state.withLock { state -> (listeners: [DNSListener], Forwarding) in
+            for address in state.listeners.keys where !wanted.contains(address) {
+                state.listeners[address] = nil
+            }
+            for address in wanted where state.listeners[address] == nil {
+                // An address that the operator configured is bound exclusively.
+                let isShared = address.port == 53 && !configuration.fixedAddresses.contains(address)
+                do throws(SystemCallError) {
+                    state.listeners[address] =
+                        try isShared
+                        ? DNSListener.shared(address, warn: warn) : DNSListener.exclusive(address)
+                } catch {
+                    warn("cannot listen on \(address): \(error)")
+                }
+            }
+            return (Array(state.listeners.values), forwarding(state))
+        }
+        mailbox.post {
+            $0.listeners = effective.listeners
+            $0.forwarding = effective.1
+        }
+    }
+
+    /// Listens on a node's overlay addresses at the configured port.
+    package func listen(ipv4: IPAddress?, ipv6: IPAddress) {
+        let addresses = [ipv4, ipv6].compactMap { $0 }
+        listen(on: addresses.map { SocketAddress(ip: $0, port: configuration.port) })
+    }
+
+    /// Replaces the addresses and container subnets that count as local clients.
+    package func setLocalClients(_ clients: LocalClients) {
+        var clients = clients
+        if !configuration.servesContainers { clients.containers = AccessList() }
+        mailbox.post { [clients] in $0.localClients = clients }
+    }
+
+    /// Replaces the upstreams for names outside the mesh.
+    package func setUpstreams(_ upstreams: [SocketAddress]) {
+        let effective = state.withLock { state in
+            state.upstreams = upstreams
+            return forwarding(state)
+        }
+        mailbox.post { $0.forwarding = effective }
+    }
+
+    /// Replaces the DNS routes that peers advertise. A configured route for the same suffix takes
+    /// precedence.
+    ///
+    /// - Returns: whether the routes changed.
+    package func setAdvertisedRoutes(_ routes: [ResolverRoute]) -> Bool {
+        let effective = state.withLock { state -> Forwarding? in
+            guard state.offeredRoutes != routes else { return nil }
+            state.offeredRoutes = routes
+            return forwarding(state)
+        }
+        guard let effective else { return false }
+        mailbox.post { $0.forwarding = effective }
+        return true
+    }
+
+    /// The suffixes that peers advertise.
+    package var advertisedSuffixes: [DNSName] {
+        let offered = state.withLock { $0.offeredRoutes }
+        return configuration.routes.adding(offered).dropFirst(configuration.routes.count)
+            .map(\.suffix)
+    }
+
+    /// Forwards queries to the exit node, unless the operator configured upstreams. The servers in
+    /// the machine's own files may be on the local network.
+    ///
+    /// - Parameter servers: `nil` for the default upstreams, or empty while the exit node is
+    ///   unreachable.
+    package func setExit(_ servers: [SocketAddress]?) {
+        guard !configuration.upstreamFiles.isEmpty else { return }
+        mailbox.post { $0.exit = .some(servers) }
+    }
+
+    private func forwarding(_ state: borrowing State) -> Forwarding {
+        let own = state.listeners.values.map(\.localAddress)
+        return Forwarding(
+            upstreams: others(state.upstreams, than: own),
+            routes: configuration.routes.adding(state.offeredRoutes).map {
+                ResolverRoute(
+                    suffix: $0.suffix, upstreams: others($0.upstreams, than: own),
+                    mappings: $0.mappings)
+            })
+    }
+
+    /// Excludes this server from `upstreams`, to prevent a forwarding loop.
+    private func others(
+        _ upstreams: [SocketAddress], than own: [SocketAddress]
+    ) -> [SocketAddress] {
+        upstreams.filter { !isOwn($0, own) }
+    }
+
+    /// The current listen addresses, with the ports that the kernel assigned.
+    package var addresses: [SocketAddress] {
+        state.withLock { $0.listeners.values.map(\.localAddress) }
+            .sorted { ($0.ip, $0.port) < ($1.ip, $1.port) }
+    }
+
+    package var counters: ResolverCounters { mailbox.counters }
+
+    /// The current upstreams for names outside the mesh.
+    package var upstreams: [SocketAddress] { mailbox.upstreams }
+
+    /// Stops the thread and closes all sockets. Idempotent.
+    package func stop() {
+        mailbox.post { $0.isStopping = true }
+        let thread = state.withLock { state in
+            state.listeners = [:]
+            return state.thread.take()
+        }
+        if let thread { thread.join() }
+    }
+}
+
+/// Whether `upstream` is one of the server's own listen addresses.
+func isOwn(_ upstream: SocketAddress, _ own: [SocketAddress]) -> Bool {
+    own.contains { listener in
+        listener.port == upstream.port
+            && (listener.ip == upstream.ip || listener.ip.isUnspecified && upstream.ip.isLoopback)
+    }
+}
+
+/// The upstreams for names outside the mesh.
+struct Forwarding {
+    let upstreams: [SocketAddress]
+    let routes: [ResolverRoute]
+}
+
+/// Passes updates to the server's thread. Only the latest value of each is kept.
+final class DNSServerMailbox: Sendable {
+    struct Commands {
+        var table: NameTable?
+        var listeners: [DNSListener]?
+        var forwarding: Forwarding?
+        var localClients: LocalClients?
+        /// Overrides the servers in the machine's files.
+        var exit: [SocketAddress]??
+        var isStopping = false
+    }
+
+    private let orders = Mutex(Commands())
+    private let latest = Mutex((counters: ResolverCounters(), upstreams: [SocketAddress]()))
+    let doorbell: Doorbell
+
+    init() throws(SystemCallError) {
+        doorbell = try Doorbell()
+    }
+
+    func post(_ change: (inout Commands) -> Void) {
+        orders.withLock { change(&$0) }
+        doorbell.ring()
+    }
+
+    func take() -> Commands {
+        doorbell.answer()
+        return orders.withLock { orders in
+            let taken = orders
+            orders = Commands(isStopping: taken.isStopping)
+            return taken
+        }
+    }
+
+    var counters: ResolverCounters { latest.withLock { $0.counters } }
+    var upstreams: [SocketAddress] { latest.withLock { $0.upstreams } }
+
+    func report(_ counters: ResolverCounters, _ upstreams: [SocketAddress]) {
+        latest.withLock { $0 = (counters, upstreams) }
+    }
+}

@@ -1,0 +1,89 @@
+import DNS
+import LinuxIO
+import MeshBase
+import NetAddress
+
+/// Upstream queries over UDP and TCP. ``TLSUpstream`` handles TLS.
+extension DNSServerLoop {
+    /// Opens a new socket for each exchange, so that a spoofer must also guess the random source
+    /// port (RFC 5452 section 9.2).
+    func open(
+        _ exchange: UInt64, _ upstream: SocketAddress, _ transport: DNSTransport, _ bytes: [UInt8]
+    ) {
+        do throws(SystemCallError) {
+            switch transport {
+            case .udp:
+                let any: IPAddress = upstream.ip.isIPv4 ? .v4(0) : .v6(0, 0)
+                let socket = try DatagramSocket(boundTo: SocketAddress(ip: any, port: 0))
+                try socket.connect(to: upstream)
+                exchanges[exchange] = watch(
+                    socket.descriptor,
+                    .upstreamDatagrams(socket, exchange: exchange, upstream: upstream))
+                socket.send(bytes, to: nil)
+            case .tcp:
+                let socket = try StreamSocket(connectingTo: upstream)
+                let connection = DNSConnection(socket, peer: upstream, at: SystemClock.boot())
+                connection.enqueue(bytes)
+                connection.watched = [.input, .output]
+                exchanges[exchange] = watch(
+                    socket.descriptor,
+                    .upstreamStream(connection, exchange: exchange, upstream: upstream),
+                    [.input, .output])
+            case .tls: try openTLS(exchange, upstream, bytes)
+            }
+        } catch {
+            fail(exchange)
+        }
+    }
+
+    func receiveReplies(
+        _ socket: DatagramSocket, _ exchange: UInt64, _ upstream: SocketAddress
+    ) {
+        for _ in 0..<DNSServerLoop.burst {
+            // A reply that ends the exchange closes the socket.
+            guard exchanges[exchange] != nil else { return }
+            switch socket.receive() {
+            case .datagram(let datagram):
+                resolver.receive(
+                    reply: datagram.bytes, exchange: exchange, from: upstream,
+                    at: SystemClock.boot(), random: &random, into: &actions)
+                carryOut()
+            case .failed: return fail(exchange)
+            case .nothing: return
+            }
+        }
+    }
+
+    func handleUpstreamEvent(
+        _ connection: DNSConnection, _ event: ReadinessPoller.Event, _ exchange: UInt64,
+        _ upstream: SocketAddress
+    ) {
+        if event.canWrite {
+            connection.flush()
+            if connection.interest != connection.watched {
+                do throws(SystemCallError) {
+                    try poller.change(
+                        connection.socket.descriptor, to: connection.interest, token: event.token)
+                    connection.watched = connection.interest
+                } catch {
+                    return fail(exchange)
+                }
+            }
+        }
+        if event.canRead || event.hasFailed { connection.fill() }
+        while exchanges[exchange] != nil, let reply = connection.nextMessage() {
+            resolver.receive(
+                reply: reply, exchange: exchange, from: upstream, at: SystemClock.boot(),
+                random: &random, into: &actions)
+            carryOut()
+        }
+        if exchanges[exchange] != nil, connection.hasEnded || connection.hasFailed {
+            fail(exchange)
+        }
+    }
+
+    func fail(_ exchange: UInt64) {
+        resolver.exchangeFailed(
+            exchange, at: SystemClock.boot(), random: &random, into: &actions)
+    }
+}
