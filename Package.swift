@@ -294,6 +294,7 @@ let package = Package(
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
                 "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
             ]),
+        tests("ProcessSupportTests", ["ProcessSupport"]),
         tests("TunnelTests", ["Cryptography", "MeshBase", "Tunnel"]),
         tests(
             "PortForwardingTests",

@@ -51,7 +51,7 @@ struct OutsideNumbers {
     }
 
     private static func module(of path: String) -> String {
-        path.split(separator: "/").prefix(2).joined(separator: "/")
+        path.split(separator: "/").prefix(3).joined(separator: "/")
     }
 }
 

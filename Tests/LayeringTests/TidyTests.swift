@@ -69,6 +69,8 @@ struct TidyTests {
             "Simulator", "MeshNode",
             // Vectors of the primitives: Tests/VectorTests.
             "Cryptography",
+            // Tested in-process inside network namespaces: Tests/NamespaceTests.
+            "DNSService", "BridgedSockets",
         ]
         let tests = try? FileManager.default.contentsOfDirectory(
             atPath: SourceTree.root.appendingPathComponent("Tests").path)
