@@ -80,7 +80,7 @@ enum IdentityRenewal {
         let node = try storage { () throws(StorageError) in
             try MachineIdentity.node(in: directory)
         }
-        let unique = "\(hostname.prefix(58))-\(node.short.prefix(4))"
+        let unique = CopiedState.substitute(for: hostname, node: node)
         logger.notice(
             """
             the hostname \(hostname) belongs to the machine that this one was copied from; using \

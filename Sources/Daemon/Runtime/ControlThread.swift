@@ -10,10 +10,22 @@ import Synchronization
 package final class ControlThread: SerialExecutor {
     private let jobs = Mutex<[UnownedJob]>([])
     private let doorbell: Doorbell
+    private let poller: Poller
     private let identity = Mutex<ThreadIdentity?>(nil)
 
     package init() throws(SystemCallError) {
-        doorbell = try Doorbell()
+        let doorbell = try Doorbell()
+        let poller = try Poller()
+        try poller.add(doorbell.descriptor, token: ControlThread.doorbellToken)
+        self.doorbell = doorbell
+        self.poller = poller
+    }
+
+    private static let doorbellToken: UInt64 = .max - 1
+
+    /// Reports `descriptor` as `index` whenever it is readable, until it is closed.
+    func watch(_ descriptor: Int32, as index: Int) throws(SystemCallError) {
+        try poller.add(descriptor, token: UInt64(index))
     }
 
     /// Lets `assumeIsolated` succeed on this thread outside of jobs, and nowhere else.
@@ -45,17 +57,12 @@ package final class ControlThread: SerialExecutor {
     func run(
         watching descriptors: [Int32], next: (_ ready: [Int]) -> BootInstant??
     ) throws(SystemCallError) {
-        let poller = try Poller()
-        let ownToken = UInt64.max - 1
-        try poller.add(doorbell.descriptor, token: ownToken)
-        for (index, descriptor) in descriptors.enumerated() {
-            try poller.add(descriptor, token: UInt64(index))
-        }
+        for (index, descriptor) in descriptors.enumerated() { try watch(descriptor, as: index) }
         var ready: [Int] = []
         while let deadline = next(ready) {
             ready = []
             for token in poller.wait(until: deadline) {
-                if token == ownToken {
+                if token == ControlThread.doorbellToken {
                     doorbell.answer()
                 } else {
                     ready.append(Int(token))

@@ -1,3 +1,4 @@
+import DNSService
 import HostNetwork
 import MeshNode
 import NetAddress
@@ -7,16 +8,15 @@ extension NodeRuntime {
     /// This machine's own pod networks.
     var podNetworks: [IPPrefix] { LocalPods.ownNetworks(stateDirectory: store.directory.path) }
 
-    /// Passes the node's addresses and routes to the reconciler. The packet threads know them by now.
+    /// Passes the options and the node's addresses and routes to the reconciler. The packet threads
+    /// know them by now.
     func updateHost() {
-        let path = node.internetPath
-        host?.update { intent in
-            intent.addresses = node.interfaceAddresses
-            intent.routes = node.routedSubnets
-            intent.exit?.path = path
-        }
-        guard node.configuration.exitNode != nil else { return }
-        switch path {
+        host?.update { $0.follow(options, node) }
+        if node.configuration.exitNode != nil { updateExitUpstreams() }
+    }
+
+    func updateExitUpstreams() {
+        switch node.internetPath {
         case .direct: nameServer?.setExit(nil)
         case .nowhere: nameServer?.setExit([])
         case .mesh(_, let addresses):

@@ -1,9 +1,12 @@
 import DNS
+import DNSService
 import HostNetwork
+import LinuxIO
+import Logging
 import MeshNode
 import NetAddress
 
-/// Exposes the DNS server to the API and to the system resolver.
+/// Runs multicast DNS and the DNS server, and exposes the server to the API and the system resolver.
 extension NodeRuntime {
     package var dnsCounters: ResolverCounters? { nameServer?.counters }
 
@@ -14,6 +17,50 @@ extension NodeRuntime {
         records.map { record in
             guard case .address(let address) = record.record.data else { return nil }
             return node.doubt(about: address)
+        }
+    }
+
+    /// Opens or closes the multicast DNS sockets. A failure is a warning, and disables LAN discovery.
+    func updateMulticast() {
+        guard options.usesLocalDiscovery else { return multicast = nil }
+        guard multicast == nil else { return }
+        do throws(SystemCallError) {
+            let service = try MulticastService()
+            for problem in service.problems { logger.warning("multicast DNS: \(problem)") }
+            for descriptor in service.descriptors { try thread.watch(descriptor, as: gatewayEnd) }
+            service.join(network?.networks.interfaces ?? [])
+            multicast = service
+        } catch {
+            logger.warning("multicast DNS: \(error); LAN discovery is disabled")
+        }
+    }
+
+    /// Starts or reconfigures the DNS server, unless it is off. A failure is a warning.
+    func updateNameServer() {
+        guard
+            let configuration = NodeService.nameServerConfiguration(
+                options, isLocal: host?.resolver != nil, logger)
+        else { return }
+        if nameServer == nil {
+            do throws(SystemCallError) {
+                nameServer = try DNSServer(configuration, table: node.names) { [logger] in
+                    logger.warning("DNS: \($0)")
+                }
+            } catch {
+                logger.warning("cannot start the DNS server: \(error)")
+            }
+        }
+        updateExitUpstreams()
+        nameServer?.configure(configuration)
+        if let network { nameServer?.setLocalClients(network.localClients) }
+        _ = nameServer?.setAdvertisedRoutes(node.nameRoutes)
+    }
+
+    func listenForQueries(ipv4: IPAddress?, ipv6: IPAddress) {
+        if interface == nil {
+            nameServer?.listen(on: [])
+        } else {
+            nameServer?.listen(ipv4: ipv4, ipv6: ipv6)
         }
     }
 

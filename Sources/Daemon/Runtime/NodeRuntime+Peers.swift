@@ -6,10 +6,17 @@ extension NodeRuntime {
     ///
     /// - Parameter unresolved: the peers without an address, as `HOST:PORT`.
     func resolved(_ addresses: [SocketAddress], unresolved: [String]) {
-        addCandidates(addresses)
+        step(.candidates(addresses))
+        publish()
         guard unresolved != unresolvedPeers else { return }
         unresolvedPeers = unresolved
         for warning in peerWarnings { logger.warning("\(warning)") }
+    }
+
+    /// Handles the result of resolving the DHT bootstrap nodes.
+    func resolvedDHTBootstrap(_ addresses: [SocketAddress]) {
+        step(.dhtBootstrap(addresses))
+        publish()
     }
 
     var peerWarnings: [String] {

@@ -1,5 +1,6 @@
 import BridgedSockets
 import ClusterPlan
+import Configuration
 import Consensus
 import DNS
 import DNSService
@@ -25,14 +26,20 @@ import WireGuard
 ///          |
 ///     UDP socket, state directory, forwarding table, interface, DNS server, executor
 package actor NodeRuntime {
-    private nonisolated let thread: ControlThread
+    nonisolated let thread: ControlThread
     var node: Node
+    /// Written only on the control thread.
+    nonisolated let currentOptions: Mutex<DaemonOptions>
+    /// The callers that wait to change the options; `nil` while no change is in progress.
+    var waitingChanges: [CheckedContinuation<Void, Never>]?
+    nonisolated let lookups: (peers: PeriodicLookup, dht: PeriodicLookup) = (.init(), .init())
+    let sockets: [UDPSocket]
     let store: NodeStore
     private let dataPlane: PacketPlane
-    private let interface: PersistentDevice?
-    private let multicast: MulticastService?
+    let interface: PersistentDevice?
+    var multicast: MulticastService?
     private let changes: NetlinkEvents
-    let nameServer: DNSServer?
+    var nameServer: DNSServer?
     /// `nil` without an interface.
     package nonisolated let exposure: PortExposure?
     /// `nil` if the node changes nothing on the host.
@@ -40,11 +47,11 @@ package actor NodeRuntime {
     /// Whether the reconciler's last status had no problem.
     var wasHostWorking: Bool = false
     private let executor: any HostCommandExecutor
-    private let socketBridge: SocketBridge
+    let socketBridge: SocketBridge
     private let proxy: MeshProxy?
     let gatewaySockets: GatewaySockets?
     /// `nil` until the network is first read.
-    private var network: NetworkSnapshot?
+    private(set) var network: NetworkSnapshot?
     let logger: Logger
     private var foundingLog: FoundingLogFile
     private var forwardingIsDirty = true
@@ -83,9 +90,9 @@ package actor NodeRuntime {
         store = parts.store
         dataPlane = parts.plane
         interface = parts.interface
-        multicast = parts.multicast
+        currentOptions = Mutex(parts.options)
+        sockets = parts.sockets
         changes = parts.changes
-        nameServer = parts.nameServer
         exposure = parts.exposure
         host = parts.host
         executor = parts.executor
@@ -106,6 +113,8 @@ package actor NodeRuntime {
     nonisolated func run(_ first: [NodeAction]) -> String? {
         thread.adoptCurrentThread()
         assumeIsolated { runtime in
+            runtime.updateMulticast()
+            runtime.updateNameServer()
             runtime.carryOut(first, at: SystemClock.now())
             runtime.refreshNetwork()
             runtime.hostChanged()
@@ -125,11 +134,11 @@ package actor NodeRuntime {
 
     private var descriptors: [Int32] {
         [dataPlane.doorbell.descriptor, changes.descriptor, socketBridge.eventBell.descriptor]
-            + (gatewaySockets?.descriptors ?? []) + (multicast?.descriptors ?? [])
+            + (gatewaySockets?.descriptors ?? [])
     }
 
-    /// The index after the gateway's last entry in ``descriptors``.
-    private var gatewayEnd: Int { 3 + (gatewaySockets?.descriptors.count ?? 0) }
+    /// The index after the gateway's last entry in ``descriptors``. It stands for multicast DNS.
+    var gatewayEnd: Int { 3 + (gatewaySockets?.descriptors.count ?? 0) }
 
     /// Runs one iteration: handles the ready descriptors, then the expired timers.
     private func turn(_ ready: [Int]) -> BootInstant?? {
@@ -148,7 +157,9 @@ package actor NodeRuntime {
         endWatches()
         publish()
         noteConcession()
-        if hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
+        // A change of options needs this thread to finish.
+        let mayStop = waitingChanges == nil
+        if mayStop, hasFailed != nil || stopAt.map({ $0 <= SystemClock.boot() }) == true {
             store.flush(ledger: node.durableLedgerEntries)
             resumeAllWaiters()
             return nil
@@ -157,7 +168,7 @@ package actor NodeRuntime {
         deadline = earlier(deadline, pingDeadlines.values.min())
         deadline = earlier(deadline, ledgerWaiters.map(\.deadline).min())
         deadline = earlier(deadline, reportStartup())
-        return .some(earlier(deadline, stopAt))
+        return .some(earlier(deadline, mayStop ? stopAt : nil))
     }
 
     private func runPeriodicTasks() {
@@ -327,11 +338,7 @@ package actor NodeRuntime {
         forwardingIsDirty = true
         host?.update { $0.addresses = node.interfaceAddresses }
         proxy?.setAddresses(ipv4: ipv4, ipv6: ipv6)
-        if interface == nil {
-            nameServer?.listen(on: [])
-        } else {
-            nameServer?.listen(ipv4: ipv4, ipv6: ipv6)
-        }
+        listenForQueries(ipv4: ipv4, ipv6: ipv6)
         exposure?.listen(ipv4: ipv4, ipv6: ipv6)
         updateSystemResolver()
     }
@@ -380,18 +387,6 @@ package actor NodeRuntime {
     package func report(_ report: HostReport) {
         step(.host(report))
         if let network, network.pods.networks != podNetworks { refreshNetwork(isNew: false) }
-        publish()
-    }
-
-    /// Passes candidate peer addresses to the node.
-    package func addCandidates(_ addresses: [SocketAddress]) {
-        step(.candidates(addresses))
-        publish()
-    }
-
-    /// Passes DHT bootstrap addresses to the node.
-    package func addDHTBootstrap(_ addresses: [SocketAddress]) {
-        step(.dhtBootstrap(addresses))
         publish()
     }
 

@@ -12,23 +12,19 @@ extension NodeService {
         HostAndPort(host: "relay.pkarr.org", port: 6_881),
     ]
 
-    /// Resolves the DHT bootstrap nodes periodically, because DNS records change. The well-known
-    /// nodes are used only in public mode, and only if none are configured.
+    /// Keeps the addresses of the DHT bootstrap nodes current. The well-known nodes are used only in
+    /// public mode, and only if none are configured.
     func resolveDHTBootstrap() async throws {
         let mode = config.dhtMode ?? token.dht
         guard mode != .off else { return }
-        var places = config.dhtBootstrap
-        if places.isEmpty, mode == .public { places = NodeService.routers }
-        guard !places.isEmpty else { return }
-        while true {
-            let targets = places
-            let runtime = runtime
-            // Resolution can be slow, so it must not block anything, especially shutdown.
-            try? WorkerThread(name: "evpn-bootstrap") { [self] in
-                let addresses = targets.flatMap(lookUp)
-                Task { await runtime.addDHTBootstrap(addresses) }
-            }.detach()
-            try await Task.sleep(for: .seconds(300))
-        }
+        await runtime.lookups.dht.run(
+            targets: {
+                let configured = config.dhtBootstrap
+                return configured.isEmpty && mode == .public ? NodeService.routers : configured
+            }, lookUp: lookUp,
+            report: { addresses, _ in
+                await runtime.resolvedDHTBootstrap(addresses)
+                return .seconds(300)
+            })
     }
 }

@@ -1,3 +1,4 @@
+import BridgedSockets
 import Configuration
 import DNSService
 import HostNetwork
@@ -10,44 +11,25 @@ import ProcessSupport
 /// The node's settings as the host reconciler needs them.
 extension NodeService {
     /// Returns `nil` if the node changes nothing on the host.
-    ///
-    /// - Parameter port: the UDP port of the mesh.
     static func hostReconciler(
         _ config: DaemonOptions, _ node: Node, _ device: PersistentDevice?,
-        _ resolver: ResolverIntegration?, port: UInt16, _ logger: Logger
+        _ resolver: ResolverIntegration?, _ logger: Logger
     ) throws(SystemCallError) -> HostReconciler? {
         guard device != nil || resolver != nil else { return nil }
-        let intent = device.map { hostIntent(config, node, $0, port: port) }
+        let intent = device.map { hostIntent(config, node, $0) }
         return try HostReconciler(intent, resolver: resolver) { text, isWarning in
             logger.log(level: isWarning ? .warning : .notice, "\(text)")
         }
     }
 
     private static func hostIntent(
-        _ config: DaemonOptions, _ node: Node, _ device: PersistentDevice, port: UInt16
+        _ config: DaemonOptions, _ node: Node, _ device: PersistentDevice
     ) -> HostIntent {
-        var forwarding = ForwardingIntent()
-        forwarding.subnets = config.offeredNetworks.map {
-            AdvertisedSubnet(config.mappedNetworks[$0] ?? $0, advertised: $0)
-        }
-        forwarding.masquerades = config.masqueradesRoutes
-        forwarding.offersExit = config.offersExit
-        forwarding.servesDNS = config.dns == .overlay
-        forwarding.pods = node.configuration.pods.networks
-
         var intent = HostIntent(interface: device.name)
         intent.isRunning = true
-        intent.forwarding = forwarding
-        intent.addresses = node.interfaceAddresses
         intent.retiredAddresses = Set(device.inheritedAddresses)
-        if config.exitNode != nil {
-            var exit = ExitIntent(
-                path: node.internetPath, blocks: config.exitFallback == .block, port: port)
-            exit.listensTLS = config.relay != .off && config.relaysOverTLS
-            let chosen = (config.dnsUpstreams ?? []) + config.dnsRoutes.map(\.upstream)
-            exit.directDNSServers = config.dns == .off ? nil : chosen.map(\.address.ip)
-            intent.exit = exit
-        }
+        intent.follow(config, node)
+        intent.forwarding?.pods = node.configuration.pods.networks
         return intent
     }
 
@@ -56,7 +38,7 @@ extension NodeService {
         guard let host else { return }
         let usesExit = config.exitNode != nil
         let status = try wrapSystem { () throws(SystemCallError) in
-            try host.start(cleansUpAfterCrash: usesExit && config.exitFallback == .direct)
+            try host.start(cleansUpAfterCrash: config.cleansUpAfterCrash)
         }
         if usesExit, let failure = status.failures.first(where: { $0.subject == .exit }) {
             throw .noExit(failure.text, fix: failure.fix)
@@ -68,7 +50,7 @@ extension NodeService {
 
     /// Resolves a peer or a DHT node. Bypasses the exit node if DNS is not reachable through it
     /// yet.
-    func lookUp(_ place: HostAndPort) -> [SocketAddress] {
+    @Sendable func lookUp(_ place: HostAndPort) -> [SocketAddress] {
         let found = HostResolver.addresses(of: place.host, port: place.port)
         guard found.isEmpty, config.exitNode != nil else { return found }
         return DirectDNSLookup.addresses(of: place.host, firewallMark: config.firewallMark)
@@ -76,9 +58,46 @@ extension NodeService {
     }
 }
 
+extension HostIntent {
+    /// Sets everything that follows from the options and the node's state. Pod networks and firewall
+    /// openings come from observing the host, and stay.
+    mutating func follow(_ options: DaemonOptions, _ node: Node) {
+        var forwarding = forwarding ?? ForwardingIntent()
+        forwarding.subnets = options.offeredNetworks.map {
+            AdvertisedSubnet(options.mappedNetworks[$0] ?? $0, advertised: $0)
+        }
+        forwarding.masquerades = options.masqueradesRoutes
+        forwarding.offersExit = options.offersExit
+        forwarding.servesDNS = options.dns == .overlay
+        self.forwarding = forwarding
+        addresses = node.interfaceAddresses
+        routes = node.routedSubnets
+        exit = options.exitNode.map { _ in
+            var exit = ExitIntent(
+                path: node.internetPath, blocks: options.exitFallback == .block,
+                port: node.configuration.listenPort)
+            exit.listensTLS = options.listensTLS
+            let chosen = (options.dnsUpstreams ?? []) + options.dnsRoutes.map(\.upstream)
+            exit.directDNSServers = options.dns == .off ? nil : chosen.map(\.address.ip)
+            return exit
+        }
+    }
+}
+
 extension DaemonOptions {
     /// SO_MARK of the mesh's own datagrams; 0 for none.
     var firewallMark: UInt32 { choices.exitNode == nil ? 0 : ExitIntent.mark }
+
+    /// Without a kill switch, the routes to an exit node must not outlive a crash.
+    var cleansUpAfterCrash: Bool { choices.exitNode != nil && choices.exitFallback == .direct }
+
+    fileprivate var listensTLS: Bool { choices.relay != .off && relaysOverTLS }
+
+    func bridgeSettings(port: UInt16) -> SocketBridgeSettings {
+        SocketBridgeSettings(
+            port: port, listens: choices.relay != .off, listensTLS: listensTLS,
+            firewallMark: firewallMark)
+    }
 }
 
 extension Node {

@@ -8,27 +8,14 @@ import Membership
 import MeshBase
 import NetAddress
 
-/// Sets up LAN discovery and DNS.
+/// The options as the DNS server and the system resolver need them.
 extension NodeService {
-    /// Opens the multicast DNS sockets. On failure, logs a warning and disables LAN discovery.
-    static func multicast(_ config: DaemonOptions, _ logger: Logger) -> MulticastService? {
-        guard config.usesLocalDiscovery else { return nil }
-        do throws(SystemCallError) {
-            let service = try MulticastService()
-            for problem in service.problems { logger.warning("multicast DNS: \(problem)") }
-            return service
-        } catch {
-            logger.warning("multicast DNS: \(error); LAN discovery is disabled")
-            return nil
-        }
-    }
-
-    /// Starts the DNS server. On failure, logs a warning and continues without it.
+    /// Returns `nil` if the DNS server is off.
     ///
     /// - Parameter isLocal: whether the system resolver will use it.
-    static func nameServer(
-        _ config: DaemonOptions, table: NameTable, isLocal: Bool, _ logger: Logger
-    ) -> DNSServer? {
+    static func nameServerConfiguration(
+        _ config: DaemonOptions, isLocal: Bool, _ logger: Logger
+    ) -> DNSServerConfiguration? {
         var fixed: [SocketAddress] = []
         switch config.dns {
         case .off: return nil
@@ -65,12 +52,7 @@ extension NodeService {
                     """)
             }
         }
-        do throws(SystemCallError) {
-            return try DNSServer(configuration, table: table) { logger.warning("DNS: \($0)") }
-        } catch {
-            logger.warning("cannot start the DNS server: \(error)")
-            return nil
-        }
+        return configuration
     }
 
     /// Returns the system resolver integration, or `nil` if it is off, or if it was not requested

@@ -35,7 +35,7 @@ package final class NodeService: Service {
     private let socketBridge: SocketBridge
     /// `nil` unless the node has no interface and a proxy is configured.
     package let proxy: MeshProxy?
-    let config: DaemonOptions
+    var config: DaemonOptions { runtime.options }
     let token: NetworkToken
     /// `nil` without an interface.
     package let inputProbe: InputProbe?
@@ -61,7 +61,6 @@ package final class NodeService: Service {
         _ config: DaemonOptions, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
         makeExecutor: ExecutorFactory
     ) throws {
-        self.config = config
         self.token = token
         self.logger = logger
         let (location, directory) = try NodeService.findState(config)
@@ -183,7 +182,7 @@ package final class NodeService: Service {
             }
         }
         host = try wrapSystem { () throws(SystemCallError) in
-            try NodeService.hostReconciler(config, node, interface, integration, port: port, logger)
+            try NodeService.hostReconciler(config, node, interface, integration, logger)
         }
         let box = RuntimeBox()
         executor =
@@ -193,9 +192,7 @@ package final class NodeService: Service {
         runtime = NodeRuntime(
             NodeComponents(
                 thread: thread, node: node, store: store, plane: plane, interface: interface,
-                multicast: NodeService.multicast(config, logger), changes: changes,
-                nameServer: NodeService.nameServer(
-                    config, table: node.names, isLocal: integration != nil, logger),
+                options: config, sockets: sockets, changes: changes,
                 exposure: exposure, host: host,
                 executor: executor, socketBridge: socketBridge, proxy: proxy,
                 gatewaySockets: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
@@ -257,33 +254,30 @@ package final class NodeService: Service {
         if let failure { throw NodeServiceError.failed(failure) }
     }
 
+    /// Makes the running node follow the live options in `options`, and ignores all others.
+    ///
+    /// Returns when the change is in effect on the host. Changes nothing if it throws. The log level
+    /// changes only if the logger's handler shares its level between copies.
+    package func apply(_ options: DaemonOptions) async throws(NodeServiceError) {
+        try await runtime.apply(options)
+    }
+
     private func startSocketBridge() throws(SystemCallError) {
-        let isRelay = config.relay != .off
         let loop = try SocketBridgeLoop(
-            socketBridge,
-            SocketBridgeSettings(
-                port: plane.port, listens: isRelay, listensTLS: isRelay && config.relaysOverTLS,
-                firewallMark: config.firewallMark),
-            logger)
+            socketBridge, config.bridgeSettings(port: plane.port), logger)
         try WorkerThread(name: "evpn-sockets") { loop.run() }.detach()
     }
 
-    /// Resolves the configured peers periodically, because DNS records change.
+    /// Keeps the addresses of the configured peers current.
     private func resolvePeers() async throws {
         let hints = token.peerHints.compactMap { splitHostPort($0) }
-        let peers = config.peers + hints.map { HostAndPort(host: $0.host, port: $0.port) }
-        guard !peers.isEmpty else { return }
-        while true {
-            var addresses: [SocketAddress] = []
-            var unresolved: [String] = []
-            for peer in peers {
-                let found = lookUp(peer)
-                if found.isEmpty { unresolved.append("\(peer.host):\(peer.port)") }
-                addresses += found
-            }
-            await runtime.resolved(addresses, unresolved: unresolved)
+            .map { HostAndPort(host: $0.host, port: $0.port) }
+        await runtime.lookups.peers.run(targets: { config.peers + hints }, lookUp: lookUp) {
+            addresses, unresolved in
+            await runtime.resolved(
+                addresses, unresolved: unresolved.map { "\($0.host):\($0.port)" })
             // Retry failures sooner, so that a corrected DNS record takes effect quickly.
-            try await Task.sleep(for: .seconds(unresolved.isEmpty ? 60 : 10))
+            return .seconds(unresolved.isEmpty ? 60 : 10)
         }
     }
 }
@@ -306,9 +300,9 @@ struct NodeComponents {
     let store: NodeStore
     let plane: PacketPlane
     let interface: PersistentDevice?
-    let multicast: MulticastService?
+    let options: DaemonOptions
+    let sockets: [UDPSocket]
     let changes: NetlinkEvents
-    let nameServer: DNSServer?
     let exposure: PortExposure?
     let host: HostReconciler?
     let executor: any HostCommandExecutor

@@ -164,7 +164,7 @@ extension Node {
         case .presenceChanged(let member, let state):
             [
                 { $0.records.presenceChanged(of: member, to: state) },
-                { $0.routes.reconsider(at: $0.context.now.boot) },
+                { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
             ]
         case .keyProven(let member):
             [{ $0.membership.keyProven(by: member, &$0.context) }]
@@ -211,6 +211,10 @@ extension Node {
                 { $0.reachability.stopLocalDiscovery(&$0.context) },
             ]
 
+        // Settings
+        case .settingsChanged:
+            Node.followSettings
+
         // Records
         case .entryChanged(let entry):
             [{ $0.records.readNew(entry, $0.mesh, &$0.context) }]
@@ -233,7 +237,7 @@ extension Node {
                     $0.podClaimsChanged(from: former, to: facts.podNetworks)
                 },
                 { $0.records.updateAddressRange($0.mesh, &$0.context) },
-                { $0.routes.reconsider(at: $0.context.now.boot) },
+                { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
                 { if facts.release == .knowsGuests { $0.recordGuestRemovals() } },
             ]
         case .addressAssigned(let member, let address):

@@ -53,6 +53,7 @@ package struct Node {
     }
 
     var id: NodeID { configuration.identity.node }
+    var settings: NodeSettings { configuration.choices }
 
     // MARK: - Input
 
@@ -86,10 +87,12 @@ package struct Node {
             reachability.networksChanged(networks, &context)
         case .defaultRouteChanged:
             reachability.defaultRouteChanged(&context)
+        case .settings(let requested):
+            changeSettings(to: requested)
         case .candidates(let addresses):
-            reachability.addConfigured(addresses, &context)
+            reachability.setConfigured(addresses, &context)
         case .dhtBootstrap(let addresses):
-            reachability.addDHTBootstrap(addresses, at: context.now.boot)
+            reachability.setDHTBootstrap(addresses, at: context.now.boot)
         case .socket(let event):
             reachability.handle(event, &context)
         case .gatewayChanged(let link):
@@ -114,7 +117,7 @@ package struct Node {
             membership.beginLeaving(&context)
         case .outsideNetworks(let networks):
             records.outsideNetworksChanged(networks, &context)
-            routes.outsideNetworksChanged(networks, at: context.now.boot)
+            routes.outsideNetworksChanged(networks, settings, at: context.now.boot)
             if routes.exit.machine != nil { context.act(.forwardingChanged) }
             publishNetworks()
         case .pods(let local):

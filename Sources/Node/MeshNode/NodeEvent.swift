@@ -76,6 +76,8 @@ enum NodeEvent: Sendable {
     /// This machine has a new certificate.
     case certificateRenewed(MembershipCertificate)
     case leaving
+    /// The operator changed ``Node/settings``.
+    case settingsChanged
 
     // From `Records`
     /// A ledger entry was added or changed.

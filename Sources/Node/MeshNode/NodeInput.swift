@@ -33,9 +33,11 @@ package enum NodeInput: Sendable {
     /// The families in which the host can forward safely. The node advertises no route and no exit
     /// in the others.
     case forwardable(InternetFamilies)
-    /// Peer addresses that the user configured.
+    /// The operator changed the settings. See ``NodeSettings/updated(to:)`` for those that apply.
+    case settings(NodeSettings)
+    /// All peer addresses that the user configured; replaces the previous list.
     case candidates([SocketAddress])
-    /// Addresses of DHT bootstrap nodes.
+    /// All addresses of DHT bootstrap nodes; replaces the previous list.
     case dhtBootstrap([SocketAddress])
     /// A stream or an extra UDP socket opened or closed.
     case socket(SocketEvent)

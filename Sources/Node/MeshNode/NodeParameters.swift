@@ -61,9 +61,30 @@ package struct NodeSettings: Hashable, Sendable {
     package init(hostname: String) {
         self.hostname = hostname
     }
+
+    /// Whether this machine may run a datastore, as a server or an agent.
+    package var runsDatastore: Bool { clusterKind != .none && clusterRole != .none }
+
+    /// Returns `requested`, except for the settings that need a restart. The hostname of a machine
+    /// that runs a datastore is one of them, because the datastore's certificates contain it.
+    package func updated(to requested: NodeSettings) -> NodeSettings {
+        var settings = self
+        if !runsDatastore { settings.hostname = requested.hostname }
+        settings.usesLocalDiscovery = requested.usesLocalDiscovery
+        settings.relay = requested.relay
+        settings.guessesPorts = requested.guessesPorts
+        settings.offeredNetworks = requested.offeredNetworks
+        settings.mappedNetworks = requested.mappedNetworks
+        settings.acceptedNetworks = requested.acceptedNetworks
+        settings.networkResolvers = requested.networkResolvers
+        settings.offersExit = requested.offersExit
+        settings.exitNode = requested.exitNode
+        settings.exitFallback = requested.exitFallback
+        return settings
+    }
 }
 
-/// A node's startup configuration. It does not change while the node runs.
+/// A node's configuration. Only ``choices`` and ``certificate`` change while the node runs.
 @dynamicMemberLookup
 package struct NodeParameters: Sendable {
     package var choices: NodeSettings

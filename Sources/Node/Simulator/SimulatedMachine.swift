@@ -11,8 +11,8 @@ final class SimulatedMachine {
     let index: Int
     let token: NetworkToken
     let role: RolePreference
-    let usesLocalDiscovery: Bool
-    var usesDHT = false
+    /// What the operator has configured. It survives restarts.
+    var settings: NodeSettings
     var address: SocketAddress
     var disk: SimulatedDisk
     /// The NAT routers in front of the machine, innermost first.
@@ -20,7 +20,6 @@ final class SimulatedMachine {
     var extraSockets = SimulatedExtraSockets()
     var streams = SimulatedStreams()
     var canOpenSockets = false
-    var guessesPorts = false
     private(set) var node: Node?
     /// Whether the node is running. Stored separately, because it is read for every datagram.
     private(set) var isUp = false
@@ -60,7 +59,12 @@ final class SimulatedMachine {
         self.index = index
         self.token = token
         self.role = role
-        self.usesLocalDiscovery = usesLocalDiscovery
+        settings = NodeSettings(hostname: "n\(index)")
+        settings.usesLocalDiscovery = usesLocalDiscovery
+        settings.dhtMode = .off
+        settings.mapsPorts = false
+        settings.clusterKind = token.policy == nil ? .none : .etcd
+        settings.clusterRole = role
         address = SocketAddress(ip: .v4(0xC0A8_0001 + UInt32(index)), port: 41_641)
         disk = SimulatedDisk(identitySeed: identitySeed)
     }
@@ -72,13 +76,7 @@ final class SimulatedMachine {
     /// The LAN that all machines share, unless they have their own.
     static let network = IPPrefix(.v4(0xC0A8_0000), length: 16) ?? IPPrefix(host: .v4(0xC0A8_0000))
     private(set) var network = SimulatedMachine.network
-    var fixedIPv4: IPAddress?
     var outsideNetworks: [OutsideNetwork] = []
-    var offeredNetworks: [IPPrefix] = []
-    var acceptedNetworks: [IPPrefix] = []
-    var offersExit = false
-    var exitNode: String?
-    var exitFallback = ExitFallback.block
 
     /// Gives the machine its own network, behind a NAT or with a public address.
     func settle(behind kind: SimulatedNAT?, acceptingInput acceptsInput: Bool) {
@@ -119,19 +117,9 @@ final class SimulatedMachine {
         var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate, hostname: name,
             listenPort: address.port)
-        configuration.clusterKind = token.policy == nil ? .none : .etcd
-        configuration.clusterRole = role
-        configuration.usesLocalDiscovery = usesLocalDiscovery
-        configuration.dhtMode = usesDHT ? .private : .off
+        configuration.choices = settings
         configuration.canOpenSockets = canOpenSockets
-        configuration.fixedIPv4 = fixedIPv4
         configuration.outsideNetworks = outsideNetworks
-        configuration.offeredNetworks = offeredNetworks
-        configuration.acceptedNetworks = acceptedNetworks
-        configuration.offersExit = offersExit
-        configuration.exitNode = exitNode
-        configuration.exitFallback = exitFallback
-        configuration.guessesPorts = guessesPorts
         configuration.hasClusterData = disk.datastore != .none
         configuration.identityOrigin = identityOrigin
         if token.soleFounder == identity.node {

@@ -51,6 +51,13 @@ extension Simulation {
         tell("\(machines[index].name) reaches \(networks) without the mesh")
     }
 
+    /// Changes a machine's settings. They apply at once if it is running, and at every later start.
+    package func changeSettings(of index: Int, _ change: (inout NodeSettings) -> Void) {
+        change(&machines[index].settings)
+        tell("\(machines[index].name) gets new settings")
+        step(machines[index], .settings(machines[index].settings))
+    }
+
     /// Sets the pod networks and routes that Kubernetes has configured on a machine.
     package func setPods(_ pods: LocalPods, of index: Int) {
         step(machines[index], .pods(pods))

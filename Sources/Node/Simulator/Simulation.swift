@@ -80,23 +80,23 @@ package final class Simulation {
                         ? token.token.grown() : token.token,
                     role: index >= options.machines - options.agents ? .agent : .auto,
                     usesLocalDiscovery: options.usesLocalDiscovery))
-            machines[index].usesDHT = options.usesDHT
+            if options.usesDHT { machines[index].settings.dhtMode = .private }
             if options.startsWithStoredKeys { machines[index].identityOrigin = .stored }
             machines[index].keepsLog = options.keepsLogs
-            machines[index].fixedIPv4 = options.fixedAddresses[index]
+            machines[index].settings.fixedIPv4 = options.fixedAddresses[index]
             machines[index].outsideNetworks = options.outsideNetworks[index] ?? []
-            machines[index].offeredNetworks = options.offeredNetworks[index] ?? []
-            machines[index].acceptedNetworks = options.acceptedNetworks[index] ?? []
-            machines[index].offersExit = options.exits.contains(index)
-            machines[index].exitNode = options.exitNodes[index]
-            machines[index].exitFallback = options.exitFallback
+            machines[index].settings.offeredNetworks = options.offeredNetworks[index] ?? []
+            machines[index].settings.acceptedNetworks = options.acceptedNetworks[index] ?? []
+            machines[index].settings.offersExit = options.exits.contains(index)
+            machines[index].settings.exitNode = options.exitNodes[index]
+            machines[index].settings.exitFallback = options.exitFallback
             if !options.nats.isEmpty {
                 machines[index].settle(
                     behind: index < options.nats.count ? options.nats[index] : nil,
                     acceptingInput: options.routersAcceptInput)
                 machines[index].canOpenSockets =
                     options.routersAcceptInput || options.guessesPorts || options.usesStreams
-                machines[index].guessesPorts = options.guessesPorts
+                machines[index].settings.guessesPorts = options.guessesPorts
             }
             queue.add(.start(machine: index), at: now + (options.startDelays[index] ?? delay))
         }
@@ -203,9 +203,9 @@ package final class Simulation {
         tell("\(machine.name) starts")
         carryOut(actions, of: machine)
         step(machine, .interfaces([machine.interface]))
-        if machine.usesDHT {
+        if options.usesDHT {
             step(machine, .dhtBootstrap([machines[0].address]))
-        } else if !machine.usesLocalDiscovery, machine.index != 0 {
+        } else if !machine.settings.usesLocalDiscovery, machine.index != 0 {
             step(machine, .candidates([machines[0].address]))
         }
     }

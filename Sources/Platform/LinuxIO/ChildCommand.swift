@@ -168,6 +168,12 @@ package final class CleanupGuard: Sendable {
         return code == 0
     }
 
+    /// Stops the guard without a cleanup.
+    package func cancel() {
+        kill(process, SIGKILL)
+        _ = release()
+    }
+
     /// Called in the guard; returns when the parent has exited. Ignores the signals that a terminal
     /// or a service manager sends to both processes.
     package static func waitForParentExit() {

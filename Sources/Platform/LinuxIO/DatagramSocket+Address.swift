@@ -78,7 +78,11 @@ func setOption(_ descriptor: Int32, _ level: Int32, _ name: Int32, _ value: Int3
 
 /// Marks every packet of a socket (SO_MARK); 0 for none. Needs CAP_NET_ADMIN.
 func setMark(_ firewallMark: UInt32, of descriptor: Int32) {
-    guard firewallMark != 0 else { return }
+    if firewallMark != 0 { replaceMark(firewallMark, of: descriptor) }
+}
+
+/// Replaces the mark of an open socket; 0 removes it. Needs CAP_NET_ADMIN.
+package func replaceMark(_ firewallMark: UInt32, of descriptor: Int32) {
     _ = setOption(descriptor, SOL_SOCKET, SO_MARK, Int32(bitPattern: firewallMark))
 }
 

@@ -1,7 +1,7 @@
 import LinuxIO
 import Storage
 
-/// Why a node cannot start. The disk is unchanged, and everything that was opened is closed.
+/// Why a node cannot start or change its options. The disk is unchanged, and everything that was opened is closed.
 package enum NodeServiceError: Error, CustomStringConvertible {
     case notRoot
     case missingCapability
@@ -20,6 +20,8 @@ package enum NodeServiceError: Error, CustomStringConvertible {
     case noExit(String, fix: String)
     /// The datastore of a copied machine cannot be stopped or renamed, with the reason.
     case copiedDatastore(String)
+    /// A running node cannot make this change, with the reason and a fix.
+    case needsRestart(String, fix: String)
     /// The running node hit a fatal error.
     case failed(String)
 
@@ -32,7 +34,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         case .noTunDevice: "/dev/net/tun is missing"
         case .interfaceTaken(let name): "the interface \(name) already exists"
         case .portTaken(let port): "UDP port \(port) is already in use"
-        case .noProxy(let reason, _): reason
+        case .noProxy(let reason, _), .needsRestart(let reason, _): reason
         case .otherMesh(let path): "\(path) holds the state of a different mesh"
         case .noIssuer: "the token cannot admit new members"
         case .system(let error): "\(error)"
@@ -60,7 +62,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         case .portTaken(let port):
             "stop the process that uses it (see `ss -lunp sport = :\(port)`), or use another port, "
                 + "such as `edgevpn-swift up --listen \(port < .max ? port + 1 : port - 1)`"
-        case .noProxy(_, let fix): fix
+        case .noProxy(_, let fix), .needsRestart(_, let fix): fix
         case .otherMesh(let path):
             "to leave that mesh, run `mv \(path) \(path).old` and start again; or choose another "
                 + "directory with --state-dir"

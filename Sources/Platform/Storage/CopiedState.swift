@@ -1,3 +1,5 @@
+import MeshBase
+
 /// Replaces the identity in a state directory that turned out to be a copy of a running machine's.
 ///
 /// 1. ``mark(twinHostname:in:)`` creates the directory `copied.pending`. While it exists, no node
@@ -50,6 +52,11 @@ package enum CopiedState {
     package static func takenHostnames(in directory: StateDirectory) -> [String] {
         let bytes = (try? hostnamesFile(directory).load())?.payload ?? []
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
+    }
+
+    /// Returns the hostname that a copy uses instead of one of ``takenHostnames(in:)``.
+    package static func substitute(for hostname: String, node: NodeID) -> String {
+        "\(hostname.prefix(58))-\(node.short.prefix(4))"
     }
 
     /// Moves the identity of a marked directory aside. Its datastore must have stopped.

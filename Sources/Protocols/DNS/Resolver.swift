@@ -61,6 +61,19 @@ package struct Resolver {
         cache.removeAll()
     }
 
+    /// Adopts the access list, the local suffixes, the transports and the logging of `other`.
+    package mutating func setPolicy(of other: ResolverConfiguration) {
+        if other.localSuffixes != configuration.localSuffixes
+            || other.secureUpstreams != configuration.secureUpstreams
+        {
+            cache.removeAll()
+        }
+        configuration.localSuffixes = other.localSuffixes
+        configuration.secureUpstreams = other.secureUpstreams
+        configuration.clients = other.clients
+        configuration.logsQueries = other.logsQueries
+    }
+
     /// Replaces the local clients, which are allowed in addition to the configured ones.
     package mutating func setLocalClients(_ clients: LocalClients) {
         configuration.localClients = clients

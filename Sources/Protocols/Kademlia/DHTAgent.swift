@@ -33,6 +33,10 @@ package struct DHTAgent: Sendable {
         node.addBootstrap(addresses, at: now)
     }
 
+    package mutating func removeBootstrap(_ addresses: Set<SocketAddress>) {
+        node.removeBootstrap(addresses)
+    }
+
     package mutating func restore(_ snapshot: [UInt8], at now: BootInstant) {
         node.restore(snapshot, at: now)
     }

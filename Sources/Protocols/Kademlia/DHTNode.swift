@@ -80,6 +80,12 @@ package struct DHTNode: Sendable {
         }
     }
 
+    /// Stops bootstrapping from these addresses. Contacts in the routing table stay.
+    package mutating func removeBootstrap(_ addresses: Set<SocketAddress>) {
+        bootstrap.removeAll(where: addresses.contains)
+        routers.subtract(addresses)
+    }
+
     /// Sets this machine's interface addresses. If the observed address is one of them, there is no
     /// NAT.
     package mutating func setLocalAddresses(_ addresses: Set<IPAddress>, at now: BootInstant) {

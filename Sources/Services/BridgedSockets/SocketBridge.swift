@@ -15,9 +15,14 @@ package final class SocketBridge: Sendable {
     private let commands = Mutex<[SocketCommand]>([])
     private let events = Mutex<[SocketEvent]>([])
     private let isStopping = Mutex(false)
+    private let changes = Mutex<[SettingsChange]>([])
     let commandBell: Doorbell
     /// Readable when there are events.
     package let eventBell: Doorbell
+
+    typealias SettingsChange = (
+        settings: SocketBridgeSettings, done: CheckedContinuation<Void, Never>
+    )
 
     /// The maximum number of queued commands. Further commands are dropped, like datagrams.
     private static let commandLimit = 4_096
@@ -35,6 +40,14 @@ package final class SocketBridge: Sendable {
     package func execute(_ command: SocketCommand) {
         commands.withLock { if $0.count < SocketBridge.commandLimit { $0.append(command) } }
         commandBell.ring()
+    }
+
+    /// Returns when the loop, which must be running, has applied `settings`. Streams stay open.
+    package func configure(_ settings: SocketBridgeSettings) async {
+        await withCheckedContinuation { done in
+            changes.withLock { $0.append((settings, done)) }
+            commandBell.ring()
+        }
     }
 
     package func takeEvents() -> [SocketEvent] {
@@ -59,6 +72,18 @@ package final class SocketBridge: Sendable {
         return commands.withLock { commands in
             defer { commands = [] }
             return commands
+        }
+    }
+
+    /// Passes each pending change to `apply`, and resumes its caller.
+    func takeSettings(_ apply: (SocketBridgeSettings) -> Void) {
+        let pending = changes.withLock { changes in
+            defer { changes = [] }
+            return changes
+        }
+        for change in pending {
+            apply(change.settings)
+            change.done.resume()
         }
     }
 

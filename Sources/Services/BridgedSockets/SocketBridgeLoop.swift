@@ -16,7 +16,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
     }
 
     private let bridge: SocketBridge
-    private let settings: SocketBridgeSettings
+    private var settings: SocketBridgeSettings
     private let poller: ReadinessPoller
     private let logger: Logger
     private var endpoints: [UInt64: Endpoint] = [:]
@@ -58,6 +58,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
             for event in events {
                 if event.token == SocketBridgeLoop.bellToken {
                     guard let commands = bridge.takeCommands() else { return }
+                    bridge.takeSettings(configure)
                     for command in commands { execute(command) }
                 } else {
                     handle(event)
@@ -65,6 +66,24 @@ package final class SocketBridgeLoop: @unchecked Sendable {
             }
             handleTimeouts()
         }
+    }
+
+    private func configure(_ new: SocketBridgeSettings) {
+        let former = settings
+        settings = new
+        for (token, endpoint) in endpoints {
+            switch endpoint {
+            case .listener(_, let isTLS) where !(isTLS ? new.listensTLS : new.listens):
+                endpoints[token] = nil
+                pausedListeners.remove(token: token)
+            case .listener(let listener, _): replaceMark(new.firewallMark, of: listener.descriptor)
+            case .stream(let stream): replaceMark(new.firewallMark, of: stream.socket.descriptor)
+            case .extraSocket(let extra): replaceMark(new.firewallMark, of: extra.socket.descriptor)
+            case .streamBridge, .flowBridge: break
+            }
+        }
+        if new.listens, !former.listens { listen(on: new.port, isTLS: false) }
+        if new.listensTLS, !former.listensTLS { listen(on: 443, isTLS: true) }
     }
 
     /// Listens on both address families, or on the one that the machine has.

@@ -4,7 +4,7 @@ import MeshBase
 import NetAddress
 import Synchronization
 
-/// The static configuration of a node's DNS server.
+/// The configuration of a node's DNS server.
 package struct DNSServerConfiguration: Sendable {
     /// Addresses to always listen on, in addition to those passed to ``DNSServer/listen(on:)``.
     package var fixedAddresses: [SocketAddress]
@@ -48,6 +48,17 @@ package struct DNSServerConfiguration: Sendable {
         self.clients = clients
         self.cacheCapacity = cacheCapacity
     }
+
+    /// Without upstreams and routes, which depend on the listeners.
+    var resolver: ResolverConfiguration {
+        var settings = ResolverConfiguration(
+            localSuffixes: localSuffixes, clients: clients, cacheCapacity: cacheCapacity,
+            queriesPerSecond: queriesPerSecond, logsQueries: queryLog != nil)
+        settings.secureUpstreams = Set(secureUpstreams.keys)
+        return settings
+    }
+
+    var certificateNames: [SocketAddress: String] { secureUpstreams.filter { !$0.value.isEmpty } }
 }
 
 /// Serves DNS over UDP and TCP on its own thread.
@@ -55,7 +66,6 @@ package struct DNSServerConfiguration: Sendable {
 /// Other threads pass tables, addresses and upstreams through a mailbox, so they and the queries
 /// never block each other.
 package final class DNSServer: Sendable {
-    private let configuration: DNSServerConfiguration
     private let mailbox: DNSServerMailbox
     private let warn: @Sendable (String) -> Void
     private let state: Mutex<State>
@@ -63,9 +73,16 @@ package final class DNSServer: Sendable {
     private struct State: ~Copyable {
         var thread: WorkerThread?
         var listeners: [SocketAddress: DNSListener] = [:]
-        var upstreams: [SocketAddress]
+        var configuration: DNSServerConfiguration
+        var localClients: LocalClients = LocalClients()
         /// The DNS routes that peers advertise for their subnets.
         var offeredRoutes: [ResolverRoute] = []
+
+        var allowedLocalClients: LocalClients {
+            var clients = localClients
+            if !configuration.servesContainers { clients.containers = AccessList() }
+            return clients
+        }
     }
 
     /// Starts the thread. Until ``listen(on:)`` is called, only the fixed addresses are bound.
@@ -75,20 +92,13 @@ package final class DNSServer: Sendable {
         _ configuration: DNSServerConfiguration, table: NameTable,
         warn: @escaping @Sendable (String) -> Void
     ) throws(SystemCallError) {
-        self.configuration = configuration
         self.warn = warn
         mailbox = try DNSServerMailbox()
-        state = Mutex(State(thread: nil, upstreams: configuration.upstreams))
-        var settings = ResolverConfiguration(
-            localSuffixes: configuration.localSuffixes, clients: configuration.clients,
-            cacheCapacity: configuration.cacheCapacity,
-            queriesPerSecond: configuration.queriesPerSecond,
-            logsQueries: configuration.queryLog != nil)
-        settings.secureUpstreams = Set(configuration.secureUpstreams.keys)
-        let resolver = Resolver(table: table, configuration: settings)
+        state = Mutex(State(thread: nil, configuration: configuration))
+        let resolver = Resolver(table: table, configuration: configuration.resolver)
         let loop = try DNSServerLoop(
             resolver: resolver, mailbox: mailbox,
-            certificateNames: configuration.secureUpstreams.filter { !$0.value.isEmpty },
+            certificateNames: configuration.certificateNames,
             upstreamFiles: configuration.upstreamFiles,
             queryLog: configuration.queryLog)
         let thread = try WorkerThread(name: "evpn-names") { loop.run() }
@@ -113,14 +123,15 @@ package final class DNSServer: Sendable {
     /// Listens on exactly `addresses` and the fixed addresses, over UDP and TCP. Existing listeners
     /// are not interrupted. A bind failure is a warning, and is retried on the next call.
     package func listen(on addresses: [SocketAddress]) {
-        let wanted = Set(addresses + configuration.fixedAddresses)
+        let fixed = state.withLock { $0.configuration.fixedAddresses }
+        let wanted = Set(addresses + fixed)
         let effective = state.withLock { state -> (listeners: [DNSListener], Forwarding) in
             for address in state.listeners.keys where !wanted.contains(address) {
                 state.listeners[address] = nil
             }
             for address in wanted where state.listeners[address] == nil {
                 // An address that the operator configured is bound exclusively.
-                let isShared = address.port == 53 && !configuration.fixedAddresses.contains(address)
+                let isShared = address.port == 53 && !fixed.contains(address)
                 do throws(SystemCallError) {
                     state.listeners[address] =
                         try isShared
@@ -140,23 +151,30 @@ package final class DNSServer: Sendable {
     /// Listens on a node's overlay addresses at the configured port.
     package func listen(ipv4: IPAddress?, ipv6: IPAddress) {
         let addresses = [ipv4, ipv6].compactMap { $0 }
-        listen(on: addresses.map { SocketAddress(ip: $0, port: configuration.port) })
+        let port = state.withLock { $0.configuration.port }
+        listen(on: addresses.map { SocketAddress(ip: $0, port: port) })
     }
 
     /// Replaces the addresses and container subnets that count as local clients.
     package func setLocalClients(_ clients: LocalClients) {
-        var clients = clients
-        if !configuration.servesContainers { clients.containers = AccessList() }
-        mailbox.post { [clients] in $0.localClients = clients }
+        state.withLock { state in
+            state.localClients = clients
+            let allowed = state.allowedLocalClients
+            mailbox.post { $0.localClients = allowed }
+        }
     }
 
-    /// Replaces the upstreams for names outside the mesh.
-    package func setUpstreams(_ upstreams: [SocketAddress]) {
-        let effective = state.withLock { state in
-            state.upstreams = upstreams
-            return forwarding(state)
+    /// Replaces the upstreams, the routes, the allowed clients and the query log. The sockets stay
+    /// open, and a query that waits for a removed upstream is retried with a new one.
+    package func configure(_ configuration: DNSServerConfiguration) {
+        state.withLock { state in
+            state.configuration = configuration
+            let (forwarding, allowed) = (forwarding(state), state.allowedLocalClients)
+            mailbox.post {
+                ($0.configuration, $0.forwarding) = (configuration, forwarding)
+                $0.localClients = allowed
+            }
         }
-        mailbox.post { $0.forwarding = effective }
     }
 
     /// Replaces the DNS routes that peers advertise. A configured route for the same suffix takes
@@ -176,9 +194,8 @@ package final class DNSServer: Sendable {
 
     /// The suffixes that peers advertise.
     package var advertisedSuffixes: [DNSName] {
-        let offered = state.withLock { $0.offeredRoutes }
-        return configuration.routes.adding(offered).dropFirst(configuration.routes.count)
-            .map(\.suffix)
+        let (own, offered) = state.withLock { ($0.configuration.routes, $0.offeredRoutes) }
+        return own.adding(offered).dropFirst(own.count).map(\.suffix)
     }
 
     /// Forwards queries to the exit node, unless the operator configured upstreams. The servers in
@@ -187,15 +204,14 @@ package final class DNSServer: Sendable {
     /// - Parameter servers: `nil` for the default upstreams, or empty while the exit node is
     ///   unreachable.
     package func setExit(_ servers: [SocketAddress]?) {
-        guard !configuration.upstreamFiles.isEmpty else { return }
         mailbox.post { $0.exit = .some(servers) }
     }
 
     private func forwarding(_ state: borrowing State) -> Forwarding {
         let own = state.listeners.values.map(\.localAddress)
         return Forwarding(
-            upstreams: others(state.upstreams, than: own),
-            routes: configuration.routes.adding(state.offeredRoutes).map {
+            upstreams: others(state.configuration.upstreams, than: own),
+            routes: state.configuration.routes.adding(state.offeredRoutes).map {
                 ResolverRoute(
                     suffix: $0.suffix, upstreams: others($0.upstreams, than: own),
                     mappings: $0.mappings)
@@ -248,6 +264,7 @@ struct Forwarding {
 /// Passes updates to the server's thread. Only the latest value of each is kept.
 final class DNSServerMailbox: Sendable {
     struct Commands {
+        var configuration: DNSServerConfiguration?
         var table: NameTable?
         var listeners: [DNSListener]?
         var forwarding: Forwarding?

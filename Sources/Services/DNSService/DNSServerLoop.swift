@@ -14,12 +14,12 @@ final class DNSServerLoop: @unchecked Sendable {
     /// Overrides the servers in ``upstreamFile``.
     private var exit: [SocketAddress]?
     private var ownAddresses: [SocketAddress] = []
-    let certificateNames: [SocketAddress: String]
+    private(set) var certificateNames: [SocketAddress: String]
     /// The connection to each DNS over TLS upstream.
     var secureUpstreams: [SocketAddress: TLSUpstream] = [:]
     var tlsExchanges: [UInt64: TLSUpstream] = [:]
     lazy var secureContext = TLSClientContext()
-    private let queryLog: (@Sendable (AnsweredQuery) -> Void)?
+    private var queryLog: (@Sendable (AnsweredQuery) -> Void)?
     var random = SystemRandom.generator()
     var endpoints: [UInt64: Endpoint] = [:]
     private var listenerTokens: [ObjectIdentifier: [UInt64]] = [:]
@@ -109,11 +109,12 @@ final class DNSServerLoop: @unchecked Sendable {
     /// Returns `false` if the server should stop.
     private func takeCommands() -> Bool {
         let commands = mailbox.take()
+        if let configuration = commands.configuration { configure(configuration) }
         if let table = commands.table { resolver.table = table }
         if let clients = commands.localClients { resolver.setLocalClients(clients) }
         if let exit = commands.exit {
             self.exit = exit
-            resolver.setUpstreams(exit ?? upstreamFile?.servers ?? [])
+            if let upstreamFile { resolver.setUpstreams(exit ?? upstreamFile.servers) }
         }
         if let forwarding = commands.forwarding {
             if upstreamFile == nil { resolver.setUpstreams(forwarding.upstreams) }
@@ -121,6 +122,19 @@ final class DNSServerLoop: @unchecked Sendable {
         }
         if let listeners = commands.listeners { replaceListeners(listeners) }
         return !commands.isStopping
+    }
+
+    private func configure(_ configuration: DNSServerConfiguration) {
+        resolver.setPolicy(of: configuration.resolver)
+        queryLog = configuration.queryLog
+        if certificateNames != configuration.certificateNames {
+            certificateNames = configuration.certificateNames
+            for upstream in secureUpstreams.values { close(upstream) }
+        }
+        let files = configuration.upstreamFiles
+        upstreamFile = files.isEmpty ? nil : UpstreamFile(files)
+        reloadUpstreams()
+        if let upstreamFile { resolver.setUpstreams(exit ?? upstreamFile.servers) }
     }
 
     private func replaceListeners(_ listeners: [DNSListener]) {

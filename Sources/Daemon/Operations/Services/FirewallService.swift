@@ -91,9 +91,10 @@ package actor FirewallService: Service {
             let remedies = try? await runBlocking { [interface] in
                 HostFirewall.read()?.remedies(for: .input(from: interface, policy: .never))
             }
+            let hostname = runtime.options.hostname
             found = FindingModel(
-                code: FirewallReport.key, level: .problem, hostname: config.hostname,
-                text: text(dropped, of: config.hostname),
+                code: FirewallReport.key, level: .problem, hostname: hostname,
+                text: text(dropped, of: hostname),
                 fix: FirewallService.remedy(remedies, interface: interface))
         }
         let former = finding.withLock { finding in

@@ -99,14 +99,16 @@ extension Reachability {
         context.act(.persist(.dhtContacts(agent.node.snapshot)))
     }
 
-    /// Adds the addresses of DHT bootstrap nodes.
-    mutating func addDHTBootstrap(_ addresses: [SocketAddress], at now: BootInstant) {
+    /// Replaces the addresses of DHT bootstrap nodes.
+    mutating func setDHTBootstrap(_ addresses: [SocketAddress], at now: BootInstant) {
+        dht?.agent.removeBootstrap(configured.dht.subtracting(addresses))
+        configured.dht = Set(addresses)
         dht?.agent.addBootstrap(addresses, at: now)
     }
 
     /// Adds member addresses as bootstrap nodes, but only to an encrypted DHT, so that none leak.
     mutating func addMemberNodes(_ addresses: [SocketAddress], at now: BootInstant) {
-        if dht?.envelope != nil { addDHTBootstrap(addresses, at: now) }
+        if dht?.envelope != nil { dht?.agent.addBootstrap(addresses, at: now) }
     }
 
     /// Adds the address from which a member responded to a request.

@@ -36,6 +36,18 @@ extension Reachability {
         context.emit(.interfacesChanged)
     }
 
+    /// Starts or stops local discovery. Members that it has found stay connected.
+    mutating func setLocalDiscovery(isEnabled: Bool, _ context: inout StepContext) {
+        guard isEnabled != (localDiscovery != nil) else { return }
+        if isEnabled {
+            localDiscovery = LocalDiscovery(token, port: listenPort, random: &context.random)
+            updateLocalDiscovery(&context)
+        } else {
+            stopLocalDiscovery(&context)
+            (localDiscovery, stranger) = (nil, nil)
+        }
+    }
+
     /// Passes the current interfaces to local discovery.
     mutating func updateLocalDiscovery(_ context: inout StepContext) {
         let links = interfaces.filter(\.isMulticast).map {

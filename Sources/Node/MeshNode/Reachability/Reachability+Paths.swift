@@ -207,8 +207,12 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Adds the peer addresses that the user configured.
-    mutating func addConfigured(_ addresses: [SocketAddress], _ context: inout StepContext) {
+    /// Replaces the peer addresses that the user configured. Sessions with removed peers stay.
+    mutating func setConfigured(_ addresses: [SocketAddress], _ context: inout StepContext) {
+        let removed = configured.peers.subtracting(addresses)
+        configured.peers = Set(addresses)
+        for address in removed { paths.removeConfigured(address) }
+        dht?.agent.removeBootstrap(removed.subtracting(configured.dht))
         for address in addresses {
             paths.addCandidate(address, source: .configured, at: context.now.boot)
         }

@@ -23,6 +23,8 @@ struct Reachability {
     var dht: DHTParticipant?
     var portMapper: PortMapper?
     var interfaces: [LocalInterface] = []
+    /// The addresses of the configured peers and DHT bootstrap nodes.
+    var configured: (peers: Set<SocketAddress>, dht: Set<SocketAddress>) = ([], [])
     /// All admitted members. `connected` is the subset with a session.
     var members: Set<NodeID> = []
     var connected: Set<NodeID> = []
@@ -54,6 +56,15 @@ struct Reachability {
         earlier(
             earlier(paths.deadline, localDiscovery?.deadline),
             earlier(dht?.deadline, portMapper?.deadline))
+    }
+
+    /// Reports this machine's hostname and capabilities to peers.
+    mutating func advertise(_ settings: NodeSettings, _ context: inout StepContext) {
+        var results: [PathAction] = []
+        paths.setHostname(settings.hostname)
+        paths.setCapabilities(settings.capabilities, at: context.now.boot, into: &results)
+        apply(results, &context)
+        context.emit(.pathTimersDue)
     }
 
     // MARK: - Datagrams
@@ -153,6 +164,15 @@ struct Reachability {
     }
 }
 
+extension NodeSettings {
+    fileprivate var capabilities: UInt32 {
+        Members.reassemblesFragments | Members.propagatesECN | Members.routesPods
+            | Cluster.namesVoters | PathCapability.sendsClaims
+            | (relay == .off ? 0 : PathCapability.relays)
+            | (guessesPorts ? PathCapability.guessesPorts : 0)
+    }
+}
+
 extension PathConfiguration {
     fileprivate init(_ configuration: NodeParameters, bootNonce: UInt64) {
         let token = configuration.token
@@ -162,10 +182,7 @@ extension PathConfiguration {
             admissionSecret: token.admissionSecret, signingKey: identity.signingKey,
             staticKey: identity.staticKey, credential: configuration.certificate.encode(),
             suites: configuration.suites.rawValue,
-            capabilities: Members.reassemblesFragments | Members.propagatesECN | Members.routesPods
-                | Cluster.namesVoters | PathCapability.sendsClaims
-                | (configuration.relay == .off ? 0 : PathCapability.relays)
-                | (configuration.guessesPorts ? PathCapability.guessesPorts : 0),
+            capabilities: configuration.choices.capabilities,
             bootNonce: bootNonce, verifyCredential: token.credentialVerifier())
         hostname = configuration.hostname
     }

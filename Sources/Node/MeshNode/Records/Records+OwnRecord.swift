@@ -50,6 +50,15 @@ extension Records {
             value: certificate.encode(), &context)
     }
 
+    /// Publishes this machine's hostname if it changed.
+    mutating func setHostname(_ name: String, _ context: inout StepContext) {
+        guard name != hostname else { return }
+        context.log(.notice, "changed the hostname from \(hostname) to \(name)")
+        hostname = name
+        zoneContent.membersChanged = true
+        publishRecord(&context)
+    }
+
     /// Publishes this machine's new local addresses.
     mutating func setLocalAddresses(_ addresses: [IPAddress], _ context: inout StepContext) {
         localAddresses = addresses

@@ -22,7 +22,8 @@ import NetAddress
 struct Records: Sendable {
     let node: NodeID
     let token: NetworkToken
-    let hostname: String
+    /// The hostname in this machine's record.
+    var hostname: String
     let staticKey: StaticPublicKey
     private let listenPort: UInt16
     /// The static IPv4 address, if one is configured.

@@ -45,12 +45,9 @@ package enum ExitState: Hashable, Sendable {
 
 /// Tracks the exit node, which carries all traffic that no more specific route covers.
 ///
-/// The name is resolved only once per run, so a machine that takes the name while its owner is
-/// offline gets no traffic.
+/// The name is resolved only once after it is configured, so a machine that takes the name while
+/// its owner is offline gets no traffic.
 struct ExitNodeTracker: Sendable {
-    /// As the operator specified it; `nil` for none.
-    let name: String?
-    let fallback: ExitFallback
     private(set) var machine: NodeID?
     private(set) var state = ExitState.unknown
     /// When the current state began; `nil` before the first check.
@@ -67,16 +64,14 @@ struct ExitNodeTracker: Sendable {
     /// A member's name and facts arrive shortly after its first response.
     private static let startupGrace = Duration.seconds(5)
 
-    init(_ configuration: NodeParameters) {
-        name = configuration.exitNode
-        fallback = configuration.exitFallback
-        deadline = name == nil ? nil : .zero
+    init(_ settings: NodeSettings) {
+        deadline = settings.exitNode == nil ? nil : .zero
     }
 
     /// Schedules an immediate check.
-    mutating func reconsider(at now: BootInstant) {
-        if name != nil { deadline = now }
-    }
+    mutating func reconsider(at now: BootInstant) { deadline = now }
+
+    mutating func endBypass() { bypassEnd = nil }
 
     /// Lifts the block until the exit node is reachable, but at most for `duration`.
     mutating func bypass(for duration: Duration, _ context: inout StepContext) {
@@ -91,7 +86,8 @@ struct ExitNodeTracker: Sendable {
     ///   - machine: the node that the name resolves to.
     ///   - label: its display name.
     mutating func update(
-        _ machine: NodeID?, _ state: ExitState, label: String, _ context: inout StepContext
+        _ machine: NodeID?, _ state: ExitState, label: String, fallback: ExitFallback,
+        _ context: inout StepContext
     ) {
         let now = context.now.boot
         let former = self.state
@@ -106,7 +102,7 @@ struct ExitNodeTracker: Sendable {
         }
         if state != told, carries || now - began >= Self.startupGrace {
             told = state
-            let end = carries ? "" : "; \(consequence)"
+            let end = carries ? "" : "; \(consequence(of: fallback))"
             context.log(carries ? .notice : .warning, state.text(name: label) + end)
         }
         deadline = carries ? nil : now.nextMultiple(of: Self.interval)
@@ -114,10 +110,10 @@ struct ExitNodeTracker: Sendable {
     }
 
     /// Whether traffic is dropped while the exit node is unreachable.
-    var blocks: Bool { fallback == .block && bypassEnd == nil }
+    func blocks(_ fallback: ExitFallback) -> Bool { fallback == .block && bypassEnd == nil }
 
-    private var consequence: String {
-        blocks
+    private func consequence(of fallback: ExitFallback) -> String {
+        blocks(fallback)
             ? "the kill switch is blocking Internet traffic"
             : "Internet traffic bypasses the exit node for now"
     }

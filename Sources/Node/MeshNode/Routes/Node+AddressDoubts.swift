@@ -14,7 +14,7 @@ extension Node {
     package func doubt(about address: IPAddress) -> AddressWarning? {
         if address.isLoopback || address.isLinkLocal || address.isUnspecified { return .local }
         let others = members.values.filter(\.isPresent).map(\.facts)
-        let offered = routes.offered + others.flatMap(\.offeredNetworks)
+        let offered = settings.subnets + others.flatMap(\.offeredNetworks)
         // Pod CIDRs are reachable from the cluster's own machines.
         let pods = routes.pods.local.networks + others.flatMap { $0.podNetworks ?? [] }
         let isReached = (meshPrefixes + offered + pods).contains { $0.contains(address) }

@@ -16,11 +16,13 @@ extension Node {
     /// Rechecks the configured exit node, if that is due.
     mutating func runExitTimer() {
         guard let due = routes.exit.deadline, due <= context.now.boot,
-            let name = routes.exit.name
+            let name = settings.exitNode
         else { return }
         let machine = routes.exit.machine ?? member(named: name)
         let label = machine.map(membership.label) ?? name
-        routes.exit.update(machine, exitState(of: machine), label: label, &context)
+        routes.exit.update(
+            machine, exitState(of: machine), label: label, fallback: settings.exitFallback, &context
+        )
     }
 
     private func exitState(of machine: NodeID?) -> ExitState {
@@ -46,10 +48,10 @@ extension Node {
     }
 
     package var internetPath: InternetPath {
-        guard routes.exit.name != nil else { return .direct }
+        guard settings.exitNode != nil else { return .direct }
         var families = routes.exit.state.families
         guard !families.isEmpty, let exit = routes.exit.machine.flatMap({ members[$0] }) else {
-            return routes.exit.blocks ? .nowhere : .direct
+            return routes.exit.blocks(settings.exitFallback) ? .nowhere : .direct
         }
         // Without a mesh IPv4 address, the exit node would reject the packets' source address.
         if ipv4 == nil { families.remove(.ipv4) }
@@ -67,11 +69,11 @@ extension Node {
     }
 
     var exitStatus: ExitStatus? {
-        routes.exit.name.map { name in
+        settings.exitNode.map { name in
             ExitStatus(
                 name: routes.exit.machine.flatMap { hostnames[$0] } ?? name,
                 machine: routes.exit.machine, state: routes.exit.state,
-                fallback: routes.exit.fallback, isBypassed: routes.exit.bypassEnd != nil)
+                fallback: settings.exitFallback, isBypassed: routes.exit.bypassEnd != nil)
         }
     }
 }

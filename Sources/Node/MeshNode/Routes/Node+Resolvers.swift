@@ -44,7 +44,7 @@ extension Node {
     /// Returns the facts of a subnet's routers, including this machine even if it is detached.
     private func routers(of network: IPPrefix) -> [MachineFacts] {
         var own = MachineFacts()
-        own.offeredNetworks = routes.offered
+        own.offeredNetworks = settings.subnets
         own.mappedNetworks = configuration.mappedNetworks
         own.networkResolvers = configuration.networkResolvers
         return ([own] + presentFacts).filter { $0.offeredNetworks.contains(network) }

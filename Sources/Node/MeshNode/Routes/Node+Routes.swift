@@ -11,9 +11,9 @@ extension Node {
     /// Publishes this machine's advertised and accepted subnets, and whether it is an exit node.
     mutating func publishNetworks() {
         var facts = records.facts
-        facts.offeredNetworks = routes.advertised
+        facts.offeredNetworks = routes.advertised(settings)
         facts.mappedNetworks = configuration.mappedNetworks
-        facts.acceptedNetworks = routes.accepted
+        facts.acceptedNetworks = settings.acceptedNetworks
         facts.podNetworks = routes.pods.local.networks
         facts.networkResolvers = configuration.networkResolvers
         facts.offeredExit =
@@ -27,7 +27,7 @@ extension Node {
         guard let due = routes.deadline, due <= context.now.boot else { return }
         var offers: [IPPrefix: [RouteCandidate]] = [:]
         for (node, member) in members {
-            let networks = member.facts.offeredNetworks.filter(routes.accepts)
+            let networks = member.facts.offeredNetworks.filter(settings.accepts)
             guard !networks.isEmpty else { continue }
             let candidate = routeCandidate(node, member)
             for network in networks { offers[network, default: []] += candidate }
@@ -66,14 +66,14 @@ extension Node {
 
     /// The status of every advertised subnet, sorted.
     var routeStatus: [RouteStatus] {
-        var machines = Dictionary(uniqueKeysWithValues: routes.offered.map { ($0, [id]) })
+        var machines = Dictionary(uniqueKeysWithValues: settings.subnets.map { ($0, [id]) })
         var dead: [IPPrefix: [NodeID]] = [:]
         for node in members.keys.sorted() {
             guard let member = members[node] else { continue }
             for network in member.facts.offeredNetworks {
                 if member.isPresent {
                     machines[network, default: []].append(node)
-                } else if member.state == .dead, routes.accepts(network) {
+                } else if member.state == .dead, settings.accepts(network) {
                     dead[network, default: []].append(node)
                 }
             }
@@ -93,15 +93,15 @@ extension Node {
     }
 
     private func routeState(of network: IPPrefix) -> RouteStatus.State {
-        if routes.offered.contains(network) {
-            return routes.advertised.contains(network) ? .offeredHere : .detached
+        if settings.subnets.contains(network) {
+            return routes.advertised(settings).contains(network) ? .offeredHere : .detached
         }
         if let carrier = routes.nextHops[network] { return .carried(by: carrier.machine) }
         if let refusal = routes.refusals[network] {
             let names = hostnames
             return .refused(refusal.text { names[$0] ?? $0.short })
         }
-        return routes.accepts(network) ? .unreached : .notAccepted
+        return settings.accepts(network) ? .unreached : .notAccepted
     }
 }
 

@@ -15,16 +15,10 @@ import NetAddress
 /// Pod traffic follows the routes that Kubernetes installs (`PodRoutes`, Node+Pods). All other
 /// traffic goes through the exit node, if one is configured (`ExitNodeTracker`, Node+Exit).
 struct Routes: Sendable {
-    /// The subnets that this machine is configured to advertise.
-    let offered: [IPPrefix]
-    /// The real LAN of each subnet that is advertised under another prefix.
-    private let mapped: [IPPrefix: IPPrefix]
     /// Pod routes, which need no next-hop selection.
     var pods: PodRoutes
-    /// The subnets in `offered` to which this machine has ever had a local route.
+    /// The configured subnets to which this machine has ever had a local route.
     private var attached: Set<IPPrefix> = []
-    /// A subnet route is accepted if it lies within one of these prefixes.
-    let accepted: [IPPrefix]
     /// The networks that this machine reaches without the mesh.
     private(set) var outside: [OutsideNetwork]
     /// The address families with Internet access outside the mesh.
@@ -51,48 +45,58 @@ struct Routes: Sendable {
     private static let interval = Duration.seconds(1)
 
     init(_ configuration: NodeParameters) {
-        offered = Set(configuration.offeredNetworks).sorted()
-        mapped = configuration.mappedNetworks
         pods = PodRoutes(configuration.pods)
-        accepted = configuration.acceptedNetworks
         outside = configuration.outsideNetworks
         internet = configuration.internet
-        exit = ExitNodeTracker(configuration)
-        attached = Set(offered.filter(reaches))
+        exit = ExitNodeTracker(configuration.choices)
+        attached = reached(configuration.choices)
     }
 
-    /// The subnets that this machine can currently serve. A subnet that was attached and no longer
-    /// is gets left to other routers. One that never was may be reachable by the default route.
-    var served: [IPPrefix] { offered.filter { reaches($0) || !attached.contains($0) } }
-
-    /// What peers may route through this machine.
-    var advertised: [IPPrefix] {
-        served.filter { forwardable.contains($0.address.isIPv4 ? .ipv4 : .ipv6) }
+    /// What peers may route through this machine. A subnet that was attached and no longer is gets
+    /// left to other routers. One that never was may be reachable by the default route.
+    func advertised(_ settings: NodeSettings) -> [IPPrefix] {
+        let lost = attached.subtracting(reached(settings))
+        return settings.subnets.filter {
+            !lost.contains($0) && forwardable.contains($0.address.isIPv4 ? .ipv4 : .ipv6)
+        }
     }
 
-    private func reaches(_ network: IPPrefix) -> Bool {
-        outside.contains { $0.isLinked && $0.block.overlaps(mapped[network] ?? network) }
+    /// The configured subnets to which this machine has a local route.
+    private func reached(_ settings: NodeSettings) -> Set<IPPrefix> {
+        Set(settings.offeredNetworks).filter { network in
+            let lan = settings.mappedNetworks[network] ?? network
+            return outside.contains { $0.isLinked && $0.block.overlaps(lan) }
+        }
     }
 
     /// Returns the subnets routed via a member.
     func networks(through member: NodeID) -> [IPPrefix] { networks[member] ?? [] }
 
-    /// Whether this machine accepts a route to `network`.
-    func accepts(_ network: IPPrefix) -> Bool {
-        accepted.cover(network) && !offered.contains(network)
-    }
-
     /// Schedules an immediate reevaluation.
-    mutating func reconsider(at now: BootInstant) {
-        if !accepted.isEmpty { deadline = now }
-        exit.reconsider(at: now)
+    mutating func reconsider(_ settings: NodeSettings, at now: BootInstant) {
+        if !settings.acceptedNetworks.isEmpty { deadline = now }
+        if settings.exitNode != nil { exit.reconsider(at: now) }
     }
 
     /// Handles a change of this machine's local networks.
-    mutating func outsideNetworksChanged(_ networks: [OutsideNetwork], at now: BootInstant) {
+    mutating func outsideNetworksChanged(
+        _ networks: [OutsideNetwork], _ settings: NodeSettings, at now: BootInstant
+    ) {
         outside = networks
-        attached.formUnion(offered.filter(reaches))
-        reconsider(at: now)
+        attached.formUnion(reached(settings))
+        reconsider(settings, at: now)
+    }
+
+    /// Forgets the subnets that are no longer configured, and schedules a reevaluation.
+    mutating func settingsChanged(
+        from former: NodeSettings, to settings: NodeSettings, at now: BootInstant
+    ) {
+        attached = attached.filter {
+            settings.offeredNetworks.contains($0)
+                && settings.mappedNetworks[$0] == former.mappedNetworks[$0]
+        }.union(reached(settings))
+        deadline = now
+        if settings.exitFallback != former.exitFallback { exit.endBypass() }
     }
 
     /// Selects the next hop of each subnet.
@@ -158,5 +162,15 @@ struct Routes: Sendable {
         for network in refusals.keys.sorted() { fingerprint.mix("\(network)") }
         fingerprint.mix(deadline)
         exit.fingerprint(into: &fingerprint)
+    }
+}
+
+extension NodeSettings {
+    /// ``offeredNetworks``, sorted and without duplicates.
+    var subnets: [IPPrefix] { Set(offeredNetworks).sorted() }
+
+    /// Whether this machine accepts a route to `network`.
+    func accepts(_ network: IPPrefix) -> Bool {
+        acceptedNetworks.cover(network) && !offeredNetworks.contains(network)
     }
 }

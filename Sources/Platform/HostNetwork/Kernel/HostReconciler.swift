@@ -17,12 +17,12 @@ package final class HostReconciler: Sendable {
         var status: HostStatus = HostStatus()
         var hasStopped: Bool = false
         var cleanup: CleanupGuard?
+        var resolver: ResolverIntegration?
     }
 
     private let shared: Mutex<Shared>
     /// Held for a whole pass, so the control thread never takes it.
     private let convergence: Mutex<Convergence> = Mutex(Convergence())
-    private let resolver: ResolverIntegration?
     private let bell: Doorbell
     private let log: @Sendable (_ text: String, _ isWarning: Bool) -> Void
 
@@ -31,13 +31,13 @@ package final class HostReconciler: Sendable {
         _ intent: HostIntent?, resolver: ResolverIntegration? = nil,
         log: @escaping @Sendable (_ text: String, _ isWarning: Bool) -> Void = { _, _ in }
     ) throws(SystemCallError) {
-        shared = Mutex(Shared(intent: intent))
+        shared = Mutex(Shared(intent: intent, resolver: resolver))
         bell = try Doorbell()
-        self.resolver = resolver
         self.log = log
     }
 
     package var status: HostStatus { shared.withLock { $0.status } }
+    package var resolver: ResolverIntegration? { shared.withLock { $0.resolver } }
 
     /// Applies the intent once, and returns when the interface, the routes and our tables are in place.
     ///
@@ -45,12 +45,35 @@ package final class HostReconciler: Sendable {
     package func start(cleansUpAfterCrash: Bool) throws(SystemCallError) -> HostStatus {
         guard let intent = shared.withLock({ $0.intent }) else { return status }
         try? CleanupGuard.waitForPreviousGuard(lockPath: HostCleanup.lockPath(intent.interface))
-        if cleansUpAfterCrash {
-            let cleanup = try HostCleanup.startGuard(for: intent)
-            shared.withLock { $0.cleanup = cleanup }
-        }
+        try setCleansUpAfterCrash(cleansUpAfterCrash)
         convergence.withLock { pass(&$0, intent, readsFirewall: intent.openPort != nil) }
         return status
+    }
+
+    /// Starts or stops the child process that removes everything if this one is killed. Blocks.
+    package func setCleansUpAfterCrash(_ isEnabled: Bool) throws(SystemCallError) {
+        let (intent, current) = shared.withLock { ($0.intent, $0.cleanup) }
+        guard let intent, isEnabled != (current != nil) else { return }
+        let cleanup = isEnabled ? try HostCleanup.startGuard(for: intent) : nil
+        shared.withLock { $0.cleanup = cleanup }
+        current?.cancel()
+    }
+
+    /// Undoes the current resolver integration, and then creates the next one, which therefore
+    /// observes the host's own configuration. Blocks.
+    package func replaceResolver(with make: () -> ResolverIntegration?) {
+        resolver?.undo()
+        let next = make()
+        shared.withLock { $0.resolver = next }
+    }
+
+    /// Runs a pass, and returns when the current intent and DNS servers are in effect. Blocks.
+    package func converge() {
+        convergence.withLock { convergence in
+            let intent = shared.withLock { $0.hasStopped ? nil : $0.intent }
+            if let intent { pass(&convergence, intent) }
+        }
+        _ = resolver?.converge()
     }
 
     /// Repairs the host from now on.

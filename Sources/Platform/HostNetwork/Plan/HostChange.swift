@@ -40,11 +40,19 @@ extension DesiredState {
         var changes: [HostChange] = intent.exit != nil && !isClaimed ? [.claim(exitClaim)] : []
         let isLoading = !isConfined && !skipped.contains(.loadTables(tables))
         if isLoading { changes.append(.loadTables(tables)) }
+        // A strict reverse path filter would drop the mesh's packets between a new policy rule and
+        // the sysctl that makes it consider marks.
+        let early = sysctls.filter {
+            $0.name == Sysctl.validMark && host.sysctls[$0.name] != $0.value
+        }
+        .map(HostChange.setSysctl)
+        changes += early
         // Addresses bring routes of their own, which have to be observed first.
         let onInterface = interfaceChanges(host).filter { !skipped.contains($0) }
         changes += onInterface.isEmpty ? routingChanges(host) : onInterface
         if !isLoading {
             changes += sysctlChanges(host, to: sysctls + (isConfined ? forwardingSysctls : []))
+                .filter { !early.contains($0) }
             changes +=
                 host.firewall?.changes(
                     for: flows.filter { isConfined || !$0.isForwarded },

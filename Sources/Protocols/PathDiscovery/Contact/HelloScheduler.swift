@@ -85,6 +85,11 @@ struct HelloScheduler {
 
     mutating func remove(_ address: SocketAddress) { targets[address] = nil }
 
+    /// Limits the hellos to an address that is no longer configured.
+    mutating func demote(_ address: SocketAddress) {
+        if targets[address]?.source == .configured { targets[address]?.source = .member }
+    }
+
     /// Makes the next hello to every target due immediately.
     mutating func retryNow(at now: BootInstant) {
         for address in targets.keys { targets[address]?.nextHello = now }

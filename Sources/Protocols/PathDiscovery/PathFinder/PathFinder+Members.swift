@@ -61,6 +61,28 @@ extension PathFinder {
         configuration.credential = credential
     }
 
+    /// Replaces the hostname that this node reports to a twin.
+    package mutating func setHostname(_ hostname: String) {
+        configuration.hostname = hostname
+    }
+
+    /// Replaces this node's capabilities, and announces them with a hello on every selected path.
+    package mutating func setCapabilities(
+        _ capabilities: UInt32, at now: BootInstant, into actions: inout [PathAction]
+    ) {
+        guard capabilities != configuration.capabilities else { return }
+        configuration.capabilities = capabilities
+        if capabilities & PathCapability.relays == 0, !relayServer.channels.isEmpty {
+            relayServer = RelayServer()
+            actions.append(.channelsChanged)
+        }
+        for address in peers.values.compactMap(\.selected).sorted() {
+            // A hello that is already on its way has the previous capabilities.
+            firstContact.remove(address)
+            retryHello(to: address, at: now)
+        }
+    }
+
     /// Whether the member has proved possession of the tunnel key in its certificate.
     package func hasProvenKey(_ node: NodeID) -> Bool { messages.hasProvenKey(node) }
 
@@ -75,6 +97,11 @@ extension PathFinder {
         else { return }
         if now < twins.searchUntil { twins.probe(address, at: now) }
         addTarget(address, source: source, at: now)
+    }
+
+    /// Stops the unlimited hellos to an address that the user no longer configures.
+    package mutating func removeConfigured(_ address: SocketAddress) {
+        firstContact.demote(address)
     }
 
     /// Adds a hello target. Unlike a candidate from outside this module, it may be a virtual

@@ -78,6 +78,12 @@ extension PathFinder {
         }
         sendContact(.welcome, hello.transaction, to: source, random: &random, into: &actions)
         introduce(credential, hello, at: source, isProven: false, into: &actions)
+        // Only a welcome proves that the member's capabilities have changed.
+        if let peer = peers[node], peer.capabilities != hello.capabilities,
+            let selected = peer.selected
+        {
+            retryHello(to: selected, at: now)
+        }
         // A challenge confirms that the member moved or restarted. Skip it if the boot and the
         // address are known, or two multihomed members would challenge each other forever.
         if !isFirstPath, let peer = peers[node], extraSockets.accepts(node, from: source),

@@ -1,0 +1,195 @@
+import BridgedSockets
+import Configuration
+import DNSService
+import HostNetwork
+import LinuxIO
+import Logging
+import MeshNode
+import ProcessSupport
+import Storage
+import Synchronization
+
+/// Changes the options of a running node, one change at a time.
+///
+/// 1. Reject what needs a restart.
+/// 2. Try a new exit node or fallback by itself, and undo it if the host cannot provide it. Only
+///    this can fail, and peers do not notice it.
+/// 3. Derive everything else from the new options, as startup does.
+extension NodeRuntime {
+    /// The options that are in effect.
+    package nonisolated var options: DaemonOptions { currentOptions.withLock { $0 } }
+
+    func apply(_ requested: DaemonOptions) async throws(NodeServiceError) {
+        await beginChange()
+        defer { endChange() }
+        guard stopAt == nil, hasFailed == nil else {
+            throw .needsRestart("the node is stopping", fix: "try again after it has started")
+        }
+        let former = options
+        let new = try accept(requested)
+        if new.exitNode != nil, former.exitNode == nil || new.exitFallback != former.exitFallback {
+            try await tryExit(of: new)
+        }
+        try await follow(new)
+    }
+
+    private func beginChange() async {
+        guard waitingChanges != nil else { return waitingChanges = [] }
+        await withCheckedContinuation { waitingChanges?.append($0) }
+    }
+
+    private func endChange() {
+        guard let next = waitingChanges?.first else { return waitingChanges = nil }
+        waitingChanges?.removeFirst()
+        next.resume()
+    }
+
+    /// Returns the current options with the live ones of `requested`.
+    private func accept(_ requested: DaemonOptions) throws(NodeServiceError) -> DaemonOptions {
+        var requested = requested
+        if CopiedState.takenHostnames(in: store.directory).contains(requested.hostname) {
+            requested.hostname = CopiedState.substitute(
+                for: requested.hostname, node: node.configuration.identity.node)
+        }
+        let new = options.updated(to: requested)
+        guard new.hostname == requested.hostname else {
+            throw .needsRestart(
+                "cannot change the hostname to \(requested.hostname) while this machine is in the "
+                    + "cluster, because the datastore's certificates contain it",
+                fix: "set `hostname: \(requested.hostname)` in the configuration file and restart "
+                    + "the node")
+        }
+        let isRouting =
+            new.offersExit || new.exitNode != nil || !new.offeredNetworks.isEmpty
+            || !new.acceptedNetworks.isEmpty
+        guard interface != nil || !isRouting else {
+            throw .needsRestart(
+                "routes and exit nodes require a mesh interface, and this node has none",
+                fix: "restart the node without --interface none")
+        }
+        return new
+    }
+
+    private func tryExit(of new: DaemonOptions) async throws(NodeServiceError) {
+        // Undoing would interrupt the machine's traffic, so reject the usual cause first.
+        guard ChildCommand.find("nft") != nil else {
+            throw .noExit("nft is not installed", fix: "install nftables")
+        }
+        let former = options
+        var trial = former
+        (trial.exitNode, trial.exitFallback) = (new.exitNode, new.exitFallback)
+        trial.offersExit = false
+        try await follow(trial)
+        guard let failure = host?.status.failures.first(where: { $0.subject == .exit }) else {
+            return
+        }
+        try? await follow(former)
+        throw .noExit(failure.text, fix: failure.fix)
+    }
+
+    /// Throws only before it has changed anything.
+    private func follow(_ new: DaemonOptions) async throws(NodeServiceError) {
+        let former = options
+        let guardFailure = await onHost { host -> SystemCallError? in
+            do throws(SystemCallError) {
+                try host.setCleansUpAfterCrash(new.cleansUpAfterCrash)
+                return nil
+            } catch {
+                return error
+            }
+        }
+        if let failure = guardFailure ?? nil { throw .system(failure) }
+        // The mesh's own packets need their mark for as long as the policy rules exist.
+        if new.exitNode != nil { await configureSockets(new) }
+        if new.dnsIntegration != former.dnsIntegration || (new.dns == .off) != (former.dns == .off)
+        {
+            await replaceResolver(new)
+        }
+        adopt(new)
+        await onHost { $0.converge() }
+        if new.offeredNetworks != former.offeredNetworks || new.offersExit != former.offersExit {
+            wasHostWorking = false
+        }
+        hostChanged()
+        await configureSockets(new)
+    }
+
+    /// Changes everything that the control thread owns, without suspending.
+    private func adopt(_ new: DaemonOptions) {
+        let former = options
+        currentOptions.withLock { $0 = new }
+        if new.logLevel != former.logLevel {
+            var shared = logger
+            shared.logLevel = new.logLevel
+        }
+        // The node announces itself on sockets that are open, and sends its goodbye before they close.
+        if new.usesLocalDiscovery { updateMulticast() }
+        step(.settings(new.choices))
+        if !new.usesLocalDiscovery { updateMulticast() }
+        if new.dns != former.dns {
+            // The next listeners may conflict with the current ones.
+            nameServer?.stop()
+            nameServer = nil
+        }
+        updateNameServer()
+        listenForQueries(ipv4: node.ipv4, ipv6: node.ipv6)
+        updateSystemResolver()
+        publish()
+        updateHost()
+        if new.peers != former.peers { lookups.peers.refresh() }
+        if new.dhtBootstrap != former.dhtBootstrap { lookups.dht.refresh() }
+    }
+
+    private func configureSockets(_ options: DaemonOptions) async {
+        for socket in sockets { replaceMark(options.firewallMark, of: socket.descriptor) }
+        await socketBridge.configure(options.bridgeSettings(port: node.configuration.listenPort))
+    }
+
+    private func replaceResolver(_ options: DaemonOptions) async {
+        let isEnabledByDefault = store.enablesDNSIntegrationByDefault
+        await onHost { [table = node.names, name = interface?.name, logger] host in
+            host.replaceResolver {
+                NodeService.resolverIntegration(
+                    options, isEnabledByDefault: isEnabledByDefault, table: table, interface: name,
+                    logger)
+            }
+        }
+    }
+
+    /// Runs a blocking call to the reconciler on another thread, while the node keeps running.
+    ///
+    /// - Returns: `nil` if the node has no reconciler.
+    @discardableResult
+    private func onHost<Result: Sendable>(
+        _ call: @escaping @Sendable (HostReconciler) -> Result
+    ) async -> Result? {
+        guard let host else { return nil }
+        return await withCheckedContinuation { (done: CheckedContinuation<Result, Never>) in
+            do throws(SystemCallError) {
+                try WorkerThread(name: "evpn-options") { done.resume(returning: call(host)) }
+                    .detach()
+            } catch {
+                done.resume(returning: call(host))
+            }
+        }
+    }
+}
+
+extension DaemonOptions {
+    /// Returns `requested`, except for the options that need a restart.
+    fileprivate func updated(to requested: DaemonOptions) -> DaemonOptions {
+        var options = self
+        options.choices = choices.updated(to: requested.choices)
+        options.peers = requested.peers
+        options.dhtBootstrap = requested.dhtBootstrap
+        options.masqueradesRoutes = requested.masqueradesRoutes
+        options.dns = requested.dns
+        options.dnsUpstreams = requested.dnsUpstreams
+        options.dnsRoutes = requested.dnsRoutes
+        options.dnsClients = requested.dnsClients
+        options.logsDNSQueries = requested.logsDNSQueries
+        options.dnsIntegration = requested.dnsIntegration
+        options.logLevel = requested.logLevel
+        return options
+    }
+}
