@@ -171,6 +171,7 @@ let package = Package(
             values + cores + [
                 "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "Kairos", "LinuxIO",
                 "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime", "Storage",
+                "YAML",
                 logging, lifecycle,
             ]),
 
@@ -186,7 +187,7 @@ let package = Package(
             dependencies: values + cores + [
                 "CQRCode", "ClusterHost", "Configuration", "Daemon", "DataPlane", "HTTPAPI",
                 "HostNetwork", "Kairos", "LinuxIO", "MeshNode", "Operations", "Pairing",
-                "ProcessSupport", "Runtime", "Simulator", "Storage", "Tunnel", arguments,
+                "ProcessSupport", "Runtime", "Simulator", "Storage", "Tunnel", "YAML", arguments,
             ], path: "Sources/Tools/edgevpn-swift", swiftSettings: settings),
 
         .executableTarget(
@@ -259,7 +260,7 @@ let package = Package(
         tests(
             "SimulationTests", values + cores + ["Simulator", "MeshNode", "Sabotage"],
             exclude: ["Sabotage"], isOptimized: true),
-        tests("ConfigurationTests", values + ["Configuration", "ClusterPlan"]),
+        tests("ConfigurationTests", values + ["Configuration", "ClusterPlan", "YAML"]),
         tests("HTTPAPITests", ["HTTPAPI", "Configuration", "NetAddress"]),
         tests(
             "OperationsTests",

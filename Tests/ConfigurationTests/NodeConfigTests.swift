@@ -13,7 +13,7 @@ struct NodeConfigTests {
             .dnsIntegration: ["auto"], .dnsQueryLog: ["true"],
         ]
         let config = try DaemonOptions.resolve(
-            ConfigSources(file: nil, environment: [:], flags: flags), machineHostname: "box",
+            ConfigSources(environment: [:], flags: flags), machineHostname: "box",
             datastores: datastores)
         let upstreams = try #require(config.dnsUpstreams)
         #expect(upstreams.map(\.tlsName) == [nil, "dns.quad9.net", ""])

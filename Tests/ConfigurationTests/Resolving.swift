@@ -1,12 +1,14 @@
 import ClusterPlan
 import Configuration
+import YAML
 
 func resolve(
     file: String? = nil, environment: [String: String] = [:], flags: [NodeOption: [String]] = [:],
     machine: String = "box"
 ) throws(ConfigErrors) -> DaemonOptions {
     let sources = ConfigSources(
-        file: file.map { ("/etc/node.yaml", $0) }, environment: environment, flags: flags)
+        files: file.map { [ConfigFile(parsing: $0, path: "/etc/node.yaml")] } ?? [],
+        environment: environment, flags: flags)
     return try DaemonOptions.resolve(sources, machineHostname: machine, datastores: datastores)
 }
 

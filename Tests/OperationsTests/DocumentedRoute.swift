@@ -1,3 +1,4 @@
+import Configuration
 import HTTPAPI
 import Operations
 
@@ -39,6 +40,14 @@ extension DocumentedRoute {
             Self(
                 RevokeMembership.self, "revoke", "Publish a revocation",
                 "`entryBase64` is a ledger entry signed with the admin key."),
+            Self(ShowConfig.self, "getConfig", "Get each option's value and source"),
+            Self(
+                ChangeConfig.self, "changeConfig", "Save or remove option values",
+                "`set` maps option names to lists of values. `unset` lists option names. Live "
+                    + "options apply before the response. An error leaves the node unchanged.",
+                request: OptionChange.self),
+            Self(ReloadConfig.self, "reloadConfig", "Reread the configuration files"),
+            Self(CheckConfig.self, "checkConfig", "Validate the node's configuration files"),
             Self(route: "GET /metrics", id: "scrapeMetrics", summary: "Get Prometheus metrics"),
             Self(route: "GET /v1/metrics", id: "getMetrics", summary: "Get Prometheus metrics"),
         ]

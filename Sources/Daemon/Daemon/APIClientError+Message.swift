@@ -12,7 +12,9 @@ extension CommandFailure {
                 case .unavailable: .operatingFailure
                 }
             let word = problem.kind == .refused ? "refused" : "error"
-            self.init(code: code, description: "\(word): \(problem.message); \(problem.fix)")
+            // A message with several errors has one on each line.
+            let message = problem.message.replacing("\n", with: "\n\(word): ")
+            self.init(code: code, description: "\(word): \(message); \(problem.fix)")
         } else {
             let (text, fix) = failure.words
             self = .operating(text, fix: fix)

@@ -1,4 +1,5 @@
 import Configuration
+import Glibc
 import HTTPAPI
 import Logging
 import ProcessSupport
@@ -10,17 +11,74 @@ enum APIListeners {
     /// the node without `--api`.
     ///
     /// Failing to bind that socket is only a warning, because the requested address works.
-    static func bind(_ address: APIAddress?, _ logger: Logger) async throws -> [APIServer] {
-        guard let address else { return [] }
+    static func bind(_ config: DaemonOptions, _ logger: Logger) async throws -> [APIServer] {
+        guard let address = config.api else { return [] }
+        let permissions: SocketPermissions
+        do throws(ConfigError) {
+            permissions = try self.permissions(config)
+        } catch {
+            throw CommandFailure.mistakes([error])
+        }
+        let servers = try await bind(address, permissions, logger)
+        for case .unix(let path) in servers.map(\.address) {
+            openDirectory(of: path, permissions, logger)
+        }
+        return servers
+    }
+
+    /// Looks the group up in /etc/group, because a static binary cannot load NSS modules.
+    static func permissions(_ config: DaemonOptions) throws(ConfigError) -> SocketPermissions {
+        guard let name = config.apiSocketGroup else {
+            return SocketPermissions(mode: config.apiSocketMode ?? 0o600)
+        }
+        let text = String(
+            decoding: (try? readFile("/etc/group", limit: 1 << 24)) ?? [], as: UTF8.self)
+        let fields = text.split(separator: "\n").first { $0.hasPrefix("\(name):") }?
+            .split(separator: ":", omittingEmptySubsequences: false)
+        guard let group = UInt32(fields?.dropFirst(2).first ?? name[...]), group != .max else {
+            throw ConfigError(
+                path: NodeOption.apiSocketGroup.flag,
+                message: "the group \(quoted(name)) is not in /etc/group",
+                fix: "create it with groupadd, or use its numeric ID")
+        }
+        return SocketPermissions(group: group, mode: config.apiSocketMode ?? 0o660)
+    }
+
+    /// Lets other users reach a socket in the node's own run directory, which earlier releases
+    /// created with mode 0700. Any other directory belongs to the operator, who gets a warning.
+    private static func openDirectory(
+        of socket: String, _ permissions: SocketPermissions, _ logger: Logger
+    ) {
+        let directory = String(socket[..<(socket.lastIndex(of: "/") ?? socket.endIndex)])
+        var status = stat()
+        guard stat(directory, &status) == 0, status.st_mode & 0o001 == 0 else { return }
+        if APIAddress.unix(path: socket) == DaemonOptions.defaultAPI,
+            chmod(directory, status.st_mode & 0o7777 | 0o011) == 0
+        {
+            return
+        }
+        let admitsGroup = status.st_gid == permissions.group && status.st_mode & 0o010 != 0
+        guard permissions.mode & 0o066 != 0, !admitsGroup else { return }
+        logger.warning(
+            """
+            other users cannot reach \(socket), because they cannot enter \(directory); choose \
+            another directory with --api unix:PATH
+            """)
+    }
+
+    private static func bind(
+        _ address: APIAddress, _ permissions: SocketPermissions, _ logger: Logger
+    ) async throws -> [APIServer] {
         let chosen: APIServer
         do {
-            chosen = try await APIServer.bind(to: address)
+            chosen = try await APIServer.bind(to: address, permissions: permissions)
         } catch let failure as APIListenError {
             throw CommandFailure.operating(failure.message, fix: failure.fix)
         }
         guard case .tcp = address else { return [chosen] }
         do {
-            let local = try await APIServer.bind(to: DefaultAPIAddress.forNode)
+            let local = try await APIServer.bind(
+                to: DefaultAPIAddress.forNode, permissions: permissions)
             return [chosen, local]
         } catch {
             let reason = (error as? APIListenError)?.message ?? "\(error)"

@@ -20,12 +20,14 @@ import Synchronization
 /// Starts the components of `up`, running the steps that can fail first, and shuts them down
 /// together.
 package enum NodeLauncher {
-    package static func run(_ config: DaemonOptions, token: NetworkToken) async throws {
+    package static func run(
+        _ config: DaemonOptions, token: NetworkToken, settings: StartSettings? = nil
+    ) async throws {
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
         logger.logLevel = config.logLevel
         OpenFileLimit.raise()
         Heap.releaseLargeBlocks()
-        // Ignore a closed terminal and a service manager's `reload`; there is nothing to reload.
+        // A reload must not terminate a node that is still starting.
         signal(SIGHUP, SIG_IGN)
         let ciphers = try choosePacketCiphers(config.cipherLibrary)
         let zone = config.dnsZone ?? "\(token.name).internal"
@@ -33,7 +35,7 @@ package enum NodeLauncher {
         let setup = datastoreSetup(config, zone: zone, token: token)
         if config.clusterRole != .none { try datastore.map { try check($0, setup) } }
         // Report an address conflict before the node changes anything.
-        let servers = try await APIListeners.bind(config.api, logger)
+        let servers = try await APIListeners.bind(config, logger)
         let service: NodeService
         var config = config
         let executors = ExecutorSlot()
@@ -87,6 +89,11 @@ package enum NodeLauncher {
             services += node.attach(
                 datastore, setup, executor: executor, prefixLength: token.ipv4Range.length,
                 logger: logger)
+        }
+        if let settings {
+            let controller = SettingsController(settings, service, launched: config, logger: logger)
+            node.settings = controller
+            services.append(ReloadOnHangup(controller))
         }
         let routes = Routes(on: node)
         services += servers.map { APIService(server: $0, routes: routes) }

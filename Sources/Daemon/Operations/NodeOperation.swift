@@ -20,6 +20,8 @@ package struct RunningNode: Sendable {
     let version: String
     /// The libraries that encrypt packets.
     package var ciphers: [PacketCipherModel] = []
+    /// `nil` if the node's options cannot be changed through the API.
+    package var settings: (any SettingsManager)?
     /// `nil` without an interface.
     package var firewall: FirewallService?
     /// `nil` unless the node has no interface and a proxy is configured.

@@ -20,6 +20,7 @@ package struct ShowStatus: NodeOperation {
         if !host.isEmpty { model.host = host }
         let warnings = (model.node.warnings ?? []) + host.filter(\.isProblem).map(\.warning)
         if !warnings.isEmpty { model.node.warnings = warnings }
+        if let failure = await node.settings?.warning { model.node.warnings = warnings + [failure] }
         model.proxy = node.proxy.map(ProxyModel.init)
         let exposed = node.exposedPorts(status)
         if !exposed.isEmpty { model.exposed = exposed }

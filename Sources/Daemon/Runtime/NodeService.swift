@@ -24,6 +24,9 @@ import Synchronization
 /// failed start leaves nothing behind.
 package final class NodeService: Service {
     package let runtime: NodeRuntime
+    package let stateDirectory: StateDirectory
+    /// The UDP port of the mesh.
+    package var port: UInt16 { plane.port }
     private let thread: ControlThread
     private let plane: PacketPlane
     private let exposure: PortExposure?
@@ -92,6 +95,7 @@ package final class NodeService: Service {
         } catch {
             throw NodeServiceError.storage(error)
         }
+        stateDirectory = store.directory
         let foundingLog = try wrapSystem { () throws(SystemCallError) in
             try config.foundingLog.map { path throws(SystemCallError) in
                 try FoundingLogFile(path)

@@ -1,6 +1,6 @@
 /// A configuration error with its location and a suggested fix.
 package struct ConfigError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The flag, the environment variable or the file.
+    /// The flag, the environment variable or the file; empty if the message names its subject.
     package var path: String
     /// The 1-based line number in a file.
     package var line: Int?
@@ -17,9 +17,11 @@ package struct ConfigError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     /// `FILE:LINE: message; fix`.
-    package var description: String {
-        let place = line.map { "\(path):\($0)" } ?? path
-        return "\(place): \(message); \(fix)"
+    package var description: String { "\(descriptionWithoutFix); \(fix)" }
+
+    package var descriptionWithoutFix: String {
+        guard !path.isEmpty else { return message }
+        return "\(line.map { "\(path):\($0)" } ?? path): \(message)"
     }
 }
 

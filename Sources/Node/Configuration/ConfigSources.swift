@@ -1,35 +1,44 @@
-/// The sources of settings, in increasing order of precedence: presets, the configuration file, the
-/// environment and the flags.
+/// The sources of settings, in increasing order of precedence.
 package struct ConfigSources: Sendable {
     /// Settings derived from other software's configuration files.
     package var presets: [NodeOption: Setting] = [:]
-    /// The file's name and its text.
-    package var file: (path: String, text: String)?
+    /// The configuration file, then its drop-in files. Later files win.
+    package var files: [ConfigFile]
     package var environment: [String: String]
     /// The command-line flags. A flag without a value is omitted.
     package var flags: [NodeOption: [String]]
+    package var stored = StoredOptions()
 
     package init(
-        file: (path: String, text: String)? = nil, environment: [String: String] = [:],
+        files: [ConfigFile] = [], environment: [String: String] = [:],
         flags: [NodeOption: [String]] = [:]
     ) {
-        self.file = file
+        self.files = files
         self.environment = environment
         self.flags = flags
     }
 }
 
-/// The raw values of an option, from the source with the highest precedence.
+/// The raw values of an option, from one source.
 package struct Setting: Sendable {
+    package enum Source: String, Sendable {
+        case preset, file, environment, flag, set
+    }
+
     package var option: NodeOption
     package var values: [String]
+    package var source: Source
     /// The flag, variable or file that set the option.
     package var path: String
     package var line: Int?
 
-    package init(option: NodeOption, values: [String], path: String, line: Int? = nil) {
+    package init(
+        option: NodeOption, values: [String], source: Source = .preset, path: String,
+        line: Int? = nil
+    ) {
         self.option = option
         self.values = values
+        self.source = source
         self.path = path
         self.line = line
     }
@@ -37,20 +46,37 @@ package struct Setting: Sendable {
     package func problem(_ message: String, fix: String) -> ConfigError {
         ConfigError(path: path, line: line, message: message, fix: fix)
     }
+
+    /// `PATH` or `PATH:LINE`.
+    package var location: String { line.map { "\(path):\($0)" } ?? path }
+
+    /// The values, without tokens.
+    package var redactedValues: [String] {
+        values.map { option == .token || mayHoldToken($0) ? "\(RedactedText($0))" : $0 }
+    }
+
+    var summary: String { values.isEmpty ? "none" : values.map(quoted).joined(separator: ", ") }
 }
 
 extension ConfigSources {
+    /// The highest-precedence setting of each option, valid or not.
+    package var settings: [NodeOption: Setting] {
+        var ignored: [ConfigError] = []
+        return settings(&ignored)
+    }
+
     /// Returns the highest-precedence setting of each option, and appends errors to `problems`.
     func settings(_ problems: inout [ConfigError]) -> [NodeOption: Setting] {
-        var levels = [presets]
-        levels.append(fileSettings(&problems))
+        var levels = [presets] + files.map(\.settings)
+        problems += files.flatMap(\.problems)
         levels.append(environmentSettings(&problems))
         var given: [NodeOption: Setting] = [:]
         for option in NodeOption.allCases {
             guard let values = flags[option], !values.isEmpty else { continue }
-            given[option] = Setting(option: option, values: values, path: option.flag)
+            given[option] = Setting(
+                option: option, values: values, source: .flag, path: option.flag)
         }
-        levels.append(given)
+        levels += [given, stored.settings]
 
         var result: [NodeOption: Setting] = [:]
         for level in levels {
@@ -71,42 +97,6 @@ extension ConfigSources {
         }
     }
 
-    private func fileSettings(_ problems: inout [ConfigError]) -> [NodeOption: Setting] {
-        guard let file else { return [:] }
-        var result: [NodeOption: Setting] = [:]
-        for entry in parseConfigFile(file.text, path: file.path, problems: &problems) {
-            guard let option = NodeOption(rawValue: entry.key) else {
-                problems.append(
-                    ConfigError(
-                        path: file.path, line: entry.line, message: "unknown key \(entry.key)",
-                        fix: suggestion(for: entry.key, among: NodeOption.allCases.map(\.rawValue))
-                    ))
-                continue
-            }
-            if entry.isList, !option.isList {
-                problems.append(
-                    ConfigError(
-                        path: file.path, line: entry.line,
-                        message: "\(entry.key) does not accept a list",
-                        fix: "use \(entry.key): VALUE"))
-                continue
-            }
-            // A key without a value is null, which is the same as omitting the key.
-            guard entry.isList || !entry.values.isEmpty else { continue }
-            guard result[option] == nil else {
-                problems.append(
-                    ConfigError(
-                        path: file.path, line: entry.line,
-                        message: "\(option.names.joined(separator: " and ")) are the same option",
-                        fix: "remove one of the two"))
-                continue
-            }
-            result[option] = Setting(
-                option: option, values: entry.values, path: file.path, line: entry.line)
-        }
-        return result
-    }
-
     private func environmentSettings(_ problems: inout [ConfigError]) -> [NodeOption: Setting] {
         let found = EnvironmentSettings(environment)
         for name in found.unknown {
@@ -116,12 +106,6 @@ extension ConfigSources {
                     fix: suggestion(for: name, among: EnvironmentSettings.known.sorted())))
         }
         return found.settings
-    }
-
-    /// The directories that contain cloud-config files, or `nil` if none are set.
-    package var cloudConfig: Setting? {
-        var ignored: [ConfigError] = []
-        return settings(&ignored)[.cloudConfig]
     }
 }
 

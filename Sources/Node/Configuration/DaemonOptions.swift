@@ -1,3 +1,4 @@
+import ClusterPlan
 import Cryptography
 import Logging
 import MeshNode
@@ -38,6 +39,10 @@ package struct DaemonOptions: Hashable, Sendable {
     package var dnsIntegration: DNSIntegrationMode?
     /// `nil` means no API.
     package var api: APIAddress? = DaemonOptions.defaultAPI
+    /// The name or ID of the group that owns the API's unix socket; `nil` keeps the process's.
+    package var apiSocketGroup: String?
+    /// The permission bits of that socket; `nil` selects 0660 with a group, and otherwise 0600.
+    package var apiSocketMode: UInt32?
     /// What manages the datastore's process.
     package var initSystem = InitSystemMode.auto
     /// A path, or a name to look up in the standard directories.
@@ -68,6 +73,24 @@ package struct DaemonOptions: Hashable, Sendable {
     package subscript<Value>(dynamicMember choice: WritableKeyPath<NodeSettings, Value>) -> Value {
         get { choices[keyPath: choice] }
         set { choices[keyPath: choice] = newValue }
+    }
+}
+
+extension DaemonOptions {
+    /// Returns the options of a ``ResolvedOptions``.
+    package static func resolve(
+        _ sources: ConfigSources, machineHostname: String, datastores: [DatastoreKind]
+    ) throws(ConfigErrors) -> DaemonOptions {
+        try ResolvedOptions(sources, machineHostname: machineHostname, datastores: datastores)
+            .options
+    }
+
+    /// Converts the first label of `machineHostname` to a DNS label, or returns `node` if that
+    /// fails.
+    static func defaultHostname(_ machineHostname: String) -> String {
+        let label = machineHostname.lowercased().prefix { $0 != "." }.prefix(63)
+        let sanitized = String(label.map { isLabelCharacter($0) ? $0 : "-" })
+        return hostLabel(sanitized) ?? "node"
     }
 }
 

@@ -21,7 +21,8 @@ package struct EnvironmentSettings {
                 else { continue }
                 let parts = value.split { $0 == "," || $0 == " " }.map(String.init)
                 settings[option] = Setting(
-                    option: option, values: option.isList ? parts : [value], path: name)
+                    option: option, values: option.isList ? parts : [value], source: .environment,
+                    path: name)
             }
         }
         for name in environment.keys.sorted() where !Self.known.contains(name) {

@@ -65,6 +65,19 @@ extension NodeOption {
         APIOptionValue.init
     ) { $0.api = $1.address }.withBooleanValues(off: "off").withEdgevpnName("APILISTEN")
 
+    package static let apiSocketGroup = NodeOption(
+        "api-socket-group", "group",
+        "Give this group read-only access to the API's unix socket. (default: none)",
+        takes: "a group name from /etc/group, or a group ID", nonEmpty
+    ) { $0.apiSocketGroup = $1 }
+
+    package static let apiSocketMode = NodeOption(
+        "api-socket-mode", "mode",
+        "Set the permissions of the API's unix socket. Users other than root and the node's own "
+            + "get read-only access. (default: 0660 with --api-socket-group, otherwise 0600)",
+        takes: "octal permissions that include 0600, such as 0660 or 0666", socketMode
+    ) { $0.apiSocketMode = $1 }
+
     /// The cloud-config files are read before the other options.
     package static let cloudConfig = NodeOption.list(
         "cloud-config", "dir",

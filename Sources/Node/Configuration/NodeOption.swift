@@ -122,11 +122,30 @@ extension NodeOption: CaseIterable {
     package static let allCases: [NodeOption] = [
         token, tokenFile, stateDirectory, interface, address, hostname, listen, peer, dht,
         dhtBootstrap, dhtAnnounce, dhtPlain, mdns, dns, dnsZone, dnsUpstream, dnsRoute, dnsClient,
-        dnsQueryLog, dnsIntegration, api, relay, relayTLS, portMapping, birthdayPunching,
+        dnsQueryLog, dnsIntegration, api, apiSocketGroup, apiSocketMode, relay, relayTLS,
+        portMapping, birthdayPunching,
         openFirewall, route, acceptRoutes, routeMasquerade, routeDNS, offerExit, exitNode,
         exitFallback, proxy, proxyLogin, forward, serve, shards, packetCipher, cluster, role,
         initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
         logLevel,
+    ]
+
+    /// Whether a running node follows a change of this option.
+    package var isLive: Bool { Self.live.contains(self) }
+
+    private static let live: Set<NodeOption> = [
+        hostname, peer, dhtBootstrap, mdns, route, acceptRoutes, routeMasquerade, routeDNS,
+        offerExit, exitNode, exitFallback, dns, dnsUpstream, dnsRoute, dnsClient, dnsQueryLog,
+        dnsIntegration, relay, birthdayPunching, logLevel,
+    ]
+
+    /// Whether `set` can store this option. An API client must not be able to choose the files that
+    /// the node reads, writes or runs, its datastore, or who can reach the API.
+    package var isSettable: Bool { isLive || Self.settableWithRestart.contains(self) }
+
+    private static let settableWithRestart: Set<NodeOption> = [
+        address, listen, dht, dhtAnnounce, dhtPlain, dnsZone, relayTLS, portMapping, openFirewall,
+        proxy, forward, serve, shards, packetCipher,
     ]
 
     package init?(rawValue: String) {
@@ -166,9 +185,23 @@ extension NodeOption: CaseIterable {
         return isOn ? words.on ?? text : words.off
     }
 
-    /// The help text with the accepted values inserted before the default.
-    package func help(listing choices: String) -> String {
-        help.replacing(". (default:", with: ": \(choices). (default:")
+    /// The help text, which also states whether a change needs a restart.
+    ///
+    /// - Parameter choices: accepted values to insert before the default.
+    package func description(listing choices: String? = nil) -> String {
+        let list = choices.map { ": \($0)" } ?? ""
+        let effect = isLive ? "Applies without a restart" : "Requires a restart"
+        return help.replacing(". (default:", with: "\(list). \(effect). (default:")
+    }
+
+    /// The default, as the help describes it.
+    package var defaultDescription: String {
+        help.firstRange(of: "(default: ").map { String(help[$0.upperBound...].dropLast()) } ?? "off"
+    }
+
+    /// Whether `values` is how `set` spells an empty list: an empty string, or `none`.
+    func isEmptyList(_ values: [String]) -> Bool {
+        isList && (values == [""] || (values == ["none"] && isValid?("none") == false))
     }
 
     func apply(

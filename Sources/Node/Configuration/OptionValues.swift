@@ -181,8 +181,25 @@ func networkResolver(_ text: String) -> NetworkResolver? {
     return NetworkResolver(suffix: suffix, server: server)
 }
 
-/// Quotes user input for a message, truncated to one line and without control characters.
+/// Parses octal permission bits that let the owner read and write.
+func socketMode(_ text: String) -> UInt32? {
+    let digits = text.hasPrefix("0o") ? text.dropFirst(2) : text[...]
+    guard digits.allSatisfy(\.isNumber), let mode = UInt32(digits, radix: 8), mode <= 0o777,
+        mode & 0o600 == 0o600
+    else { return nil }
+    return mode
+}
+
+/// Whether `text` contains a token of this project or of edgevpn, whose tokens are base64 of a file
+/// that starts with `otp:`.
+func mayHoldToken(_ text: String) -> Bool {
+    let isLong = text.split(whereSeparator: \.isWhitespace).contains { $0.utf8.count >= 64 }
+    return isLong && (text.contains(NetworkToken.prefix) || text.contains("b3RwO"))
+}
+
+/// Quotes user input for a message, truncated to one line and without control characters or tokens.
 package func quoted(_ text: String) -> String {
+    guard !mayHoldToken(text) else { return "\(RedactedText(text))" }
     let shown = text.unicodeScalars.prefix(60).map { scalar in
         scalar.properties.generalCategory == .control ? "?" : String(scalar)
     }

@@ -32,19 +32,23 @@ package struct APIServer: Sendable {
 
     /// Starts listening.
     ///
-    /// A unix socket gets mode 0600, and a missing directory is created with mode 0700. A stale
-    /// socket file is replaced.
-    package static func bind(to address: APIAddress) async throws -> APIServer {
+    /// A missing directory of a unix socket is created, and a stale socket file is replaced.
+    package static func bind(
+        to address: APIAddress, permissions: SocketPermissions = SocketPermissions()
+    ) async throws -> APIServer {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
-            return try await APIServer(address, group)
+            return try await APIServer(address, permissions, group)
         } catch {
             try? await group.shutdownGracefully()
             throw error
         }
     }
 
-    private init(_ address: APIAddress, _ group: MultiThreadedEventLoopGroup) async throws {
+    private init(
+        _ address: APIAddress, _ permissions: SocketPermissions,
+        _ group: MultiThreadedEventLoopGroup
+    ) async throws {
         let connections = APIConnections()
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -54,9 +58,8 @@ package struct APIServer: Sendable {
         case .unix(let path):
             try await prepareSocket(path, group)
             listener = try await mappingBindError(address) {
-                try await bootstrap.bind(unixDomainSocketPath: path).get()
+                try await bootstrap.withBoundSocket(permissions.bindSocket(at: path)).get()
             }
-            try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: path)
             self.address = address
         case .tcp(let socket):
             listener = try await mappingBindError(address) {
@@ -152,9 +155,10 @@ private func prepareSocket(_ path: String, _ group: any EventLoopGroup) async th
     let directory = path.split(separator: "/").dropLast().joined(separator: "/")
     if !files.fileExists(atPath: "/\(directory)") {
         do {
+            // The socket's own permissions decide who can connect.
             try files.createDirectory(
                 atPath: "/\(directory)", withIntermediateDirectories: true,
-                attributes: [.posixPermissions: 0o700])
+                attributes: [.posixPermissions: 0o711])
         } catch {
             throw APIListenError(
                 message: "cannot create the API socket directory /\(directory)",

@@ -13,21 +13,30 @@ package enum CommandExit: Int32 {
 package struct CommandFailure: Error, CustomStringConvertible {
     package var code: CommandExit
     package var description: String
+    /// The same failure with its parts apart.
+    package let problems: [ConfigError]
 
     package init(code: CommandExit, description: String) {
         self.code = code
         self.description = description
+        problems = [ConfigError(path: "", message: description, fix: "fix that error")]
+    }
+
+    private init(_ code: CommandExit, _ label: String, _ problems: [ConfigError]) {
+        self.code = code
+        description = problems.map { "\(label): \($0)" }.joined(separator: "\n")
+        self.problems = problems
     }
 
     /// An operational failure.
     package static func operating(_ message: String, fix: String) -> CommandFailure {
-        CommandFailure(code: .operatingFailure, description: "error: \(message); \(fix)")
+        CommandFailure(
+            .operatingFailure, "error", [ConfigError(path: "", message: message, fix: fix)])
     }
 
     /// Invalid user input. All errors are reported together.
     package static func mistakes(_ problems: [ConfigError]) -> CommandFailure {
-        let lines = problems.map { "error: \($0)" }
-        return CommandFailure(code: .invalidUsage, description: lines.joined(separator: "\n"))
+        CommandFailure(.invalidUsage, "error", problems)
     }
 
     package static func usageError(_ path: String, _ message: String, fix: String) -> CommandFailure
@@ -37,7 +46,8 @@ package struct CommandFailure: Error, CustomStringConvertible {
 
     /// A rejected operation that is possible but unsafe.
     package static func refused(_ message: String, fix: String) -> CommandFailure {
-        CommandFailure(code: .refusedForSafety, description: "refused: \(message); \(fix)")
+        CommandFailure(
+            .refusedForSafety, "refused", [ConfigError(path: "", message: message, fix: fix)])
     }
 }
 

@@ -18,8 +18,13 @@ package struct AtomicFile: Sendable {
 
     /// The stored payload and the format version it was written with; `nil` if the file is missing.
     package func load() throws(StorageError) -> (payload: [UInt8], version: UInt16)? {
-        let (path, limit) = (path, limit)
-        let fileSystem = directory.fileSystem
+        try Self.load(path, kind: kind, limit: limit, directory.fileSystem)
+    }
+
+    /// Reads a file without locking its directory.
+    static func load(
+        _ path: String, kind: FileKind, limit: Int, _ fileSystem: any FileSystem
+    ) throws(StorageError) -> (payload: [UInt8], version: UInt16)? {
         let bytes: [UInt8]? = try wrapping { () throws(FileSystemError) in
             guard try fileSystem.status(of: path) != nil else { return nil }
             let handle = try fileSystem.open(path, .read)
@@ -38,18 +43,36 @@ package struct AtomicFile: Sendable {
 
     /// Replaces the file. The payload is durable when this returns.
     package func store(_ payload: [UInt8]) throws(StorageError) {
+        try stage(payload)
+        try commit()
+    }
+
+    /// Writes the payload beside the file, which is the step that fails on a full disk.
+    package func stage(_ payload: [UInt8]) throws(StorageError) {
         guard payload.count <= limit else {
             throw .tooLarge(path: path, size: payload.count, limit: limit)
         }
-        try directory.replace(name, with: Frame.encode(payload, kind: kind, sequence: 0))
+        try directory.stage(Frame.encode(payload, kind: kind, sequence: 0), for: name)
+    }
+
+    /// Replaces the file with the staged payload, which is durable when this returns.
+    package func commit() throws(StorageError) { try directory.commit(name) }
+
+    /// Removes the staged payload.
+    package func discard() {
+        try? directory.fileSystem.remove(path + StateDirectory.temporarySuffix)
     }
 }
 
 extension StateDirectory {
     /// Writes `bytes` to a temporary file, syncs it, and renames it over the target.
     func replace(_ name: String, with bytes: [UInt8]) throws(StorageError) {
-        let target = path(of: name)
-        let temporary = target + StateDirectory.temporarySuffix
+        try stage(bytes, for: name)
+        try commit(name)
+    }
+
+    fileprivate func stage(_ bytes: [UInt8], for name: String) throws(StorageError) {
+        let temporary = path(of: name) + StateDirectory.temporarySuffix
         try wrapping { () throws(FileSystemError) in
             let handle = try fileSystem.open(temporary, .replacing)
             do throws(FileSystemError) {
@@ -61,7 +84,13 @@ extension StateDirectory {
                 throw error
             }
             fileSystem.close(handle)
-            try fileSystem.rename(temporary, to: target)
+        }
+    }
+
+    fileprivate func commit(_ name: String) throws(StorageError) {
+        let target = path(of: name)
+        try wrapping { () throws(FileSystemError) in
+            try fileSystem.rename(target + StateDirectory.temporarySuffix, to: target)
             try fileSystem.synchronizeDirectory(path)
         }
     }

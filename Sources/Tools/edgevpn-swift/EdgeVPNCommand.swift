@@ -35,6 +35,11 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                     InstallCommand.self, UninstallCommand.self,
                 ]),
             CommandGroup(
+                name: "Configure",
+                subcommands: [
+                    SetCommand.self, UnsetCommand.self, ReloadCommand.self, ConfigCommand.self,
+                ]),
+            CommandGroup(
                 name: "Inspect",
                 subcommands: [
                     StatusCommand.self, PeersCommand.self, PingCommand.self, DoctorCommand.self,

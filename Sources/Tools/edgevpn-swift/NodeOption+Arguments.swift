@@ -7,8 +7,7 @@ extension NodeOption {
     /// - Parameter choices: accepted values to insert into the help.
     fileprivate func argumentHelp(choices: String? = nil) -> ArgumentHelp {
         guard !help.isEmpty else { return .hidden }
-        return ArgumentHelp(
-            "\(choices.map { self.help(listing: $0) } ?? help)", valueName: valueName)
+        return ArgumentHelp(description(listing: choices), valueName: valueName)
     }
 
     fileprivate var flagNames: NameSpecification {
@@ -16,7 +15,7 @@ extension NodeOption {
     }
 
     fileprivate func setting(_ text: String) -> Setting {
-        Setting(option: self, values: [text], path: flag)
+        Setting(option: self, values: [text], source: .flag, path: flag)
     }
 }
 

@@ -8,7 +8,9 @@ import MeshNode
 import ProcessSupport
 
 /// This machine's cloud-config files, as read by `up --cloud-config` and the Kairos provider.
-package struct CloudConfigInput {
+package struct CloudConfigInput: Sendable {
+    static let liveBootStateDirectory: String = "/run/edgevpn-visit"
+
     package let settings: KairosSettings
     package let boot: BootKind
 
@@ -177,7 +179,7 @@ extension CloudConfigInput {
         guard boot != .installed else { return }
         config.clusterKind = .none
         config.clusterRole = .none
-        config.stateDirectory = "/run/edgevpn-visit"
+        config.stateDirectory = Self.liveBootStateDirectory
         let what = boot == .recovery ? "in recovery mode" : "from live media or the network"
         printError(
             "notice: this machine booted \(what): the node joins the mesh but not the cluster, "

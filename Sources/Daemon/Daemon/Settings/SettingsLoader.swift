@@ -4,60 +4,61 @@ import Glibc
 import MeshBase
 import MeshNode
 import ProcessSupport
+import Storage
+import YAML
 
-/// Reads the options of `up` from the flags, the environment and the files.
+/// Reads the options of `up` from the stored values, the flags, the environment and the files.
 package struct SettingsLoader: Sendable {
     private let flags: [NodeOption: [String]]
     private let configFile: String?
+    private let environment: [String: String]
+    /// Read once, so that a reload does not rename the node after the machine was renamed.
+    private let hostname: String = machineHostname()
 
-    package init(flags: [NodeOption: [String]], configFile: String?) {
+    package init(
+        flags: [NodeOption: [String]], configFile: String?,
+        environment: [String: String] = ProcessInput.current.environment
+    ) {
         self.flags = flags
         self.configFile = configFile
+        self.environment = environment
     }
 
-    /// Returns the options and the token to start a node with.
-    package func prepareStart() throws -> (config: DaemonOptions, token: NetworkToken) {
-        var (config, cloud) = try resolveAll()
-        var token = try readToken(config)
-        if let cloud {
-            cloud.warn()
-            cloud.restrictForLiveBoot(&config)
-            if cloud.boot != .installed { token = token.grown() }
-            try cloud.storeSettings(for: config)
-        }
-        if let address = config.fixedIPv4 {
-            guard token.ipv4Range.contains(address),
-                config.addressLength.map({ $0 >= token.ipv4Range.length }) ?? true
-            else {
-                throw CommandFailure.usageError(
-                    "--address",
-                    "the address is outside the mesh's address range \(token.ipv4Range)",
-                    fix: "choose an address in that range, or remove --address")
-            }
-        }
-        if config.interfaceName != nil, geteuid() != 0 {
-            throw CommandFailure.operating(
-                "creating a TUN interface requires root",
-                fix:
-                    "run as root, or pass --interface none --proxy 127.0.0.1:1080 to reach "
-                    + "the mesh through a proxy"
-            )
-        }
-        if config.api == DaemonOptions.defaultAPI { config.api = DefaultAPIAddress.forNode }
-        if let file = config.proxy.loginFile {
-            let text = try readConfig(file, "--proxy-login")
-            config.proxy.login = RedactedText(
-                text.split(whereSeparator: \.isNewline).first.map(String.init) ?? "")
-        }
-        return (config, token)
+    /// The sources at one moment.
+    struct Inputs: Sendable {
+        var sources: ConfigSources
+        var cloud: CloudConfigInput?
+        /// The content of configuration files that are pipes, by path.
+        var pipes: [String: String] = [:]
+
+        var paths: [String] { sources.files.map(\.path) }
     }
 
-    /// Resolves the configuration from the flags, the environment and the files.
-    package func resolve() throws -> DaemonOptions { try resolveAll().config }
+    /// Resolves the options without the stored values.
+    package func resolve() throws(CommandFailure) -> DaemonOptions {
+        warnAboutIgnoredVariables()
+        return try resolve(readFiles().sources).options
+    }
 
-    private func resolveAll() throws -> (config: DaemonOptions, cloud: CloudConfigInput?) {
-        let environment = ProcessInput.current.environment
-        var sources = ConfigSources(environment: environment, flags: flags)
+    func resolve(_ sources: ConfigSources) throws(CommandFailure) -> ResolvedOptions {
+        do throws(ConfigErrors) {
+            return try ResolvedOptions(
+                sources, machineHostname: hostname, datastores: Datastore.kinds)
+        } catch {
+            throw .mistakes(error.problems)
+        }
+    }
+
+    func warnAboutIgnoredVariables() {
+        EdgeVPNCompatibility.warn(aboutIgnored: EnvironmentSettings(environment).idle)
+    }
+
+    /// Reads every source except the stored values.
+    ///
+    /// - Parameter previous: an earlier result, which supplies what can be read only once.
+    func readFiles(after previous: Inputs? = nil) throws(CommandFailure) -> Inputs {
+        var inputs = Inputs(sources: ConfigSources(environment: environment, flags: flags))
+        inputs.pipes = previous?.pipes ?? [:]
         var network: Setting?
         for (place, path) in [
             ("EDGEVPNCONFIG", environment["EDGEVPNCONFIG"]),
@@ -67,32 +68,50 @@ package struct SettingsLoader: Sendable {
             ),
         ] {
             guard let path, !path.isEmpty else { continue }
-            let text = try readConfig(path, place)
+            let text = if let text = inputs.pipes[path] { text } else { try read(path, place) }
+            if ConfigFiles.isSpecial(path) { inputs.pipes[path] = text }
             if let token = try EdgeVPNCompatibility.token(inFile: text, at: path) {
                 network = Setting(option: .token, values: [token], path: path)
             } else {
-                sources.file = (path, text)
+                inputs.sources.files =
+                    [ConfigFile(parsing: text, path: path)] + ConfigFiles.dropIns(of: path)
             }
         }
-        let cloud = try sources.cloudConfig.map { try CloudConfigInput($0) }
-        sources.presets = cloud?.presets ?? [:]
-        if let network { sources.presets[.token] = network }
-        EdgeVPNCompatibility.warn(aboutIgnored: EnvironmentSettings(environment).idle)
-        do throws(ConfigErrors) {
-            let config = try DaemonOptions.resolve(
-                sources, machineHostname: machineHostname(), datastores: Datastore.kinds)
-            return (config, cloud)
+        if let places = inputs.sources.settings[.cloudConfig] {
+            inputs.cloud = try CloudConfigInput(places)
+        }
+        inputs.sources.presets = inputs.cloud?.presets ?? [:]
+        if let network { inputs.sources.presets[.token] = network }
+        return inputs
+    }
+
+    /// Finds the state directory, even if other options are invalid.
+    func stateLocation(_ inputs: Inputs) throws(CommandFailure) -> StateLocation {
+        var chosen = inputs.sources.settings[.stateDirectory]?.values.last
+        // Resolving reports a relative path.
+        if chosen?.hasPrefix("/") == false { _ = try resolve(inputs.sources) }
+        if let cloud = inputs.cloud, cloud.boot != .installed {
+            chosen = CloudConfigInput.liveBootStateDirectory
+        }
+        do throws(StorageError) {
+            return try StateLocation.find(chosen: chosen)
         } catch {
-            throw CommandFailure.mistakes(error.problems)
+            throw CommandFailure(NodeServiceError.storage(error))
         }
     }
 
-    private func readConfig(_ path: String, _ place: String) throws -> String {
+    /// Reads every source.
+    func readAll() throws(CommandFailure) -> Inputs {
+        var inputs = try readFiles()
+        inputs.sources.stored = try StoredOptions(inDirectory: stateLocation(inputs).path)
+        return inputs
+    }
+
+    func read(_ path: String, _ place: String) throws(CommandFailure) -> String {
         do throws(ReadFailure) {
-            let bytes = try readFile(path, limit: 1 << 20)
-            return String(decoding: normalizedText(bytes), as: UTF8.self)
+            return try ConfigFiles.text(of: path)
         } catch {
-            throw CommandFailure.usageError(
+            throw .usageError(
                 place, "cannot read \(path): \(error.reason)", fix: "specify a readable file")
         }
     }
@@ -100,10 +119,10 @@ package struct SettingsLoader: Sendable {
     /// Reads the token from the configuration, or else from the systemd credential `edgevpn-token`
     /// (systemd.exec(5), LoadCredential=), or else from the installed file. systemd before 247 and
     /// some containers do not provide credentials.
-    private func readToken(_ config: DaemonOptions) throws -> NetworkToken {
+    func readToken(_ config: DaemonOptions) throws(CommandFailure) -> NetworkToken {
         if let text = config.token { return try parseToken(text.text, path: "token") }
         if let file = config.tokenFile { return try parseToken(inFile: file, path: "token-file") }
-        if let directory = ProcessInput.current.environment["CREDENTIALS_DIRECTORY"] {
+        if let directory = environment["CREDENTIALS_DIRECTORY"] {
             let file = "\(directory)/edgevpn-token"
             if access(file, F_OK) == 0 { return try parseToken(inFile: file, path: file) }
         }
@@ -111,9 +130,27 @@ package struct SettingsLoader: Sendable {
             return try parseToken(
                 inFile: InstalledService.tokenFile, path: InstalledService.tokenFile)
         }
-        throw CommandFailure.usageError(
+        throw .usageError(
             "--token-file", "no token was provided",
             fix: "pass --token-file FILE or set EDGEVPN_TOKEN; to create a token, run "
                 + "`edgevpn-swift token new --nodes 3 > token`")
+    }
+}
+
+extension StoredOptions {
+    /// Reads the stored values. A damaged file is an error, because it may have held a kill switch.
+    init(inDirectory path: String) throws(CommandFailure) {
+        do throws(StorageError) {
+            self.init(try OptionsFile.load(inDirectory: path))
+        } catch {
+            let reset =
+                "discard the values of `set` with `edgevpn-swift unset --all --state-dir \(path)`"
+            switch error {
+            case .corrupt:
+                throw .operating("\(error)", fix: "restore the file from a backup, or \(reset)")
+            case .newerVersion: throw .operating("\(error)", fix: "\(error.fix), or \(reset)")
+            default: throw .operating("\(error)", fix: error.fix)
+            }
+        }
     }
 }

@@ -87,6 +87,11 @@ struct InstallCommand: ParsableCommand {
                 "--config", "cannot be combined with other options",
                 fix: "move those options into the file")
         }
+        if let file = node.config, file != path, !ConfigFiles.dropIns(of: file).isEmpty {
+            throw CommandFailure.usageError(
+                "--config", "\(file) has drop-in files, which `install` does not copy",
+                fix: "move them to \(installation.root)\(ConfigFiles.installedDropIns)")
+        }
         let text =
             try node.config.map { try readFile($0, limit: 65_536) }.map {
                 String(decoding: normalizedText($0), as: UTF8.self)
@@ -98,7 +103,9 @@ struct InstallCommand: ParsableCommand {
         guard present == ServiceConfigFile.parsedConfig(text, path: path) else {
             throw CommandFailure.refused(
                 "\(path) already sets different options",
-                fix: "edit that file, or run `uninstall` first")
+                fix:
+                    "change them with `edgevpn-swift set`, edit that file, or run `uninstall` first"
+            )
         }
         return nil
     }

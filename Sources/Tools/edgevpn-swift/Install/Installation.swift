@@ -1,5 +1,6 @@
 import ArgumentParser
 import Configuration
+import Daemon
 import Glibc
 import ProcessSupport
 import Storage
@@ -39,7 +40,8 @@ struct Installation {
             case bytes([UInt8], mode: mode_t)
             case copy(of: String, mode: mode_t)
             case link(to: String)
-            /// Created by the service at run time.
+            /// Created by the service at run time. A path with a trailing slash is an empty
+            /// directory.
             case later
         }
 
@@ -64,15 +66,14 @@ struct Installation {
         guard !exists(Installation.packageUnit) else {
             throw .refused(
                 "edgevpn-swift was installed from a package",
-                fix: "use the package manager; set options in \(InstalledService.configFile)")
+                fix: "use the package manager; set options with `edgevpn-swift set` or in "
+                    + "\(ConfigFiles.installedDropIns)/*.yaml")
         }
     }
 
     /// The installed configuration; `nil` if it is missing or invalid.
     var config: DaemonOptions? {
-        let path = root + InstalledService.configFile
-        let text = (try? readFile(path, limit: 65_536)).map { String(decoding: $0, as: UTF8.self) }
-        return text.flatMap { ServiceConfigFile.parsedConfig($0, path: path) }
+        ServiceConfigFile.resolve(ConfigFiles.read(root + InstalledService.configFile))
     }
 
     /// Where the installed node keeps its state.
@@ -104,7 +105,7 @@ struct Installation {
     }
 
     private func parts(options: String?, token: String?) throws(CommandFailure) -> [Part] {
-        var parts: [Part] = []
+        var parts = [Part(ConfigFiles.installedDropIns + "/", .later)]
         if let options { parts.append(Part(InstalledService.configFile, options, mode: 0o600)) }
         if let token { parts.append(Part(InstalledService.tokenFile, token + "\n", mode: 0o600)) }
         do throws(ReadFailure) {

@@ -1,8 +1,10 @@
 import ArgumentParser
 import ClusterHost
 import Configuration
+import Daemon
 import FoundationEssentials
 import ProcessSupport
+import YAML
 
 /// Generates the service's configuration file, which lists every option of `up` with its help.
 enum ServiceConfigFile {
@@ -10,8 +12,10 @@ enum ServiceConfigFile {
     static func text(_ given: [NodeOption: [String]]) -> String {
         let header = """
             # Configuration of the edgevpn-swift node. The token is stored in a separate file.
-            # To set an option, uncomment its line and edit the value, then restart the service.
-            # `edgevpn-swift up --help` lists the same options.
+            # To change an option, run `edgevpn-swift set`, or copy its line to a file such as
+            # \(ConfigFiles.installedDropIns)/local.yaml and run `edgevpn-swift reload`. Both override
+            # this file. If you edit this file, a package upgrade may ask which version to keep.
+            # `edgevpn-swift config show` prints the effective values.
 
             """
         return header
@@ -22,9 +26,13 @@ enum ServiceConfigFile {
 
     /// Parses a configuration file. Returns `nil` if it is invalid.
     static func parsedConfig(_ text: String, path: String) -> DaemonOptions? {
+        resolve([ConfigFile(parsing: text, path: path)])
+    }
+
+    /// Returns `nil` if the files are invalid.
+    static func resolve(_ files: [ConfigFile]) -> DaemonOptions? {
         try? DaemonOptions.resolve(
-            ConfigSources(file: (path, text)), machineHostname: "",
-            datastores: Datastore.kinds)
+            ConfigSources(files: files), machineHostname: "", datastores: Datastore.kinds)
     }
 
     private static func line(_ option: NodeOption, _ values: [String], _ help: Help) -> String {

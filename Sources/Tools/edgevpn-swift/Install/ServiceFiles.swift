@@ -1,10 +1,11 @@
+import Daemon
 import ProcessSupport
 
 extension Installation {
     /// The systemd unit. Requires systemd 247 or later.
     var systemdUnit: String {
         """
-        # Runs the edgevpn-swift node. Set its options in \(InstalledService.configFile).
+        # Runs the edgevpn-swift node. Set its options in \(ConfigFiles.installedDropIns)/*.yaml.
 
         [Unit]
         Description=edgevpn-swift peer-to-peer mesh VPN
@@ -16,6 +17,7 @@ extension Installation {
         [Service]
         Type=notify
         ExecStart=\(program) up --config \(InstalledService.configFile)
+        ExecReload=\(program) reload --service-pid $MAINPID
         LoadCredential=edgevpn-token:\(InstalledService.tokenFile)
         StateDirectory=edgevpn
         StateDirectoryMode=0700
@@ -71,7 +73,7 @@ extension Installation {
     var openRCScript: String {
         """
         #!/sbin/openrc-run
-        # Runs the edgevpn-swift node. Set its options in \(InstalledService.configFile).
+        # Runs the edgevpn-swift node. Set its options in \(ConfigFiles.installedDropIns)/*.yaml.
 
         description="edgevpn-swift peer-to-peer mesh VPN"
         supervisor=supervise-daemon
@@ -81,6 +83,7 @@ extension Installation {
         error_log=\(InstalledService.logFile)
         respawn_delay=2
         respawn_max=0
+        extra_started_commands="reload"
 
         depend() {
             after localmount bootmisc net firewall
@@ -93,6 +96,12 @@ extension Installation {
             fi
             # Inherited by the node.
             echo -900 >/proc/self/oom_score_adj || true
+        }
+
+        reload() {
+            ebegin "Reloading $RC_SVCNAME"
+            \(program) reload --service-pid "$(service_get_value child_pid)"
+            eend $?
         }
 
         """

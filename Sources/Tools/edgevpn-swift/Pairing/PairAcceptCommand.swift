@@ -90,26 +90,11 @@ struct PairAcceptCommand: AsyncParsableCommand {
         return try parseToken(inFile: tokenFile ?? InstalledService.tokenFile, path: "--token-file")
     }
 
-    /// Returns the mesh-wide options from the configuration file.
+    /// Returns the mesh-wide options from the configuration files and the values of `set`.
     private func options() throws(CommandFailure) -> [PairingPackage.Option] {
-        let path = config ?? InstalledService.configFile
-        if config == nil, access(path, F_OK) != 0 { return [] }
-        let text: String
-        do throws(ReadFailure) {
-            text = String(
-                decoding: normalizedText(try readFile(path, limit: 65_536)), as: UTF8.self)
-        } catch {
-            throw .usageError(
-                "--config", "cannot read \(path): \(error.reason)", fix: "specify a readable file")
-        }
-        do throws(ConfigErrors) {
-            let all = try ConfigSources.options(inFile: text, path: path)
-            return NodeOption.allCases.compactMap { option in
-                guard option.isShared, let values = all[option] else { return nil }
-                return PairingPackage.Option(name: option.rawValue, values: values)
-            }
-        } catch {
-            throw .mistakes(error.problems)
+        let all = try SettingsLoader.sharedOptions(configFile: config)
+        return NodeOption.allCases.compactMap { option in
+            all[option].map { PairingPackage.Option(name: option.rawValue, values: $0) }
         }
     }
 

@@ -6,6 +6,7 @@ import NetAddress
 import Pairing
 import ProcessSupport
 import Storage
+import YAML
 
 /// The files in which a new machine stores the received token and options.
 struct PairedFiles {
@@ -15,6 +16,13 @@ struct PairedFiles {
     /// Whether these are the paths that the service reads.
     var areDefaultPaths: Bool {
         token == InstalledService.tokenFile && options == InstalledService.configFile
+    }
+
+    /// The file that gets the options. The installed file may belong to a package, whose upgrade
+    /// stops at a prompt if the file was edited.
+    private var target: String {
+        options == InstalledService.configFile && access(options, F_OK) == 0
+            ? "\(ConfigFiles.installedDropIns)/10-pairing.yaml" : options
     }
 
     var hasToken: Bool {
@@ -29,7 +37,7 @@ struct PairedFiles {
                 fix: "run `pair accept` to send it to another machine, or remove the file to "
                     + "join a different mesh")
         }
-        for path in [token, options] {
+        for path in [token, target] {
             let directory = PairedFiles.directory(of: path)
             if access(directory, F_OK) != 0 { try make(directory) }
             guard access(directory, W_OK | X_OK) == 0 else {
@@ -61,19 +69,20 @@ struct PairedFiles {
         guard (try? parseToken(text, path: "token")) != nil else {
             throw ReadFailure(reason: "this release does not support the token's format")
         }
-        let old = try? readFile(options, limit: 65_536)
+        let target = target
+        let old = try? readFile(target, limit: 65_536)
         let merged = try merge(
             PairedFiles.options(of: package, from: member),
-            into: old.map { String(decoding: $0, as: UTF8.self) })
+            into: old.map { String(decoding: $0, as: UTF8.self) }, at: target)
         let files = LinuxFileSystem()
         defer {
-            for path in [token, options] { try? files.remove(path + PairedFiles.draftSuffix) }
+            for path in [token, target] { try? files.remove(path + PairedFiles.draftSuffix) }
         }
         do throws(FileSystemError) {
             try write(Array("\(text)\n".utf8), beside: token)
             if let merged {
-                try write(Array(merged.utf8), beside: options)
-                try put(options)
+                try write(Array(merged.utf8), beside: target)
+                try put(target)
             }
             try put(token)
         } catch {
@@ -101,19 +110,16 @@ struct PairedFiles {
         return options
     }
 
-    /// Returns the configuration file with the missing mesh-wide options added; `nil` if none is
+    /// Returns the text for `target` with the missing mesh-wide options added; `nil` if none is
     /// missing.
     private func merge(
-        _ received: [PairingPackage.Option], into old: String?
+        _ received: [PairingPackage.Option], into old: String?, at target: String
     ) throws(ReadFailure) -> String? {
-        var known: [NodeOption: [String]] = [:]
-        if let old {
-            do throws(ConfigErrors) {
-                known = try ConfigSources.options(inFile: old, path: options)
-            } catch {
-                throw ReadFailure(reason: "\(error)")
-            }
-        }
+        let isNew = access(options, F_OK) != 0
+        let files = isNew ? ConfigFiles.dropIns(of: options) : ConfigFiles.read(options)
+        let problems = files.flatMap(\.problems)
+        guard problems.isEmpty else { throw ReadFailure(reason: "\(ConfigErrors(problems))") }
+        let known = ConfigSources(files: files).settings
         var missing: [NodeOption: [String]] = [:]
         for entry in received {
             // A later release may have more options than this one.
@@ -126,14 +132,15 @@ struct PairedFiles {
             }
             missing[option] = entry.values
         }
-        if old != nil, missing.isEmpty { return nil }
-        let new = ServiceConfigFile.text(missing)
-        var text = new
-        if let old, !known.isEmpty {
-            let lines = new.split(separator: "\n").filter { !$0.hasPrefix("#") }
-            text = old + (old.hasSuffix("\n") ? "" : "\n") + lines.map { $0 + "\n" }.joined()
+        if !isNew, missing.isEmpty { return nil }
+        var text = ServiceConfigFile.text(missing)
+        if !isNew {
+            let lines = text.split(separator: "\n").filter { !$0.hasPrefix("#") }
+            let start = old ?? "# Options that this machine received when it was paired.\n"
+            text = start + (start.hasSuffix("\n") ? "" : "\n") + lines.map { $0 + "\n" }.joined()
         }
-        guard ServiceConfigFile.parsedConfig(text, path: options) != nil else {
+        let result = [ConfigFile(parsing: text, path: target)] + files.filter { $0.path != target }
+        guard ServiceConfigFile.resolve(result) != nil else {
             throw ReadFailure(reason: "the received options conflict with \(options)")
         }
         return text

@@ -1,39 +1,8 @@
 import ClusterPlan
 import MeshNode
 
-extension DaemonOptions {
-    /// Merges the sources over the defaults and validates the result.
-    ///
-    /// - Parameter machineHostname: its first label is the default hostname, with characters that
-    ///   are invalid in a DNS label replaced.
-    /// - Parameter datastores: the supported cluster types.
-    /// - Throws: all errors from all sources.
-    package static func resolve(
-        _ sources: ConfigSources, machineHostname: String, datastores: [DatastoreKind]
-    ) throws(ConfigErrors) -> DaemonOptions {
-        var problems: [ConfigError] = []
-        let settings = sources.settings(&problems)
-        var config = DaemonOptions(hostname: defaultHostname(machineHostname))
-        for option in NodeOption.allCases {
-            guard let setting = settings[option] else { continue }
-            problems += option.apply(setting, to: &config, datastores)
-        }
-        problems += OptionConflicts(config, settings, datastores).problems
-        guard problems.isEmpty else { throw ConfigErrors(problems) }
-        return config
-    }
-
-    /// Converts the first label of `machineHostname` to a DNS label, or returns `node` if that
-    /// fails.
-    static func defaultHostname(_ machineHostname: String) -> String {
-        let label = machineHostname.lowercased().prefix { $0 != "." }.prefix(63)
-        let sanitized = String(label.map { isLabelCharacter($0) ? $0 : "-" })
-        return hostLabel(sanitized) ?? "node"
-    }
-}
-
 /// Finds conflicts between options.
-private struct OptionConflicts {
+struct OptionConflicts {
     private(set) var problems: [ConfigError] = []
     private let settings: [NodeOption: Setting]
 
@@ -50,6 +19,14 @@ private struct OptionConflicts {
             addError(
                 .relayTLS, "relaying over TLS is on, but the relay is off",
                 fix: "remove this option, or remove --relay off")
+        }
+        if config.api == nil {
+            for option in [NodeOption.apiSocketGroup, .apiSocketMode] where settings[option] != nil
+            {
+                addError(
+                    option, "this option has no effect because the API is off",
+                    fix: "remove it, or remove --api off")
+            }
         }
         if config.opensFirewall, config.interfaceName == nil {
             addError(
@@ -107,7 +84,8 @@ private struct OptionConflicts {
                 .offerExit, "a machine cannot both use and be an exit node",
                 fix: "remove either --offer-exit or --exit-node")
         }
-        if settings[.exitFallback] != nil, config.exitNode == nil {
+        // An explicit `off` overrides an exit node, whose fallback may stay in a weaker source.
+        if settings[.exitFallback] != nil, settings[.exitNode] == nil {
             addError(
                 .exitFallback, "this option requires an exit node",
                 fix: "add --exit-node NAME, or remove this option")

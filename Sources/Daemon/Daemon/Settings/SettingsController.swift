@@ -1,0 +1,234 @@
+import Configuration
+import HTTPAPI
+import Logging
+import MeshNode
+import Operations
+import ProcessSupport
+import Runtime
+import Storage
+
+/// Changes the options of a running node, one change at a time.
+///
+/// 1. The sources are resolved and checked as a whole.
+/// 2. New stored values are written beside their file, which detects a full disk.
+/// 3. The node follows the live options, or throws and is unchanged.
+/// 4. The stored values replace their file.
+package actor SettingsController: SettingsManager {
+    package typealias Apply = @Sendable (DaemonOptions) async throws(NodeServiceError) -> Void
+
+    private let start: StartSettings
+    /// The options at launch, with the actual hostname and UDP port.
+    private let launched: DaemonOptions
+    private let directory: StateDirectory
+    private let apply: Apply
+    private let logger: Logger
+    /// The sources that were last accepted, and their result.
+    private var inputs: SettingsLoader.Inputs
+    private var desired: ResolvedOptions
+    /// What the node runs with.
+    private var active: ResolvedOptions
+    private var lastChange: Task<Result<ConfigChangeModel, APIError>, Never>?
+    package private(set) var warning: String?
+
+    package init(
+        _ start: StartSettings, launched: DaemonOptions, directory: StateDirectory, logger: Logger,
+        apply: @escaping Apply
+    ) {
+        self.start = start
+        self.launched = launched
+        self.directory = directory
+        self.logger = logger
+        self.apply = apply
+        inputs = start.inputs
+        desired = start.resolved
+        active = start.resolved
+    }
+
+    init(_ start: StartSettings, _ service: NodeService, launched: DaemonOptions, logger: Logger) {
+        var launched = launched
+        launched.listenPort = service.port
+        self.init(start, launched: launched, directory: service.stateDirectory, logger: logger) {
+            options throws(NodeServiceError) in try await service.apply(options)
+        }
+    }
+
+    package func change(_ change: OptionChange) async throws(APIError) -> ConfigChangeModel {
+        try await inTurn { await self.store(change) }
+    }
+
+    package func reload() async throws(APIError) -> ConfigChangeModel {
+        try await inTurn { await self.reread() }
+    }
+
+    package func check() -> ConfigCheckModel {
+        var paths = inputs.paths
+        do throws(CommandFailure) {
+            let next = try readAll()
+            paths = next.paths
+            let notes = start.loader.notes(next, try validate(next.sources))
+            return ConfigCheckModel(files: paths, problems: [], notes: notes)
+        } catch {
+            return ConfigCheckModel(files: paths, problems: error.problems, notes: [])
+        }
+    }
+
+    package func show() -> ConfigModel {
+        let notes = start.loader.notes(inputs, desired) + [warning].compactMap { $0 }
+        return ConfigModel(desired, active: active, files: inputs.paths, notes: notes)
+    }
+
+    /// Runs `body` after all earlier changes. It finishes even if the caller is canceled.
+    private func inTurn(
+        _ body: @escaping @Sendable () async -> Result<ConfigChangeModel, APIError>
+    ) async throws(APIError) -> ConfigChangeModel {
+        let task = Task { [lastChange] in
+            _ = await lastChange?.value
+            return await body()
+        }
+        lastChange = task
+        return try await task.value.get()
+    }
+
+    /// Changes the stored values. Edits of the files wait for a reload.
+    private func store(_ change: OptionChange) async -> Result<ConfigChangeModel, APIError> {
+        do throws(CommandFailure) {
+            var next = inputs
+            // The file, unlike `inputs`, has a change that was made while the node was starting.
+            let stored =
+                change.unsetAll == true
+                ? StoredOptions() : try StoredOptions(inDirectory: directory.path)
+            next.sources.stored = try stored.changed(by: change)
+            let resolved = try validate(next.sources, tolerating: inputs.sources)
+            // The next start reads the files as they are now.
+            if var onDisk = try? start.loader.readFiles(after: inputs).sources {
+                onDisk.stored = stored
+                if (try? validate(onDisk)) != nil {
+                    onDisk.stored = next.sources.stored
+                    _ = try validate(onDisk)
+                }
+            }
+            return .success(try await adopt(next, resolved, saving: true))
+        } catch {
+            return .failure(APIError(error))
+        }
+    }
+
+    private func reread() async -> Result<ConfigChangeModel, APIError> {
+        do throws(CommandFailure) {
+            let next = try readAll()
+            let result = try await adopt(next, validate(next.sources), saving: false)
+            warning = nil
+            logger.notice("reloaded the configuration")
+            for note in result.notes { logger.warning("\(note)") }
+            return .success(result)
+        } catch {
+            for problem in error.problems { logger.error("cannot reload: \(problem)") }
+            warning =
+                "the last reload failed, so the node keeps its previous options: "
+                + "\(error.problems.prefix(1).map(\.description).joined().printable); then run "
+                + "`edgevpn-swift reload`"
+            return .failure(APIError(error))
+        }
+    }
+
+    private func readAll() throws(CommandFailure) -> SettingsLoader.Inputs {
+        var next = try start.loader.readFiles(after: inputs)
+        next.sources.stored = try StoredOptions(inDirectory: directory.path)
+        return next
+    }
+
+    /// Resolves `sources`, and checks that the next start would succeed with them.
+    ///
+    /// - Parameter previous: sources whose problems on this machine do not count, so that a port
+    ///   that was taken since does not block unrelated changes.
+    private func validate(
+        _ sources: ConfigSources, tolerating previous: ConfigSources? = nil
+    ) throws(CommandFailure) -> ResolvedOptions {
+        let resolved = try start.loader.resolve(sources)
+        var problems = startProblems(resolved)
+        if !problems.isEmpty, let previous, let old = try? start.loader.resolve(previous) {
+            let known = startProblems(old)
+            problems.removeAll(where: known.contains)
+        }
+        guard problems.isEmpty else { throw .mistakes(problems) }
+        return resolved
+    }
+
+    private func startProblems(_ resolved: ResolvedOptions) -> [ConfigError] {
+        var token = start.token
+        let options = resolved.options
+        let isNewToken = options.token != launched.token || options.tokenFile != launched.tokenFile
+        if isNewToken, options.tokenFile.map(ConfigFiles.isSpecial) != true {
+            do throws(CommandFailure) {
+                token = try start.loader.readToken(options)
+            } catch {
+                return error.problems
+            }
+        }
+        let check = StartCheck(resolved)
+        return check.problems(token: token) + check.resourceProblems(besides: launched)
+    }
+
+    private func adopt(
+        _ next: SettingsLoader.Inputs, _ resolved: ResolvedOptions, saving: Bool
+    ) async throws(CommandFailure) -> ConfigChangeModel {
+        let following = active.following(resolved)
+        let changed = active.differences(from: following)
+        let file = saving ? OptionsFile.file(in: directory) : nil
+        do throws(NodeServiceError) {
+            try wrapStorage { () throws(StorageError) in
+                try file?.stage(OptionsFile.payload(next.sources.stored.values))
+            }
+            if !changed.isEmpty { try await apply(nodeOptions(following)) }
+        } catch {
+            file?.discard()
+            throw CommandFailure(error)
+        }
+        do throws(StorageError) {
+            try file?.commit()
+        } catch {
+            try? file?.store(OptionsFile.payload(inputs.sources.stored.values))
+            if !changed.isEmpty { try? await apply(nodeOptions(active)) }
+            throw CommandFailure(NodeServiceError.storage(error))
+        }
+        (inputs, desired, active) = (next, resolved, following)
+        let result = ConfigChangeModel(
+            running: true, applied: changed, restartRequired: active.differences(from: desired),
+            notes: start.loader.notes(next, resolved))
+        if !changed.isEmpty { logger.notice("applied \(result.applied.joined(separator: ", "))") }
+        if !result.restartRequired.isEmpty {
+            logger.notice(
+                "restart the node to apply \(result.restartRequired.joined(separator: ", "))")
+        }
+        return result
+    }
+
+    private func nodeOptions(_ resolved: ResolvedOptions) -> DaemonOptions {
+        var options = resolved.options
+        // A copied machine runs under another hostname than the one that it is configured with.
+        if options.hostname == start.resolved.options.hostname {
+            options.hostname = launched.hostname
+        }
+        return options
+    }
+}
+
+private func wrapStorage(_ body: () throws(StorageError) -> Void) throws(NodeServiceError) {
+    do {
+        try body()
+    } catch {
+        throw .storage(error)
+    }
+}
+
+extension APIError {
+    /// Puts one problem on each line. The fix is that of the last.
+    fileprivate init(_ failure: CommandFailure) {
+        let problems = failure.problems
+        let lines =
+            problems.dropLast().map(\.description) + problems.suffix(1).map(\.descriptionWithoutFix)
+        self.init(
+            failure.code == .invalidUsage ? .invalid : .unavailable,
+            lines.joined(separator: "\n"), fix: problems.last?.fix ?? "")
+    }
+}

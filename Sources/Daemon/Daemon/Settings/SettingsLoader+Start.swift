@@ -1,0 +1,79 @@
+import Configuration
+import Glibc
+import MeshNode
+import ProcessSupport
+import Storage
+
+/// What a node starts with.
+package struct StartSettings: Sendable {
+    /// The resolved options, adapted to this machine and this boot.
+    package let config: DaemonOptions
+    package let token: NetworkToken
+    let loader: SettingsLoader
+    let inputs: SettingsLoader.Inputs
+    let resolved: ResolvedOptions
+}
+
+extension SettingsLoader {
+    /// Returns the options and the token to start a node with. Waits for a state directory whose
+    /// disk is not mounted yet, because it holds the stored values.
+    package func prepareStart() async throws -> StartSettings {
+        var inputs = try readFiles()
+        warnAboutIgnoredVariables()
+        let location = try stateLocation(inputs)
+        try await waitUntilMounted(location)
+        do throws(CommandFailure) {
+            inputs.sources.stored = try StoredOptions(inDirectory: location.path)
+        } catch {
+            // A directory of another user has a more useful error.
+            do throws(StorageError) {
+                _ = try StateDirectory(location)
+            } catch {
+                throw CommandFailure(NodeServiceError.storage(error))
+            }
+            throw error
+        }
+        let resolved = try resolve(inputs.sources)
+        var config = resolved.options
+        var token = try readToken(config)
+        if let cloud = inputs.cloud {
+            cloud.warn()
+            cloud.restrictForLiveBoot(&config)
+            if cloud.boot != .installed { token = token.grown() }
+            try cloud.storeSettings(for: config)
+        }
+        if let problem = StartCheck(resolved).addressProblem(token) {
+            throw CommandFailure.mistakes([problem])
+        }
+        if config.interfaceName != nil, geteuid() != 0 {
+            throw CommandFailure.operating(
+                "creating a TUN interface requires root",
+                fix:
+                    "run as root, or pass --interface none --proxy 127.0.0.1:1080 to reach "
+                    + "the mesh through a proxy"
+            )
+        }
+        if config.api == DaemonOptions.defaultAPI { config.api = DefaultAPIAddress.forNode }
+        if let file = config.proxy.loginFile {
+            let text = try read(file, "--proxy-login")
+            config.proxy.login = RedactedText(
+                text.split(whereSeparator: \.isNewline).first.map(String.init) ?? "")
+        }
+        for note in notes(inputs, resolved) { printError("warning: \(note)") }
+        return StartSettings(
+            config: config, token: token, loader: self, inputs: inputs, resolved: resolved)
+    }
+
+    /// Describes values and files that have no effect.
+    func notes(_ inputs: Inputs, _ resolved: ResolvedOptions) -> [String] {
+        resolved.notes(on: inputs.sources)
+            + (inputs.paths.first.map(ConfigFiles.skippedDropIns) ?? [])
+    }
+
+    private func waitUntilMounted(_ location: StateLocation) async throws {
+        guard let marker = location.marker, (try? location.exists()) == false else { return }
+        let problem = StorageError.notMountedYet(path: location.path, marker: marker)
+        printError("warning: \(problem); waiting")
+        while (try? location.exists()) == false { try await Task.sleep(for: .seconds(1)) }
+    }
+}

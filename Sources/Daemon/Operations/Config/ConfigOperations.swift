@@ -1,0 +1,83 @@
+import Configuration
+import HTTPAPI
+
+/// Changes and reports the options of a running node. A change that throws has changed nothing.
+package protocol SettingsManager: Sendable {
+    func change(_ change: OptionChange) async throws(APIError) -> ConfigChangeModel
+    func reload() async throws(APIError) -> ConfigChangeModel
+    func check() async -> ConfigCheckModel
+    func show() async -> ConfigModel
+    /// Why the last reload failed; `nil` if it succeeded.
+    var warning: String? { get async }
+}
+
+/// Stores or removes option values, and applies the live ones.
+package struct ChangeConfig: NodeOperation {
+    package static let route: Route = "POST /v1/config"
+
+    private let change: OptionChange
+
+    package init(_ change: OptionChange) {
+        self.change = change
+    }
+
+    package init(_ arguments: Arguments) throws(APIError) {
+        change = try arguments.decodeBody(as: OptionChange.self)
+    }
+
+    package var arguments: Arguments {
+        get throws { Arguments(body: try encodeJSON(change)) }
+    }
+
+    package func perform(on node: RunningNode) async throws(APIError) -> ConfigChangeModel {
+        guard change != OptionChange() else {
+            throw APIError(
+                .invalid, "the request changes no option", fix: "send set, unset or unsetAll")
+        }
+        return try await node.settingsManager().change(change)
+    }
+}
+
+/// Rereads the configuration files, and applies the live options.
+package struct ReloadConfig: NodeOperation {
+    package static let route: Route = "POST /v1/config/reload"
+
+    package init(_ arguments: Arguments = Arguments()) {}
+
+    package func perform(on node: RunningNode) async throws(APIError) -> ConfigChangeModel {
+        try await node.settingsManager().reload()
+    }
+}
+
+/// Validates the node's configuration files without applying them.
+package struct CheckConfig: NodeOperation {
+    package static let route: Route = "GET /v1/config/check"
+
+    package init(_ arguments: Arguments = Arguments()) {}
+
+    package func perform(on node: RunningNode) async throws(APIError) -> ConfigCheckModel {
+        try await node.settingsManager().check()
+    }
+}
+
+/// Shows each option's value and origin.
+package struct ShowConfig: NodeOperation {
+    package static let route: Route = "GET /v1/config"
+
+    package init(_ arguments: Arguments = Arguments()) {}
+
+    package func perform(on node: RunningNode) async throws(APIError) -> ConfigModel {
+        try await node.settingsManager().show()
+    }
+}
+
+extension RunningNode {
+    fileprivate func settingsManager() throws(APIError) -> any SettingsManager {
+        guard let settings else {
+            throw APIError(
+                .unavailable, "this node does not manage its own configuration",
+                fix: "change the options in the application that runs the node")
+        }
+        return settings
+    }
+}

@@ -1,0 +1,144 @@
+import ArgumentParser
+import Configuration
+import Daemon
+import Glibc
+import HTTPAPI
+import Operations
+import ProcessSupport
+
+struct SetCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "set", abstract: "Change options of this machine's node, and save them.",
+        discussion: """
+            A saved value overrides flags, the environment and the files until you remove it with \
+            `unset`. A list is replaced as a whole; pass none for an empty list. If the node is \
+            not running, the change applies at its next start. Options for the token, the \
+            interface, the API and the cluster belong in the configuration file.
+
+            Examples:
+              edgevpn-swift set --route 192.168.7.0/24 --route 192.168.8.0/24
+              edgevpn-swift set --route none --exit-node off
+            """)
+
+    @OptionGroup var settable: SettableOptions
+    /// Parsed so that the error can say where these options belong.
+    @OptionGroup(visibility: .private) var startOnly: StartOnlyOptions
+    @OptionGroup var node: ConfiguredNodeOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let flags = settable.flags.merging(startOnly.passedSettings) { $1 }
+        guard !flags.isEmpty else {
+            throw CommandFailure.usageError(
+                "set", "no option was given", fix: "`edgevpn-swift set --help` lists the options")
+        }
+        // As with `up`, the last of repeated flags wins.
+        let values = flags.map { ($0.rawValue, $0.isList ? $1 : Array($1.suffix(1))) }
+        let change = OptionChange(set: Dictionary(values) { $1 })
+        try output.show(change: await node.change(change), unchanged: "saved")
+    }
+}
+
+struct UnsetCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "unset", abstract: "Remove values that `set` saved.",
+        discussion: """
+            The option then has its value from the flags, the environment or the files, or its \
+            default. This also works while the node is not running.
+
+            Example:
+              edgevpn-swift unset route exit-node
+            """)
+
+    @Argument(help: ArgumentHelp("Remove the values of these options.", valueName: "option"))
+    var names: [String] = []
+    @Flag(help: "Remove all saved values.")
+    var all = false
+    @OptionGroup var node: ConfiguredNodeOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        guard all == names.isEmpty else {
+            throw CommandFailure.usageError(
+                "unset", all ? "--all cannot be combined with names" : "no option was given",
+                fix: "pass option names, such as `unset route`, or pass --all")
+        }
+        let change = all ? OptionChange(unsetAll: true) : OptionChange(unset: names)
+        try output.show(change: await node.change(change), unchanged: "saved")
+    }
+}
+
+/// Selects a node that may be stopped.
+struct ConfiguredNodeOptions: ParsableArguments {
+    /// Longer than any change of the host takes.
+    static let timeout: Duration = .seconds(60)
+
+    @OptionGroup var running: APIOptions
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Use the node with this configuration file. (default: /etc/edgevpn/config.yaml)",
+            valueName: "file"))
+    var config: String?
+    @Option(
+        name: .long,
+        help: ArgumentHelp("Use the node with this state directory.", valueName: "dir"))
+    var stateDir: String?
+
+    var loader: SettingsLoader { SettingsLoader(configFile: config, stateDirectory: stateDir) }
+
+    private var namesFiles: Bool { config != nil || stateDir != nil }
+
+    /// Runs an operation on the running node.
+    ///
+    /// - Returns: `nil` if the node is not running, and ``loader`` reads its files.
+    func askIfRunning<Action: Operation>(_ operation: Action) async throws -> Action.Answer? {
+        let configured = loader.apiAddress
+        let isExplicit = running.api != nil || getenv("EDGEVPN_API").map { $0.pointee != 0 } == true
+        var api = running
+        if !isExplicit { api.api = configured.map { "\($0)" } }
+        // The default socket may belong to another node.
+        if namesFiles, !isExplicit, loader.isStopped { return nil }
+        do {
+            return try await api.client(timeout: Self.timeout).ask(operation)
+        } catch APIClientError.unreachable(let address) {
+            let isOwn = address == configured ?? DefaultAPIAddress.forCommands
+            guard namesFiles || isOwn else { throw APIClientError.unreachable(address) }
+            return nil
+        }
+    }
+
+    func change(_ change: OptionChange) async throws -> ConfigChangeModel {
+        if let result = try await askIfRunning(ChangeConfig(change)) { return result }
+        guard let result = try loader.changeStored(change) else {
+            throw CommandFailure.operating(
+                "the node is running, but its API is not reachable",
+                fix: "specify its address with --api, or stop the node and try again")
+        }
+        return result
+    }
+}
+
+extension OutputOptions {
+    /// - Parameter unchanged: the text for a change that had no effect on the running node.
+    func show(change: ConfigChangeModel, unchanged: String) throws {
+        try show(change) {
+            guard change.running else { return "saved for the next start; the node is not running" }
+            var lines = [
+                change.applied.isEmpty
+                    ? unchanged : "applied: \(change.applied.joined(separator: ", "))"
+            ]
+            if !change.restartRequired.isEmpty {
+                lines.append(
+                    "restart the node to apply: \(change.restartRequired.joined(separator: ", "))")
+            }
+            return lines.joined(separator: "\n")
+        }
+        warn(change.notes)
+    }
+
+    /// Prints notes that JSON output has as a field.
+    func warn(_ notes: [String]) {
+        for note in notes where !json { printError("warning: \(note.printable)") }
+    }
+}

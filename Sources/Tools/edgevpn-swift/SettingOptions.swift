@@ -1,0 +1,86 @@
+import ArgumentParser
+import ClusterHost
+import Configuration
+
+// The flags of `up`, in the order of the help. Each option is described where it is defined.
+
+/// The options that `set` can store.
+struct SettableOptions: ParsableArguments {
+    @Option(.address) var address: Setting?
+    @Option(.hostname) var hostname: Setting?
+    @Option(.listen) var listen: Setting?
+    @Option(.peer) var peer: [Setting] = []
+    @Option(.dht) var dht: Setting?
+    @Option(.dhtBootstrap) var dhtBootstrap: [Setting] = []
+    @Flag(.dhtAnnounce) var dhtAnnounce: Bool?
+    @Flag(.dhtPlain) var dhtPlain: Bool?
+    @Flag(.mdns) var mdns: Bool?
+    @Option(.dns) var dns: Setting?
+    @Option(.dnsZone) var dnsZone: Setting?
+    @Option(.dnsUpstream) var dnsUpstream: [Setting] = []
+    @Option(.dnsRoute) var dnsRoute: [Setting] = []
+    @Option(.dnsClient) var dnsClient: [Setting] = []
+    @Flag(.dnsQueryLog) var dnsQueryLog: Bool?
+    @Option(.dnsIntegration) var dnsIntegration: Setting?
+    @Option(.relay) var relay: Setting?
+    @Option(.relayTLS) var relayTLS: Setting?
+    @Option(.portMapping) var portMapping: Setting?
+    @Option(.birthdayPunching) var birthdayPunching: Setting?
+    @Flag(.openFirewall) var openFirewall: Bool?
+    @Option(.route) var route: [Setting] = []
+    @Option(.acceptRoutes, parsing: .upToNextOption) var acceptRoutes: [Setting] = []
+    @Option(.routeMasquerade) var routeMasquerade: Setting?
+    @Option(.routeDNS) var routeDNS: [Setting] = []
+    @Flag(.offerExit) var offerExit: Bool?
+    @Option(.exitNode) var exitNode: Setting?
+    @Option(.exitFallback) var exitFallback: Setting?
+    @Option(.proxy) var proxy: Setting?
+    @Option(.forward) var forward: [Setting] = []
+    @Option(.serve) var serve: [Setting] = []
+    @Option(.shards) var shards: Setting?
+    @Option(.packetCipher) var packetCipher: Setting?
+    @Option(.logLevel) var logLevel: Setting?
+
+    var flags: [NodeOption: [String]] {
+        var result = passedSettings
+        for (option, isOn) in [
+            (.dhtAnnounce, dhtAnnounce), (.dhtPlain, dhtPlain), (.mdns, mdns),
+            (.dnsQueryLog, dnsQueryLog), (.openFirewall, openFirewall),
+            (.offerExit, offerExit),
+        ] as [(NodeOption, Bool?)] {
+            if let isOn { result[option] = ["\(isOn)"] }
+        }
+        return result
+    }
+}
+
+/// The options that `set` rejects.
+struct StartOnlyOptions: ParsableArguments {
+    @Option(.interface) var interface: Setting?
+    @Option(.proxyLogin) var proxyLogin: Setting?
+    @Option(.cluster, choices: Datastore.choices) var cluster: Setting?
+    @Option(.role) var role: Setting?
+    @Option(.initSystem) var initSystem: Setting?
+    @Option(.k3sBinary) var k3sBinary: Setting?
+    @Option(.k3sDataDirectory) var k3sDataDirectory: Setting?
+    @Option(.k3sConfigDirectory) var k3sConfigDirectory: Setting?
+    @Option(.foundingLog) var foundingLog: Setting?
+    @Option(.cloudConfig, parsing: .upToNextOption) var cloudConfig: [Setting] = []
+    @Option(.apiSocketGroup) var apiSocketGroup: Setting?
+    @Option(.apiSocketMode) var apiSocketMode: Setting?
+}
+
+extension ParsableArguments {
+    /// The values of the `Setting` properties that were passed on the command line.
+    var passedSettings: [NodeOption: [String]] {
+        var result: [NodeOption: [String]] = [:]
+        for property in Mirror(reflecting: self).children {
+            let single = (property.value as? Option<Setting?>)?.wrappedValue
+            let several = (property.value as? Option<[Setting]>)?.wrappedValue
+            for setting in several ?? [single].compactMap({ $0 }) {
+                result[setting.option, default: []] += setting.values
+            }
+        }
+        return result
+    }
+}
