@@ -181,12 +181,40 @@ let package = Package(
                 "Configuration", "DataPlane", "HostNetwork", "LinuxIO", "ProcessSupport",
                 "WireGuard",
             ]),
+        module(
+            "Tools/Demo",
+            [
+                "ClusterPlan", "Configuration", "Consensus", "DNS", "HTTPAPI", "LinuxIO",
+                "MeshBase", "MeshNode", "NetAddress", "Operations", "ProcessSupport", "Storage",
+            ]),
+        module(
+            "Tools/Installer",
+            [
+                "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HostNetwork", "Kairos",
+                "LinuxIO", "MeshBase", "MeshNode", "ProcessSupport", "Storage",
+            ]),
+        module(
+            "Tools/Enrollment",
+            [
+                "CQRCode", "Configuration", "Consensus", "Cryptography", "DNS", "Daemon", "HTTPAPI",
+                "HostNetwork", "Installer", "Ledger", "LinuxIO", "Membership", "MeshBase",
+                "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
+                "Storage",
+            ]),
+        module("Tools/SimulationRunner", ["ClusterHost", "ProcessSupport", "Simulator"]),
+        module(
+            "Tools/NodeClient",
+            [
+                "ClusterHost", "HTTPAPI", "LinuxIO", "MeshBase", "MeshNode", "Operations",
+                "ProcessSupport",
+            ]),
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
-                "CQRCode", "ClusterHost", "Configuration", "Daemon", "DataPlane", "HTTPAPI",
-                "HostNetwork", "Kairos", "LinuxIO", "MeshNode", "Operations", "Pairing",
-                "ProcessSupport", "Runtime", "Simulator", "Storage", "Tunnel", arguments,
+                "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
+                "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
+                "Operations", "ProcessSupport", "Runtime", "SimulationRunner", "Simulator",
+                "Storage", "Tunnel", arguments,
             ], path: "Sources/Tools/edgevpn-swift", swiftSettings: settings),
 
         .executableTarget(
@@ -304,6 +332,16 @@ let package = Package(
         tests(
             "HostNetworkTests",
             ["HostNetwork", "LinuxIO", "MeshNode", "NetAddress", "Configuration"]),
+        tests("DemoTests", ["Demo", "ProcessSupport"]),
+        tests("InstallerTests", ["Configuration", "Installer", "MeshNode", "ProcessSupport"]),
+        tests(
+            "EnrollmentTests",
+            [
+                "Configuration", "Enrollment", "MeshNode", "NetAddress", "Operations", "Pairing",
+                "ProcessSupport",
+            ]),
+        tests("SimulationRunnerTests", ["ProcessSupport", "SimulationRunner", "Simulator"]),
+        tests("NodeClientTests", ["NodeClient", "Operations", "ProcessSupport"]),
         tests("CommandTests", []),
         tests(
             "ReleasedTests",

@@ -16,7 +16,9 @@ private let layers: [String: Int] = [
     "Runtime": 7, "Tunnel": 7,
     "Operations": 8,
     "Daemon": 10,
-    "edgevpn-swift": 12,
+    "Demo": 11, "Installer": 11, "NodeClient": 11, "SimulationRunner": 11,
+    "Enrollment": 12,
+    "edgevpn-swift": 13,
 ]
 
 /// The folders of Sources, lowest first.

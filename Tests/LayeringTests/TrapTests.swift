@@ -164,8 +164,7 @@ struct TrapTests {
             Place("Tunnel/TunnelDescription.swift", namesake, times: 3),
             Place("Storage/LedgerFile.swift", counted),
             Place("WireGuard/TunnelDevice+Receive.swift", key, times: 2),
-            Place("edgevpn-swift/InstallCommand.swift", namesake, times: 2),
-            Place("edgevpn-swift/TokenCommand.swift", widened),
+            Place("Enrollment/TokenSummary.swift", widened),
         ]
         try expect(only: allowed, where: numbers.areComputedWith)
     }
@@ -187,7 +186,7 @@ struct TrapTests {
                 Place("MeshNode/NetworkToken.swift", "constants"),
                 Place("PathDiscovery/PeerPaths.swift", lesser),
                 Place("Storage/LinuxFileSystem.swift", lesser),
-                Place("edgevpn-swift/DemoProbes.swift", "four bits are no negative number"),
+                Place("Demo/DemoProbes.swift", "four bits are no negative number"),
             ])
         try expect(
             #"(repeating:\s[^,]+,\s|repeatElement\([^,]+,\s)count:\s[^,()]*(\([^()]*\)[^,()]*)*\s[-*]\s"#,

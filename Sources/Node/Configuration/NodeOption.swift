@@ -85,6 +85,9 @@ package struct NodeOption: Sendable {
             .withBooleanValues(on: "true", off: "false")
     }
 
+    /// Whether the option is a boolean, which takes no value on the command line.
+    package var isFlag: Bool { booleanValues?.on == "true" }
+
     func withBooleanValues(on: String? = nil, off: String) -> NodeOption {
         var option = self
         option.booleanValues = (on, off)

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Configuration
 import NetAddress
+import NodeClient
 import Operations
 import ProcessSupport
 
@@ -41,18 +42,7 @@ struct DNSCommand: AsyncParsableCommand {
             let listing = Listing(
                 names: try await client.ask(ListNames()),
                 records: try await client.ask(ListRecords()))
-            try output.show(listing) {
-                let hosts = table(
-                    ["NAME", "ADDRESSES", "ID"],
-                    listing.names.map {
-                        [
-                            $0.name, $0.addresses.joined(separator: ", "),
-                            $0.id.map(shortID) ?? "-",
-                        ]
-                    })
-                return listing.records.isEmpty
-                    ? hosts : "\(hosts)\n\n\(recordTable(listing.records))"
-            }
+            try output.show(listing) { nameTables(listing.names, listing.records) }
             warn(about: listing.records)
         }
     }
@@ -133,53 +123,12 @@ struct DNSCommand: AsyncParsableCommand {
 
         func run() async throws {
             let counters = try await node.ask(ShowDNSCounters())
-            try output.show(counters) {
-                table(
-                    ["WHAT", "NUMBER"],
-                    [
-                        ("queries", counters.queries), ("over TCP", counters.streamQueries),
-                        ("from the zone", counters.ownAnswers),
-                        ("from the cache", counters.cacheHits),
-                        ("stale", counters.staleAnswers),
-                        ("sent upstream", counters.upstreamQueries),
-                        ("upstream hedges", counters.hedges),
-                        ("upstream prefetches", counters.prefetches),
-                        ("filtered", counters.filteredReplies), ("failed", counters.failures),
-                        ("rejected", counters.rejected), ("rate limited", counters.rateLimited),
-                        ("ignored", counters.dropped),
-                    ].map { [$0.0, "\($0.1)"] }
-                        + [["upstreams", counters.upstreams.joined(separator: ", ")]])
-            }
+            try output.show(counters) { counterTable(counters) }
         }
     }
-}
-
-/// Joins command-line arguments into record data, restoring the quotes that the shell removed from
-/// strings with spaces.
-private func recordText(_ type: String, _ words: [String]) -> String {
-    let holdsTexts = ["TXT", "CAA", "NAPTR"].contains(type.uppercased())
-    return words.map { holdsTexts && !$0.hasPrefix("\"") ? quotedForZone($0) : $0 }
-        .joined(separator: " ")
-}
-
-/// Quotes `text` for the zone file format, if necessary.
-func quotedForZone(_ text: String) -> String {
-    guard text.isEmpty || text.contains(where: { $0 == " " || $0 == "\t" || $0 == "\"" }) else {
-        return text
-    }
-    let escaped = text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"")
-    return "\"\(escaped)\""
 }
 
 /// Prints warnings about unreachable record addresses to standard error.
 private func warn(about records: [NameRecordModel]) {
     for warning in records.compactMap(\.warning) { printError("warning: \(warning.printable)") }
-}
-
-func recordTable(_ records: [NameRecordModel]) -> String {
-    table(
-        ["NAME", "TTL", "TYPE", "OWNER", "SERVED", "DATA"],
-        records.map {
-            [$0.name, "\($0.ttl)", $0.type, shortID($0.owner), $0.served ? "yes" : "no", $0.data]
-        })
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import NodeClient
 import Operations
 import ProcessSupport
 
@@ -76,18 +77,5 @@ struct ServiceOptions: ParsableArguments {
         }
     }
 
-    /// Returns the instance name, with its first label escaped.
-    func instance(_ hostname: String) -> String {
-        let label = (name ?? hostname).utf8.reduce(into: "") { text, byte in
-            switch byte {
-            case UInt8(ascii: "."), UInt8(ascii: "\\"), UInt8(ascii: "\""):
-                text += "\\\(Character(Unicode.Scalar(byte)))"
-            case 0x21...0x7E: text.unicodeScalars.append(Unicode.Scalar(byte))
-            default:
-                let digits = String(byte)
-                text += "\\" + String(repeating: "0", count: 3 - digits.count) + digits
-            }
-        }
-        return "\(label).\(type)"
-    }
+    func instance(_ hostname: String) -> String { serviceInstance(name ?? hostname, type: type) }
 }

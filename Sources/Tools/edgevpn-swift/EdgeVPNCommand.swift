@@ -4,6 +4,7 @@ import Daemon
 import Glibc
 import HTTPAPI
 import HostNetwork
+import Installer
 import LinuxIO
 import MeshNode
 import ProcessSupport

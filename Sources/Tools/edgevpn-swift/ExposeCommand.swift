@@ -1,6 +1,6 @@
 import ArgumentParser
-import ClusterPlan
 import Configuration
+import NodeClient
 import Operations
 import ProcessSupport
 
@@ -79,16 +79,7 @@ struct ExposeCommand: AsyncParsableCommand {
 
         func run() async throws {
             let ports = try await node.ask(ListExposedPorts())
-            try output.show(ports) {
-                table(
-                    ["PORT", "LEADS TO", "MEMBERS USE", "STATE"],
-                    ports.map {
-                        [
-                            "\($0.transport)/\($0.port)", "127.0.0.1:\($0.target)", $0.address,
-                            $0.state.rawValue,
-                        ]
-                    })
-            }
+            try output.show(ports) { exposedPortTable(ports) }
         }
     }
 

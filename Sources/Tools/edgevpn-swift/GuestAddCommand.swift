@@ -1,13 +1,6 @@
 import ArgumentParser
-import Cryptography
-import Glibc
-import LinuxIO
-import MeshBase
-import Operations
-import ProcessSupport
+import Enrollment
 
-/// Generates a guest's key, adds the guest and prints its configuration once. The private key is
-/// written only to the terminal or the file.
 struct GuestAddCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Add a guest and print its WireGuard configuration.",
@@ -33,86 +26,9 @@ struct GuestAddCommand: AsyncParsableCommand {
     @OptionGroup var node: APIOptions
 
     func run() async throws {
-        // Validate the options before changing anything.
-        try endpoint.check()
-        let target = try file.map(makeFile)
-        var isWritten = false
-        defer {
-            if let target { close(target) }
-            if let file, !isWritten { unlink(file) }
-        }
-        let key = StaticPrivateKey(SecretBytes(SystemRandom.bytes32()))
-        let access = try await node.ask(
-            AddGuest(name: name, publicKey: key.publicKey, allowExit: allowExit))
-        if allowExit, access.guest.allowExit != true {
-            _ = try await node.ask(RemoveGuest(access.guest.name))
-            throw CommandFailure.operating(
-                "the running node is an earlier release that does not support --allow-exit",
-                fix: "restart the node with this release, then add the guest again")
-        }
-        let configuration = GuestConfiguration(access, endpoint: try endpoint.value(for: access))
-        var secret = key.secret.exposedCopy()
-        defer { zeroize(&secret) }
-        let text = configuration.text(privateKey: secret.base64)
-        if let target, let file {
-            write(bytes: Array(text.utf8), to: target)
-            guard fsync(target) == 0 else {
-                throw CommandFailure.operating(
-                    "\(file) cannot be written: \(String(cString: strerror(errno)))",
-                    fix:
-                        "run `edgevpn-swift guest remove \(access.guest.name)`, then try "
-                        + "again with a file on another disk")
-            }
-            isWritten = true
-            printError("added the guest \(access.guest.name); its configuration is in \(file)")
-        } else {
-            write(bytes: Array(text.utf8), to: STDOUT_FILENO)
-            if isatty(STDOUT_FILENO) == 1 { showPicture(configuration, secret.base64) }
-        }
-        for note in notes(access) { printError("note: \(note)") }
-    }
-
-    private func makeFile(_ path: String) throws(CommandFailure) -> Int32 {
-        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else {
-            throw .operating(
-                "\(path) cannot be created: \(String(cString: strerror(errno)))",
-                fix: "specify a file that does not exist yet, in a directory that you can write to")
-        }
-        return descriptor
-    }
-
-    private func showPicture(_ configuration: GuestConfiguration, _ secret: String) {
-        if let picture = TerminalQRCode(configuration.shortText(privateKey: secret), .large) {
-            write(bytes: Array("\n\(picture.text)".utf8), to: STDOUT_FILENO)
-            printError(
-                "scan the QR code with the WireGuard app; the private key is shown only once")
-        } else {
-            printError(
-                "the configuration is too long for a QR code in a terminal; copy the text above")
-        }
-    }
-
-    private func notes(_ access: GuestAccessModel) -> [String] {
-        var notes: [String] = []
-        if endpoint.endpoint == nil, access.isLocal {
-            let port = access.endpoints.first?.split(separator: ":").last.map(String.init)
-            notes.append(
-                "\(access.endpoints.first ?? "this machine") is reachable only from its "
-                    + "local network; for remote access, forward UDP port \(port ?? "") on your "
-                    + "router to this machine and pass the router's public name with `--endpoint "
-                    + "NAME`")
-        }
-        if !access.unreached.isEmpty {
-            notes.append(
-                "\(access.guest.name) cannot reach "
-                    + "\(access.unreached.joined(separator: ", ")) until you upgrade those nodes")
-        }
-        if !allowExit, let exits = access.openExits, !exits.isEmpty {
-            notes.append(
-                "exit nodes of an earlier release do not block Internet access for guests that connect "
-                    + "to them; update \(exits.joined(separator: ", "))")
-        }
-        return notes
+        let guest = NewGuest(
+            name: name, file: file, allowExit: allowExit, endpoint: GuestEndpoint(endpoint.endpoint)
+        )
+        try await guest.add(through: try node.client())
     }
 }

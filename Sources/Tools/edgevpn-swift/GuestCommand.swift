@@ -1,6 +1,7 @@
 import ArgumentParser
+import Enrollment
+import NodeClient
 import Operations
-import ProcessSupport
 
 struct GuestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -54,7 +55,8 @@ struct GuestCommand: AsyncParsableCommand {
 
         func run() async throws {
             let access = try await node.ask(ShowGuest(name, via: via))
-            let peer = GuestConfiguration(access, endpoint: try endpoint.value(for: access))
+            let peer = GuestConfiguration(
+                access, endpoint: try GuestEndpoint(endpoint.endpoint).value(for: access))
             try output.show(access) { peer.exitComment + peer.peerSection }
         }
     }
@@ -78,15 +80,14 @@ struct GuestCommand: AsyncParsableCommand {
     }
 }
 
-func guestTable(_ guests: [GuestModel]) -> String {
-    table(
-        ["GUEST", "IPV4", "IPV6", "SERVED BY", "HANDSHAKE", "RX", "TX", "ENDPOINT", "EXIT"],
-        guests.map { guest in
-            [
-                guest.name, guest.ipv4 ?? "-", guest.ipv6, guest.member ?? "-",
-                guest.lastHandshakeSeconds.map { "\(rounded($0, 0)) s ago" } ?? "-",
-                guest.rxBytes.map(byteCount) ?? "-", guest.txBytes.map(byteCount) ?? "-",
-                guest.endpoint ?? "-", guest.allowExit == true ? "allowed" : "-",
-            ]
-        })
+/// The endpoint that a guest's client connects to.
+struct GuestEndpointOption: ParsableArguments {
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Set the address or DNS name that the app connects to. (default: the node's "
+                + "own address)",
+            valueName: "host[:port]"))
+    var endpoint: String?
+
 }

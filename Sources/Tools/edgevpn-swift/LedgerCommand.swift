@@ -1,8 +1,7 @@
 import ArgumentParser
 import Glibc
-import HTTPAPI
+import NodeClient
 import Operations
-import ProcessSupport
 
 struct LedgerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -28,16 +27,7 @@ struct LedgerCommand: AsyncParsableCommand {
 
         func run() async throws {
             let entries = try await node.ask(ListEntries(bucket: bucket, key: key))
-            try output.show(entries) {
-                table(
-                    ["BUCKET", "KEY", "OWNER", "VERSION", "VALUE"],
-                    entries.map {
-                        [
-                            $0.bucket, $0.key, shortID($0.owner), "\($0.version)",
-                            $0.value ?? "base64:\($0.valueBase64 ?? "")",
-                        ]
-                    })
-            }
+            try output.show(entries) { ledgerTable(entries) }
         }
     }
 
@@ -113,54 +103,9 @@ struct LedgerCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
-            let client = try node.client(timeout: .seconds(70))
-            var held = try await client.ask(
-                WatchEntries(bucket: bucket, key: key, after: nil, timeoutMilliseconds: 0))
-            var printed = 0
-            var former: [LedgerEntryModel] = []
-            while true {
-                for change in LedgerChangeModel.changes(from: former, to: held.entries) {
-                    try show(change)
-                    printed += 1
-                    if printed == count { return }
-                }
-                former = held.entries
-                held = try await next(after: held, from: client)
-            }
+            try await LedgerWatch(bucket: bucket, key: key, json: output.json)
+                .run(try node.client(timeout: .seconds(70)), count: count)
         }
 
-        /// Waits for the next revision, and retries every second while the node is unreachable.
-        private func next(after held: LedgerWatchModel, from client: APIClient) async throws
-            -> LedgerWatchModel
-        {
-            while true {
-                do throws(APIClientError) {
-                    return try await client.ask(
-                        WatchEntries(
-                            bucket: bucket, key: key, after: held.revision,
-                            timeoutMilliseconds: 30_000))
-                } catch {
-                    switch error {
-                    case .unreachable, .timedOut: break
-                    case .forbidden, .invalidResponse, .answered: throw error
-                    }
-                }
-                try await Task.sleep(for: .seconds(1))
-            }
-        }
-
-        private func show(_ change: LedgerChangeModel) throws {
-            guard !output.json else {
-                return write(bytes: try encodeJSON(change) + [10], to: STDOUT_FILENO)
-            }
-            let entry = change.entry
-            let value = entry.value ?? "base64:\(entry.valueBase64 ?? "")"
-            let words = [
-                change.event.rawValue, "\(entry.bucket)/\(entry.key)", shortID(entry.owner),
-                "\(entry.version)", change.event == .put ? value : "",
-            ]
-            let line = words.joined(separator: " ").printable
-            write(bytes: Array("\(line)\n".utf8), to: STDOUT_FILENO)
-        }
     }
 }

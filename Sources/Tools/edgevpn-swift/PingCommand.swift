@@ -1,4 +1,5 @@
 import ArgumentParser
+import NodeClient
 import Operations
 import ProcessSupport
 
@@ -47,30 +48,15 @@ struct PingCommand: AsyncParsableCommand {
             if sequence > 1 { try await Task.sleep(for: .milliseconds(interval)) }
             let reply = try await client.ask(PingMachine(node: target, timeoutMs: timeout))
             replies.append(reply)
-            if !output.json { print(describe(reply, sequence)) }
+            if !output.json { print(PingText.reply(reply, sequence, target: target)) }
         }
         if output.json { try output.show(replies) { "" } }
         let answered = replies.compactMap(\.rttMs)
-        if !output.json { print(summary(answered, sent: replies.count)) }
+        if !output.json { print(PingText.summary(answered, sent: replies.count)) }
         if answered.isEmpty {
             throw CommandFailure.operating(
                 "no answer from \(target)", fix: "run `edgevpn-swift peers` to check its state")
         }
     }
 
-    private func describe(_ reply: PingModel, _ sequence: Int) -> String {
-        let name = "\(reply.hostname ?? target) (\(shortID(reply.id)))"
-        guard let rtt = reply.rttMs else { return "\(name): seq=\(sequence) no answer" }
-        let path = reply.path.map { " \($0.rawValue)" } ?? ""
-        let way = reply.endpoint.map { " via \($0)" } ?? ""
-        return "\(name): seq=\(sequence) time=\(rounded(rtt, 3)) ms\(path)\(way)"
-    }
-
-    private func summary(_ times: [Double], sent: Int) -> String {
-        let counts = "\(sent) sent, \(times.count) received"
-        guard let least = times.min(), let most = times.max() else { return counts }
-        let mean = times.reduce(0, +) / Double(times.count)
-        let figures = [least, mean, most].map { rounded($0, 3) }.joined(separator: "/")
-        return "\(counts), min/avg/max \(figures) ms"
-    }
 }

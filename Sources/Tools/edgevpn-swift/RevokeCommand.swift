@@ -1,9 +1,5 @@
 import ArgumentParser
-import Cryptography
-import Ledger
-import Membership
-import MeshBase
-import MeshNode
+import Enrollment
 import Operations
 import ProcessSupport
 
@@ -64,12 +60,6 @@ struct RevokeCommand: AsyncParsableCommand {
     @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
 
-    private struct Answer: Codable {
-        var machines: [String]
-        var issuers: [String]
-        var beforeEpoch: UInt32?
-    }
-
     func run() async throws {
         guard !machines.isEmpty || !issuer.isEmpty || beforeEpoch != nil else {
             throw CommandFailure.usageError(
@@ -84,64 +74,10 @@ struct RevokeCommand: AsyncParsableCommand {
         let key = try AdminKeyFile.read(adminKey)
         let client = try node.client()
         let status = try await client.ask(ShowStatus())
-        var list = RevocationList()
-        var withdrawn: [String] = []
-        for name in machines {
-            let id = try resolve(name, in: status)
-            withdrawn.append("\(id)")
-            list.revoke(id, throughSerial: serial ?? .max)
-        }
-        for text in issuer { list.withdraw(issuer: try nodeID(text, option: "--issuer")) }
-        if let beforeEpoch { list.raiseMinimumEpoch(to: beforeEpoch) }
-        guard list.serials.count + list.issuers.count <= RevocationList.limit else {
-            throw CommandFailure.usageError(
-                "revoke",
-                "cannot revoke more than \(RevocationList.limit) machines and issuers at once",
-                fix: "split the list across several commands")
-        }
-        let value = list.encode()
-        let entry = LedgerEntry.policy(
-            key: "withdrawn-\(Array(sha256(value).bytes.prefix(16)).hex)", value: value,
-            meshID: key.meshID, rootKey: key.rootKey)
-        _ = try await client.ask(RevokeMembership(signedEntry: entry.encode()))
-        let answer = Answer(machines: withdrawn, issuers: issuer, beforeEpoch: beforeEpoch)
-        try output.show(answer) {
-            (withdrawn.map { "machine \($0) revoked" }
-                + issuer.map { "issuer \($0) revoked" }
-                + (beforeEpoch.map { ["epochs before \($0) revoked"] } ?? []))
-                .joined(separator: "\n")
-        }
-    }
-
-    /// Resolves a known peer's hostname or ID prefix, or any full node ID.
-    private func resolve(_ name: String, in status: StatusModel) throws(CommandFailure) -> NodeID {
-        if name.utf8.count == 64 { return try nodeID(name, option: "revoke") }
-        guard name.lowercased() != status.node.hostname.lowercased() else {
-            throw .usageError(
-                "revoke", "\(name) is the node that this command is connected to",
-                fix: "connect to another node with --api, or specify the full node ID")
-        }
-        let matches = status.peers.filter {
-            $0.hostname?.lowercased() == name.lowercased()
-                || (name.count >= 4 && $0.id.hasPrefix(name.lowercased()))
-        }
-        guard matches.count == 1, let match = matches.first else {
-            throw .usageError(
-                "revoke",
-                matches.isEmpty
-                    ? "no known machine matches \(name.prefix(80))"
-                    : "several machines match \(name.prefix(80))",
-                fix: "specify the node ID; run `edgevpn-swift peers --json` to list the IDs")
-        }
-        return try nodeID(match.id, option: "revoke")
-    }
-
-    private func nodeID(_ text: String, option: String) throws(CommandFailure) -> NodeID {
-        guard let bytes = [UInt8](hex: text.lowercased()), let id = Bytes32(bytes) else {
-            throw .usageError(
-                option, "\(text.prefix(80)) is not a valid ID",
-                fix: "use an ID of 64 hexadecimal digits")
-        }
-        return NodeID(id)
+        let revocation = try Revocation(
+            machines: machines, throughSerial: serial, issuers: issuer, beforeEpoch: beforeEpoch,
+            status: status)
+        _ = try await client.ask(RevokeMembership(signedEntry: revocation.signed(with: key)))
+        try output.show(revocation) { revocation.text }
     }
 }

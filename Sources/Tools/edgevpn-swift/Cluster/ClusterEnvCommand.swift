@@ -1,11 +1,12 @@
-import ProcessSupport
 import ArgumentParser
 import Glibc
+import NodeClient
 import Operations
+import ProcessSupport
 
 extension ClusterCommand {
     struct Env: AsyncParsableCommand {
-        static let usage = #"eval "$(edgevpn-swift cluster env)""#
+        static let usage = ClusterText.environmentUsage
         static let configuration = CommandConfiguration(
             commandName: "env",
             abstract: "Print shell commands that connect etcdctl to the cluster.",
@@ -30,20 +31,8 @@ extension ClusterCommand {
                 }
                 throw error
             }
-            try output.show(client) {
-                [
-                    ("ENDPOINTS", client.endpoints.joined(separator: ",")),
-                    ("CACERT", client.caFile), ("CERT", client.certificateFile),
-                    ("KEY", client.keyFile),
-                ].map { name, value in "export ETCDCTL_\(name)=\(Env.quoted(value))" }
-                    .joined(separator: "\n")
-            }
+            try output.show(client) { ClusterText.environment(client) }
         }
 
-        /// Quotes `text` as one word for a POSIX shell.
-        private static func quoted(_ text: String) -> String {
-            let parts = text.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }
-            return "'" + parts.joined() + "'"
-        }
     }
 }

@@ -1,9 +1,6 @@
 import ArgumentParser
-import Consensus
-import Cryptography
-import MeshBase
+import Enrollment
 import Operations
-import ProcessSupport
 
 extension ClusterCommand {
     struct Keep: AsyncParsableCommand {
@@ -40,43 +37,10 @@ extension ClusterCommand {
             let client = try node.client()
             let status = try await client.ask(ShowStatus())
             let cluster = try await client.ask(ShowCluster())
-            guard cluster.meshID == admin.meshID.hex else {
-                throw CommandFailure.usageError(
-                    "--admin-key", "this admin key belongs to a different mesh",
-                    fix: "use the admin key that was created with this mesh's token")
-            }
-            guard let digits = cluster.policyHash, let bytes = [UInt8](hex: digits),
-                let policyHash = Bytes32(bytes), let generation = cluster.cluster.generation
-            else {
-                throw CommandFailure.refused(
-                    "this mesh has no bootstrap policy", fix: "there is no cluster to keep")
-            }
-            let choice = SplitBrainChoice(
-                generation: UInt32(generation), founder: try founder(in: status),
-                meshID: admin.meshID, policyHash: policyHash
-            ) { admin.rootKey.sign($0).bytes }
+            let choice = try admin.keep(founder: founder, status: status, cluster: cluster)
             let answer = try await client.ask(CommandFounding(signedReset: choice.encoded))
             try output.show(answer) { answer.explanation?.facts.joined(separator: "\n") ?? "" }
         }
 
-        private func founder(in status: StatusModel) throws -> NodeID {
-            let machines =
-                [(status.node.id, status.node.hostname as String?)]
-                + status.peers.map { ($0.id, $0.hostname) }
-            let found = machines.filter { $0.0 == founder || $0.1 == founder }
-            guard found.count == 1, let bytes = [UInt8](hex: found[0].0).flatMap({ Bytes32($0) })
-            else {
-                throw CommandFailure.usageError(
-                    "FOUNDER",
-                    found.isEmpty
-                        ? "no known node has this hostname or ID"
-                        : "several nodes have this hostname",
-                    fix:
-                        "use the founder's node ID; run `edgevpn-swift cluster status` on "
-                        + "a node of that cluster to find it"
-                )
-            }
-            return NodeID(bytes)
-        }
     }
 }

@@ -1,9 +1,7 @@
 import ArgumentParser
-import Consensus
-import Cryptography
-import MeshBase
+import Enrollment
+import NodeClient
 import Operations
-import ProcessSupport
 
 /// `cluster explain`, and the operator commands for cases that no quorum can decide.
 extension ClusterCommand {
@@ -18,7 +16,7 @@ extension ClusterCommand {
         func run() async throws {
             let status = try await node.ask(ShowCluster())
             let text = status.explanation ?? ExplanationModel()
-            try output.show(text, isProse: true) { words(text) }
+            try output.show(text, isProse: true) { ClusterText.explanation(text) }
         }
     }
 
@@ -84,26 +82,7 @@ extension ClusterCommand {
         func run() async throws {
             let admin = try AdminKeyFile.read(adminKey)
             let status = try await node.ask(ShowCluster())
-            guard status.meshID == admin.meshID.hex else {
-                throw CommandFailure.usageError(
-                    "--admin-key", "this admin key belongs to a different mesh",
-                    fix: "use the admin key that was created with this mesh's token")
-            }
-            guard let digits = status.policyHash, let bytes = [UInt8](hex: digits),
-                let policyHash = Bytes32(bytes), let generation = status.cluster.generation
-            else {
-                throw CommandFailure.refused(
-                    "this mesh has no bootstrap policy", fix: "there is nothing to reset")
-            }
-            let isReady = status.certificates.contains { $0.value.hasPrefix("ready") }
-            guard evenIfReady || !isReady else {
-                throw CommandFailure.refused(
-                    "the cluster is ready, and a reset would stop it on every machine",
-                    fix: "pass --even-if-ready to reset it anyway")
-            }
-            let reset = FoundingReset(
-                generation: UInt32(generation) + 1, meshID: admin.meshID, policyHash: policyHash
-            ) { admin.rootKey.sign($0).bytes }
+            let reset = try admin.reset(status, evenIfReady: evenIfReady)
             try await give(CommandFounding(signedReset: reset.encoded), to: node, output)
         }
     }
@@ -114,11 +93,6 @@ private func give(
 ) async throws {
     let status = try await node.ask(command)
     try output.show(status, isProse: true) {
-        words(status.explanation ?? ExplanationModel())
+        ClusterText.explanation(status.explanation ?? ExplanationModel())
     }
-}
-
-private func words(_ text: ExplanationModel) -> String {
-    let next = text.next.isEmpty ? [] : ["", "What you can do:"] + text.next.map { "- \($0)" }
-    return (text.facts + next).joined(separator: "\n")
 }

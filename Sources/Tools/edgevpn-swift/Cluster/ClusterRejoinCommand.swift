@@ -1,6 +1,4 @@
 import ArgumentParser
-import Operations
-import ProcessSupport
 
 extension ClusterCommand {
     struct Rejoin: AsyncParsableCommand {
@@ -17,22 +15,8 @@ extension ClusterCommand {
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
-        /// A removal and a join, with one retry each.
-        private static let limit = Duration.seconds(400)
-
         func run() async throws {
-            let client = try node.client()
-            var status = try await client.ask(RejoinCluster())
-            let end = ContinuousClock.now + Rejoin.limit
-            while !status.cluster.works {
-                guard ContinuousClock.now < end else {
-                    throw CommandFailure.operating(
-                        "this machine has not rejoined yet: \(status.cluster.reason ?? "no reason")",
-                        fix: "the node keeps trying; run `edgevpn-swift doctor` to see the cause")
-                }
-                try await Task.sleep(for: .milliseconds(500))
-                status = try await client.ask(ShowCluster())
-            }
+            let status = try await node.client().rejoinCluster()
             try output.show(status) { "this machine has rejoined the cluster" }
         }
     }

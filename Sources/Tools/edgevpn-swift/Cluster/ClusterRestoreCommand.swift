@@ -1,7 +1,6 @@
 import ArgumentParser
-import Glibc
+import NodeClient
 import Operations
-import ProcessSupport
 
 extension ClusterCommand {
     struct Restore: AsyncParsableCommand {
@@ -43,60 +42,13 @@ extension ClusterCommand {
                 RestoreCluster(
                     snapshot: try snapshot.map { try absolutePath($0, option: "SNAPSHOT") },
                     without: without, allowForeign: allowForeign))
-            try await ProgressPrinter(output: output).follow(
+            let result = try await ProgressPrinter(isSilent: output.json).follow(
                 begun,
                 fix: "the other servers continue with their existing data; nothing was deleted"
             ) {
                 try await client.ask(ShowRestore())
             }
-        }
-    }
-}
-
-/// Resolves a path for the node, which has a different working directory.
-func absolutePath(_ path: String, option: String) throws -> String {
-    guard let real = realpath(path, nil) else {
-        throw CommandFailure.usageError(
-            option, "\(path): \(String(cString: strerror(errno)))",
-            fix: "specify a file on this machine")
-    }
-    defer { free(real) }
-    return String(cString: real)
-}
-
-/// Prints the steps of a long-running operation as they complete.
-struct ProgressPrinter {
-    let output: OutputOptions
-
-    /// - Parameter fix: the advice to print on failure.
-    /// - Parameter ask: fetches the current state.
-    func follow(
-        _ begun: ProgressModel, fix: String, _ ask: () async throws -> ProgressModel
-    ) async throws {
-        var state = begun
-        var shown = 0
-        while true {
-            if !output.json {
-                for step in state.steps.dropFirst(shown) {
-                    write(bytes: Array("\(step.printable)\n".utf8), to: STDOUT_FILENO)
-                }
-            }
-            shown = max(shown, state.steps.count)
-            switch state.state {
-            case .running: break
-            case .done:
-                if output.json { try output.show(state) { "" } }
-                return
-            case .failed:
-                throw CommandFailure.operating(state.problem ?? "the operation failed", fix: fix)
-            case .none:
-                throw CommandFailure.operating(
-                    "the node restarted during the operation",
-                    fix: "the node resumes or rolls back automatically; check "
-                        + "`edgevpn-swift cluster status`")
-            }
-            try await Task.sleep(for: .milliseconds(500))
-            state = try await ask()
+            try output.show(result) { "" }
         }
     }
 }

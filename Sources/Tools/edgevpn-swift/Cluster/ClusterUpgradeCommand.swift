@@ -1,4 +1,5 @@
 import ArgumentParser
+import NodeClient
 import Operations
 
 extension ClusterCommand {
@@ -34,7 +35,7 @@ extension ClusterCommand {
             let begun = try await client.ask(
                 UpgradeCluster(
                     file: try absolutePath(file, option: "--k3s"), anyVersion: anyVersion))
-            try await ProgressPrinter(output: output).follow(
+            let result = try await ProgressPrinter(isSilent: output.json).follow(
                 begun,
                 fix:
                     "the upgrade stopped at that machine; fix it and run this command "
@@ -42,6 +43,7 @@ extension ClusterCommand {
             ) {
                 try await client.ask(ShowUpgrade())
             }
+            try output.show(result) { "" }
         }
     }
 }

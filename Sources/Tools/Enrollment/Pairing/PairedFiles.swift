@@ -1,0 +1,169 @@
+import Configuration
+import Daemon
+import Glibc
+import Installer
+import NetAddress
+import Pairing
+import ProcessSupport
+import Storage
+
+/// The files in which a new machine stores the received token and options.
+package struct PairedFiles {
+    var token: String
+    var options: String
+
+    package init(token: String, options: String) {
+        self.token = token
+        self.options = options
+    }
+
+    /// Whether these are the paths that the service reads.
+    var areDefaultPaths: Bool {
+        token == InstalledService.tokenFile && options == InstalledService.configFile
+    }
+
+    var hasToken: Bool {
+        (try? readFile(token, limit: 1))?.isEmpty == false
+    }
+
+    /// Throws if the machine already has a token or the files cannot be written.
+    package func check() throws(CommandFailure) {
+        if hasToken {
+            throw .refused(
+                "this machine already has a token in \(token)",
+                fix: "run `pair accept` to send it to another machine, or remove the file to "
+                    + "join a different mesh")
+        }
+        for path in [token, options] {
+            let directory = PairedFiles.directory(of: path)
+            if access(directory, F_OK) != 0 { try make(directory) }
+            guard access(directory, W_OK | X_OK) == 0 else {
+                throw .operating(
+                    "cannot write to \(directory): \(String(cString: strerror(errno)))",
+                    fix: "run this command as root, or choose other files with --token-file "
+                        + "and --config")
+            }
+        }
+    }
+
+    private func make(_ directory: String) throws(CommandFailure) {
+        do throws(FileSystemError) {
+            try LinuxFileSystem().makeDirectory(directory, mode: 0o700)
+        } catch {
+            throw .operating("\(error)", fix: "create the directory, or run this command as root")
+        }
+    }
+
+    /// Stores the package atomically: the token is written last, and the service starts only if it
+    /// exists.
+    ///
+    /// - Throws: the reason for a failure, which is shown on the member.
+    package func store(_ package: PairingPackage, from member: IPAddress) throws(ReadFailure) {
+        guard !hasToken else {
+            throw ReadFailure(reason: "a token file was created during pairing")
+        }
+        let text = String(decoding: package.token, as: UTF8.self)
+        guard (try? parseToken(text, path: "token")) != nil else {
+            throw ReadFailure(reason: "this release does not support the token's format")
+        }
+        let old = try? readFile(options, limit: 65_536)
+        let merged = try merge(
+            PairedFiles.options(of: package, from: member),
+            into: old.map { String(decoding: $0, as: UTF8.self) })
+        let files = LinuxFileSystem()
+        defer {
+            for path in [token, options] { try? files.remove(path + PairedFiles.draftSuffix) }
+        }
+        do throws(FileSystemError) {
+            try write(Array("\(text)\n".utf8), beside: token)
+            if let merged {
+                try write(Array(merged.utf8), beside: options)
+                try put(options)
+            }
+            try put(token)
+        } catch {
+            throw ReadFailure(reason: "\(error)")
+        }
+    }
+
+    /// The key for the member's UDP port. It is not an option, but becomes part of `peer`.
+    static let portName = "member-port"
+
+    /// Returns the options with the member added as a peer, for networks without multicast.
+    private static func options(
+        of package: PairingPackage, from member: IPAddress
+    ) -> [PairingPackage.Option] {
+        var options = package.options
+        let port = options.first { $0.name == portName }?.values.first.flatMap { UInt16($0) }
+        guard let port, !member.isLinkLocal else { return options }
+        let place = "\(SocketAddress(ip: member, port: port))"
+        let peers = options.firstIndex { $0.name == NodeOption.peer.rawValue }
+        if let peers {
+            options[peers].values.append(place)
+        } else {
+            options.append(.init(name: NodeOption.peer.rawValue, values: [place]))
+        }
+        return options
+    }
+
+    /// Returns the configuration file with the missing mesh-wide options added; `nil` if none is
+    /// missing.
+    private func merge(
+        _ received: [PairingPackage.Option], into old: String?
+    ) throws(ReadFailure) -> String? {
+        var known: [NodeOption: [String]] = [:]
+        if let old {
+            do throws(ConfigErrors) {
+                known = try ConfigSources.options(inFile: old, path: options)
+            } catch {
+                throw ReadFailure(reason: "\(error)")
+            }
+        }
+        var missing: [NodeOption: [String]] = [:]
+        for entry in received {
+            // A later release may have more options than this one.
+            guard let option = NodeOption(rawValue: entry.name), option.isShared,
+                known[option] == nil
+            else { continue }
+            guard entry.values.allSatisfy({ $0 == $0.printable }) else {
+                throw ReadFailure(
+                    reason: "the option \(option.rawValue) contains unprintable characters")
+            }
+            missing[option] = entry.values
+        }
+        if old != nil, missing.isEmpty { return nil }
+        let new = ServiceConfigFile.text(missing)
+        var text = new
+        if let old, !known.isEmpty {
+            let lines = new.split(separator: "\n").filter { !$0.hasPrefix("#") }
+            text = old + (old.hasSuffix("\n") ? "" : "\n") + lines.map { $0 + "\n" }.joined()
+        }
+        guard ServiceConfigFile.parsedConfig(text, path: options) != nil else {
+            throw ReadFailure(reason: "the received options conflict with \(options)")
+        }
+        return text
+    }
+
+    private static let draftSuffix = ".new"
+
+    /// Writes and syncs a temporary file that only its owner can read.
+    private func write(_ bytes: [UInt8], beside path: String) throws(FileSystemError) {
+        let files = LinuxFileSystem()
+        let handle = try files.open(path + PairedFiles.draftSuffix, .replacing)
+        defer { files.close(handle) }
+        try files.write(bytes, to: handle, at: 0)
+        try files.synchronize(handle)
+    }
+
+    /// Renames the temporary file into place.
+    private func put(_ path: String) throws(FileSystemError) {
+        let files = LinuxFileSystem()
+        try files.rename(path + PairedFiles.draftSuffix, to: path)
+        try files.synchronizeDirectory(PairedFiles.directory(of: path))
+    }
+
+    private static func directory(of path: String) -> String {
+        guard let slash = path.lastIndex(of: "/") else { return "." }
+        return slash == path.startIndex ? "/" : String(path[..<slash])
+    }
+}

@@ -1,0 +1,109 @@
+import Configuration
+import Daemon
+import Glibc
+import LinuxIO
+import MeshBase
+import MeshNode
+import NetAddress
+import Pairing
+import ProcessSupport
+
+/// The token and the mesh-wide options that a member sends to a new machine.
+package struct PairingOffer {
+    private let code: PairingCode
+    private let token: NetworkToken
+    package let options: [PairingPackage.Option]
+
+    /// - Parameter tokenFile: `nil` for `EDGEVPN_TOKEN` or the service's token.
+    /// - Parameter config: `nil` for the service's configuration file, if it exists.
+    /// - Parameter grow: whether to send a token that cannot vote.
+    package init(code: String, tokenFile: String?, config: String?, grow: Bool)
+        throws(CommandFailure)
+    {
+        do throws(PairingCodeError) {
+            self.code = try PairingCode(parsing: code)
+        } catch {
+            throw .usageError("CODE", "\(error)", fix: "copy the code that the new machine shows")
+        }
+        let token = try Self.readToken(tokenFile)
+        self.token = grow ? token.grown() : token
+        options = try Self.sharedOptions(in: config)
+    }
+
+    /// Returns when the new machine has received the offer.
+    ///
+    /// - Parameter address: the new machine's address; `nil` to find it by multicast.
+    /// - Parameter nodePort: the UDP port of the node on this machine.
+    package func send(to address: String?, nodePort: Int?) throws {
+        var package = PairingPackage(token: Array(token.text.utf8), options: options)
+        if let nodePort {
+            package.options.append(.init(name: PairedFiles.portName, values: ["\(nodePort)"]))
+        }
+        guard
+            let configurator = Configurator(
+                code: code, host: kernelHostname(), mesh: token.name, package: package)
+        else {
+            throw CommandFailure.operating(
+                "the token and options are too large to send", fix: "shorten the options")
+        }
+        var dialogue = PairAcceptDialogue(
+            configurator: configurator, network: try openNetwork(), mesh: token.name,
+            destinations: try destinations(address))
+        say("looking for the machine that shows \(code.short)")
+        try dialogue.run()
+    }
+
+    private static func readToken(_ tokenFile: String?) throws(CommandFailure) -> NetworkToken {
+        let given = ProcessInput.current.environment["EDGEVPN_TOKEN"] ?? ""
+        if tokenFile == nil, !given.isEmpty { return try parseToken(given, path: "EDGEVPN_TOKEN") }
+        return try parseToken(inFile: tokenFile ?? InstalledService.tokenFile, path: "--token-file")
+    }
+
+    /// Returns the mesh-wide options from the configuration file.
+    private static func sharedOptions(in config: String?) throws(CommandFailure) -> [PairingPackage
+        .Option]
+    {
+        let path = config ?? InstalledService.configFile
+        if config == nil, access(path, F_OK) != 0 { return [] }
+        let text: String
+        do throws(ReadFailure) {
+            text = String(
+                decoding: normalizedText(try readFile(path, limit: 65_536)), as: UTF8.self)
+        } catch {
+            throw .usageError(
+                "--config", "cannot read \(path): \(error.reason)", fix: "specify a readable file")
+        }
+        do throws(ConfigErrors) {
+            let all = try ConfigSources.options(inFile: text, path: path)
+            return NodeOption.allCases.compactMap { option in
+                guard option.isShared, let values = all[option] else { return nil }
+                return PairingPackage.Option(name: option.rawValue, values: values)
+            }
+        } catch {
+            throw .mistakes(error.problems)
+        }
+    }
+
+    private func openNetwork() throws(CommandFailure) -> PairingNetwork {
+        do throws(SystemCallError) {
+            return try PairingNetwork(port: 0)
+        } catch {
+            throw .operating("\(error)", fix: "pairing requires a network connection")
+        }
+    }
+
+    /// An empty result means multicast on the local networks.
+    private func destinations(_ address: String?) throws(CommandFailure) -> [SocketAddress] {
+        guard let address else { return [] }
+        let place = splitHostPort(address) ?? (address, PairingNetwork.port)
+        let found =
+            SocketAddress(address).map { [$0] }
+            ?? HostResolver.addresses(of: place.host, port: place.port)
+        guard !found.isEmpty else {
+            throw .usageError(
+                "--address", "\(address) is not an IP address or a resolvable hostname",
+                fix: "use ADDRESS or ADDRESS:PORT")
+        }
+        return found
+    }
+}

@@ -1,0 +1,73 @@
+import Consensus
+import Cryptography
+import MeshBase
+import Operations
+import ProcessSupport
+
+/// A mesh's admin key. It signs requests locally and is never transmitted.
+package struct AdminKey {
+    package let rootKey: SigningKey
+    package let meshID: [UInt8]
+
+    /// Signs the decision to keep the cluster of `name` after a split brain.
+    package func keep(founder name: String, status: StatusModel, cluster: ClusterStatusModel) throws
+        -> SplitBrainChoice
+    {
+        let (policyHash, generation) = try policy(of: cluster, fix: "there is no cluster to keep")
+        return SplitBrainChoice(
+            generation: generation, founder: try founder(name, in: status), meshID: meshID,
+            policyHash: policyHash
+        ) { rootKey.sign($0).bytes }
+    }
+
+    /// Signs the request to discard the cluster.
+    package func reset(_ status: ClusterStatusModel, evenIfReady: Bool) throws(CommandFailure)
+        -> FoundingReset
+    {
+        let (policyHash, generation) = try policy(of: status, fix: "there is nothing to reset")
+        let isReady = status.certificates.contains { $0.value.hasPrefix("ready") }
+        guard evenIfReady || !isReady else {
+            throw .refused(
+                "the cluster is ready, and a reset would stop it on every machine",
+                fix: "pass --even-if-ready to reset it anyway")
+        }
+        return FoundingReset(generation: generation + 1, meshID: meshID, policyHash: policyHash) {
+            rootKey.sign($0).bytes
+        }
+    }
+
+    /// - Parameter fix: the advice for a mesh without a bootstrap policy.
+    private func policy(of status: ClusterStatusModel, fix: String) throws(CommandFailure) -> (
+        hash: Bytes32, generation: UInt32
+    ) {
+        guard status.meshID == meshID.hex else {
+            throw .usageError(
+                "--admin-key", "this admin key belongs to a different mesh",
+                fix: "use the admin key that was created with this mesh's token")
+        }
+        guard let digits = status.policyHash, let bytes = [UInt8](hex: digits),
+            let hash = Bytes32(bytes), let generation = status.cluster.generation
+        else { throw .refused("this mesh has no bootstrap policy", fix: fix) }
+        return (hash, UInt32(generation))
+    }
+
+    private func founder(_ founder: String, in status: StatusModel) throws -> NodeID {
+        let machines =
+            [(status.node.id, status.node.hostname as String?)]
+            + status.peers.map { ($0.id, $0.hostname) }
+        let found = machines.filter { $0.0 == founder || $0.1 == founder }
+        guard found.count == 1, let bytes = [UInt8](hex: found[0].0).flatMap({ Bytes32($0) })
+        else {
+            throw CommandFailure.usageError(
+                "FOUNDER",
+                found.isEmpty
+                    ? "no known node has this hostname or ID"
+                    : "several nodes have this hostname",
+                fix:
+                    "use the founder's node ID; run `edgevpn-swift cluster status` on "
+                    + "a node of that cluster to find it"
+            )
+        }
+        return NodeID(bytes)
+    }
+}

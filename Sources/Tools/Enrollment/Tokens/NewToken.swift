@@ -1,0 +1,144 @@
+import Configuration
+import Cryptography
+import Daemon
+import Glibc
+import MeshNode
+import ProcessSupport
+import Storage
+
+/// Creates a mesh. The properties are the unvalidated options of `token new`.
+package struct NewToken {
+    package var name = "mesh"
+    package var nodes: String?
+    package var noFound = false
+    package var stateDir: String?
+    package var servers: String?
+    package var diskLosses: String?
+    package var takeover = "manual"
+    package var genesis: String?
+    package var cidr: String?
+    package var mtu = "1420"
+    package var dht = "public"
+    package var peer: [String] = []
+    package var adminKey: String?
+    package var edgevpnToken: String?
+
+    package init() {}
+
+    /// Creates the token, saves the admin key, and prints notes to standard error.
+    package func create() throws -> NetworkToken {
+        var problems: [ConfigError] = []
+        // Create nothing on this machine until all options are valid.
+        let namesFounder = nodes == nil && genesis == nil && edgevpnToken == nil && !noFound
+        let request = request(&problems, isFounder: namesFounder && geteuid() == 0)
+        if edgevpnToken != nil, adminKey != nil {
+            problems.append(
+                ConfigError(
+                    path: "--admin-key",
+                    message: "a mesh derived from an edgevpn token has no admin key",
+                    fix: "remove either --admin-key or --edgevpn-token"))
+        }
+        guard problems.isEmpty else { throw CommandFailure.mistakes(problems) }
+        if let edgevpnToken {
+            return try derived(from: edgevpnToken, request)
+        }
+        let founder = namesFounder ? try founder() : nil
+        var random = SystemRandomNumberGenerator()
+        let made: (token: NetworkToken, rootKey: SigningKey)
+        do throws(TokenProblem) {
+            made =
+                if let founder {
+                    try NetworkToken.make(request, founder: founder.node, random: &random)
+                } else {
+                    try NetworkToken.make(request, random: &random)
+                }
+        } catch {
+            throw CommandFailure.usageError(
+                "token new", "\(error)", fix: "see `edgevpn-swift token new --help`")
+        }
+        try keep(made.rootKey, of: made.token)
+        if let founder { try announce(founder, of: made.token) }
+        return made.token
+    }
+
+    private func derived(from file: String, _ request: TokenRequest) throws -> NetworkToken {
+        var bytes: [UInt8]
+        do throws(ReadFailure) {
+            bytes = try readFile(file, limit: 65_536)
+        } catch {
+            throw CommandFailure.usageError(
+                "--edgevpn-token", "\(file) cannot be read: \(error.reason)",
+                fix: "specify a readable file")
+        }
+        defer { zeroize(&bytes) }
+        let text = String(decoding: bytes, as: UTF8.self)
+        guard let token = try EdgevpnToken.token(from: text, request: request) else {
+            throw CommandFailure.usageError(
+                "--edgevpn-token", "\(file) does not contain an edgevpn or Kairos token",
+                fix: "specify a file with the output of `edgevpn -g -b` or `kairosctl "
+                    + "generate-token`")
+        }
+        return token
+    }
+
+    /// Returns this machine as the founder, or `nil` if it cannot be one.
+    private func founder() throws -> LocalFounder? {
+        do throws(LocalFounder.Obstacle) {
+            return try LocalFounder.find(stateDirectory: stateDir)
+        } catch {
+            let problem = "this token cannot bootstrap a cluster, because \(error.text)"
+            let fix =
+                "add --nodes COUNT, or create the token as root on a machine that will "
+                + "join the mesh"
+            guard servers == nil else {
+                throw CommandFailure.usageError("--servers", problem, fix: fix)
+            }
+            printError("note: \(problem); if you need a cluster, \(fix)")
+            return nil
+        }
+    }
+
+    /// Stores the server count, which the token cannot hold, and explains the founder role.
+    private func announce(_ founder: LocalFounder, of token: NetworkToken) throws {
+        let count = servers.flatMap { Int($0) } ?? NetworkToken.defaultServerCount
+        do throws(StorageError) {
+            try ServerCountFile.store(count, meshID: token.meshID, in: founder.directory)
+        } catch {
+            throw CommandFailure.operating("\(error)", fix: error.fix)
+        }
+        printError(
+            "note: this machine bootstraps the cluster, so start a node here with this "
+                + "token too. If you reinstall this machine before the cluster is ready, create "
+                + "a new token")
+        printError(
+            "note: leave \(founder.directory.path) out of disk images: it holds the founder's key, "
+                + "and copies that cannot reach each other would each bootstrap a cluster. For an "
+                + "image, create the token with --nodes COUNT")
+    }
+
+    /// Saves the admin key to `--admin-key`, or warns that it is discarded.
+    private func keep(_ rootKey: SigningKey, of token: NetworkToken) throws {
+        guard let adminKey else {
+            printError(
+                "warning: the admin key is not saved without --admin-key; to reset the "
+                    + "cluster or revoke a machine or an issuer, you will have to create a new "
+                    + "mesh")
+            return
+        }
+        let descriptor = open(adminKey, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else {
+            throw CommandFailure.operating(
+                "\(adminKey) cannot be created: \(String(cString: strerror(errno)))",
+                fix: "specify a file that does not exist yet, in a directory that you can write to")
+        }
+        defer { close(descriptor) }
+        var text = Array(AdminKeyFile.text(rootKey: rootKey, meshID: token.meshID).utf8)
+        defer { zeroize(&text) }
+        write(bytes: text, to: descriptor)
+        guard fsync(descriptor) == 0 else {
+            throw CommandFailure.operating(
+                "\(adminKey) cannot be written: \(String(cString: strerror(errno)))",
+                fix: "choose another disk")
+        }
+    }
+}

@@ -1,0 +1,110 @@
+import MeshBase
+import MeshNode
+import ProcessSupport
+
+/// A token's settings, without its secrets.
+package struct TokenSummary: Codable {
+    struct Policy: Codable {
+        var mode: String
+        var nodes: Int
+        var diskLosses: Int
+        var servers: Int
+        var quorum: Int
+        var takeover: String
+        var foundsFromTokenAlone: Bool
+    }
+
+    var name: String
+    var meshID: String
+    var root: String
+    var ipv4Plan: String
+    var mtu: Int
+    var dht: String
+    var epoch: Int
+    var peers: [String]
+    /// The roles that the token grants: `member` and `voter`.
+    var grants: [String]
+    /// The public keys of the token's issuers, most privileged first, in the format that `revoke`
+    /// accepts.
+    var issuers: [String]
+    /// The node IDs that the admin key authorized as voters; absent unless the mode is `voters`.
+    var voters: [String]?
+    var policy: Policy?
+    /// The node ID of the sole founder; absent if the founder is elected.
+    var founder: String?
+    /// Present for a token of edgevpn or Kairos.
+    var isPredecessors: Bool?
+
+    package init(_ token: NetworkToken) {
+        name = token.name
+        meshID = token.meshID.hex
+        root = "\(token.root)"
+        ipv4Plan = "\(token.ipv4Range)"
+        mtu = Int(token.mtu)
+        dht = "\(token.dht)"
+        epoch = Int(token.epoch)
+        if token.isDerived { isPredecessors = true }
+        peers = token.peerHints
+        grants = token.grantsVoters ? ["member", "voter"] : ["member"]
+        issuers = token.issuers.map { "\($0.delegation.issuer)" }
+        founder = token.soleFounder.map { "\($0)" }
+        if token.policy?.mode == .voters { voters = token.voterGrants.map { "\($0.issuer)" } }
+        policy = token.policy.map { policy in
+            let mode =
+                switch policy.mode {
+                case .count: "count"
+                case .voters: "voters"
+                case .designated(let node): "designated:\(node)"
+                case .single: "single"
+                case .external: "external"
+                }
+            let takeover =
+                switch policy.takeover {
+                case .manual: "manual"
+                case .minutes(let minutes): "\(minutes)"
+                }
+            return Policy(
+                mode: mode, nodes: policy.voterLimit, diskLosses: policy.diskLosses,
+                servers: policy.servers, quorum: policy.quorum, takeover: takeover,
+                foundsFromTokenAlone: policy.foundsFromTokenAlone)
+        }
+    }
+
+    package var text: String {
+        var rows = [
+            ["mesh", "\(name) (\(meshID))"], ["admin public key", root],
+            ["address range", ipv4Plan],
+            ["mtu", "\(mtu)"], ["dht", dht], ["epoch", "\(epoch)"],
+            ["peers", peers.isEmpty ? "none" : peers.joined(separator: ", ")],
+            ["grants", grants.joined(separator: ", ")],
+        ]
+        for issuer in issuers { rows.append(["issuer", issuer]) }
+        if let founder {
+            rows.append([
+                "bootstrap",
+                "node \(founder.prefix(8)) bootstraps the cluster, and all other nodes join it",
+            ])
+        } else if let policy {
+            rows.append([
+                "bootstrap",
+                "\(policy.mode), \(policy.nodes) voters of which \(policy.quorum) must agree, "
+                    + "\(policy.diskLosses) may lose their disk, \(policy.servers) servers",
+            ])
+        } else {
+            rows.append([
+                "bootstrap", "disabled: the token has no bootstrap policy (see token new --nodes)",
+            ])
+        }
+        if let voters {
+            rows.append(["voters", voters.isEmpty ? "none listed" : voters.joined(separator: ", ")])
+        }
+        if isPredecessors == true {
+            rows.append([
+                "derived from",
+                "an edgevpn token; there is no admin key, because any token holder could derive it",
+            ])
+        }
+        rows.append(["secrets", "discovery, admission, issuer keys (not shown)"])
+        return table(["", ""], rows).split(separator: "\n").dropFirst().joined(separator: "\n")
+    }
+}

@@ -1,0 +1,279 @@
+import Configuration
+import Glibc
+import ProcessSupport
+import Storage
+
+/// The binary and its files on one system.
+///
+/// A manifest next to the configuration file lists every installed path. It is written first, so
+/// that `uninstall` also works after an interrupted installation.
+package struct Installation {
+    package enum Layout {
+        /// A manual installation in /usr/local, for the service managers that the system has.
+        case local
+        /// The layout of a distribution package.
+        case package
+    }
+
+    private static let list = "/etc/edgevpn/installed-files"
+    private static let packageUnits = "/usr/lib/systemd/system"
+    private static let packageUnit = "\(packageUnits)/edgevpn-swift.service"
+    /// The directory in which the Kairos agent looks for providers.
+    private static let providers = "/system/providers"
+    private static let provider = "\(providers)/\(KairosProvider.prefix)edgevpn-swift"
+
+    /// Without a trailing slash; empty for the running system.
+    var root: String
+    var layout: Layout
+    /// The shell completions and the man page, with paths relative to the `share` directory.
+    private let documents: [Document]
+
+    package typealias Document = (path: String, text: String)
+
+    package init(root: String, layout: Layout, documents: [Document] = []) {
+        self.root = root
+        self.layout = layout
+        self.documents = documents
+    }
+
+    private var prefix: String { layout == .package ? "/usr" : "/usr/local" }
+    var program: String { "\(prefix)/bin/edgevpn-swift" }
+    var startCommand: String {
+        "\(program) up --config \(InstalledService.configFile) --token-file \(InstalledService.tokenFile)"
+    }
+
+    /// A file or link of the installation.
+    private struct Part {
+        enum Content {
+            case bytes([UInt8], mode: mode_t)
+            case copy(of: String, mode: mode_t)
+            case link(to: String)
+            /// Created by the service at run time.
+            case later
+        }
+
+        var path: String
+        var content: Content
+
+        init(_ path: String, _ text: String, mode: mode_t = 0o644) {
+            self.path = path
+            content = .bytes(Array(text.utf8), mode: mode)
+        }
+
+        init(_ path: String, _ content: Content) {
+            self.path = path
+            self.content = content
+        }
+    }
+
+    var isPresent: Bool { exists(Installation.list) }
+
+    /// - Throws: if a distribution package owns the files.
+    package func checkPackage() throws(CommandFailure) {
+        guard !exists(Installation.packageUnit) else {
+            throw .refused(
+                "edgevpn-swift was installed from a package",
+                fix: "use the package manager; set options in \(InstalledService.configFile)")
+        }
+    }
+
+    /// The installed configuration; `nil` if it is missing or invalid.
+    var config: DaemonOptions? {
+        let path = root + InstalledService.configFile
+        let text = (try? readFile(path, limit: 65_536)).map { String(decoding: $0, as: UTF8.self) }
+        return text.flatMap { ServiceConfigFile.parsedConfig($0, path: path) }
+    }
+
+    /// Where the installed node keeps its state.
+    var stateDirectory: String {
+        let chosen = config?.stateDirectory
+        let usual = root.isEmpty ? try? StateLocation.find(chosen: nil).path : nil
+        return root + (chosen ?? usual ?? StateLocation.defaultStatePath)
+    }
+
+    // MARK: - Writing
+
+    /// Writes all files. `nil` keeps the existing options or token.
+    func write(
+        options: String?, token: String?, copies: [K3sFiles.Copy] = []
+    ) throws(CommandFailure) {
+        let k3sParts = copies.map { Part($0.path, .copy(of: $0.file, mode: $0.mode)) }
+        let parts = try parts(options: options, token: token) + k3sParts
+        let known = recorded()
+        for part in serviceParts + k3sParts
+        where layout == .local && part.path != InstalledService.logFile {
+            guard !exists(part.path) || known.contains(part.path) else {
+                throw .refused(
+                    "\(root)\(part.path) already exists and was not created by `install`",
+                    fix: "remove it first")
+            }
+        }
+        if layout == .local { try record(parts) }
+        for part in parts { try write(part) }
+    }
+
+    private func parts(options: String?, token: String?) throws(CommandFailure) -> [Part] {
+        var parts: [Part] = []
+        if let options { parts.append(Part(InstalledService.configFile, options, mode: 0o600)) }
+        if let token { parts.append(Part(InstalledService.tokenFile, token + "\n", mode: 0o600)) }
+        do throws(ReadFailure) {
+            let own = try readFile("/proc/self/exe", limit: 1 << 30)
+            parts.append(Part(program, .bytes(own, mode: 0o755)))
+        } catch {
+            throw .operating("cannot read the running binary: \(error.reason)", fix: "mount /proc")
+        }
+        parts += documents.map { Part("\(prefix)/share/\($0.path)", $0.text) }
+        return parts + serviceParts
+    }
+
+    private var serviceParts: [Part] {
+        let hasOpenRC = exists("/sbin/openrc-run") || exists("/usr/sbin/openrc-run")
+        // Debian's `systemctl enable` treats a script with a unit's name as a System V script, and
+        // fails.
+        let scripts = hasOpenRC ? "/etc/init.d" : "/usr/share/edgevpn-swift/init.d"
+        let script = Part("\(scripts)/edgevpn-swift", openRCScript, mode: 0o755)
+        if layout == .package {
+            let provider = Part(Installation.provider, .link(to: program))
+            return [
+                Part(Installation.packageUnit, systemdUnit), script,
+                Part("\(Installation.packageUnits)/edgevpn-swift-pair.service", pairingUnit),
+                Part("\(scripts)/edgevpn-swift-pair", pairingOpenRCScript, mode: 0o755),
+            ] + (exists(Installation.providers) ? [provider] : [])
+        }
+        var parts: [Part] = []
+        if exists("/usr/lib/systemd/systemd") || exists("/lib/systemd/systemd") {
+            let unit = "/etc/systemd/system/edgevpn-swift.service"
+            parts.append(Part(unit, systemdUnit))
+            parts.append(
+                Part(
+                    "/etc/systemd/system/multi-user.target.wants/edgevpn-swift.service",
+                    .link(to: unit)))
+        }
+        if hasOpenRC {
+            parts.append(script)
+            parts.append(Part("/etc/runlevels/default/edgevpn-swift", .link(to: script.path)))
+            parts.append(Part(InstalledService.logFile, .later))
+        }
+        return parts
+    }
+
+    /// Adds the parts and their missing parent directories to the manifest.
+    private func record(_ parts: [Part]) throws(CommandFailure) {
+        var paths = recorded()
+        for path in [Installation.list] + parts.map(\.path) {
+            var above: [String] = []
+            var directory = parent(of: path)
+            while !directory.isEmpty, !exists(directory) {
+                above.insert(directory + "/", at: 0)
+                directory = parent(of: directory)
+            }
+            for entry in above + [path] where !paths.contains(entry) { paths.append(entry) }
+        }
+        try write(Part(Installation.list, paths.map { $0 + "\n" }.joined(), mode: 0o600))
+    }
+
+    private func recorded() -> [String] {
+        let bytes = (try? readFile(root + Installation.list, limit: 65_536)) ?? []
+        return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
+    }
+
+    private func write(_ part: Part) throws(CommandFailure) {
+        let path = root + part.path
+        try makeDirectory(parent(of: part.path))
+        let draft = path + ".new"
+        unlink(draft)
+        var isWritten = true
+        switch part.content {
+        case .later: return
+        case .link(let target): isWritten = symlink(target, draft) == 0
+        case .bytes(let bytes, let mode):
+            let file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+            isWritten = file >= 0 && writeAll(bytes, to: file) && fchmod(file, mode) == 0
+            isWritten = isWritten && fsync(file) == 0
+            if file >= 0 { close(file) }
+        case .copy(let source, let mode): isWritten = copyFile(source, to: draft, mode: mode)
+        }
+        // A running binary can be replaced by a rename, but not overwritten.
+        guard isWritten, rename(draft, path) == 0 else {
+            let reason = String(cString: strerror(errno))
+            unlink(draft)
+            throw .operating(
+                "cannot write \(path): \(reason)", fix: "fix that error, then try again")
+        }
+    }
+
+    private func makeDirectory(_ path: String) throws(CommandFailure) {
+        guard !path.isEmpty, !exists(path) else { return }
+        try makeDirectory(parent(of: path))
+        // Only the owner may access the token's directory.
+        let mode: mode_t = path == parent(of: InstalledService.tokenFile) ? 0o700 : 0o755
+        guard mkdir(root + path, mode) == 0 else {
+            throw .operating(
+                "cannot create \(root)\(path): \(String(cString: strerror(errno)))",
+                fix: "fix that error, then try again")
+        }
+    }
+
+    // MARK: - Removing
+
+    /// Removes the only file that the package manager does not track.
+    func removeProvider() {
+        unlink(root + Installation.provider)
+    }
+
+    /// Removes everything in the manifest, including the manifest.
+    ///
+    /// - Returns: the directories that were kept because they contain other files.
+    func remove() throws(CommandFailure) -> [String] {
+        var kept: [String] = []
+        for path in recorded().reversed() {
+            let isDirectory = path.hasSuffix("/")
+            let place = root + path
+            if (isDirectory ? rmdir(place) : unlink(place)) == 0 || errno == ENOENT { continue }
+            guard isDirectory, errno == ENOTEMPTY else {
+                throw .operating(
+                    "cannot remove \(place): \(String(cString: strerror(errno)))",
+                    fix: "fix that error, then try again")
+            }
+            kept.append(place)
+        }
+        return kept
+    }
+
+    private func exists(_ path: String) -> Bool {
+        var status = stat()
+        return lstat(root + path, &status) == 0
+    }
+}
+
+/// Returns the parent directory, without a trailing slash.
+private func parent(of path: String) -> String {
+    path.lastIndex(of: "/").map { String(path[..<$0]) } ?? ""
+}
+
+/// Copies in the kernel, because image archives can be a gigabyte in size.
+private func copyFile(_ source: String, to path: String, mode: mode_t) -> Bool {
+    let input = open(source, O_RDONLY | O_CLOEXEC)
+    guard input >= 0 else { return false }
+    defer { close(input) }
+    let output = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+    guard output >= 0 else { return false }
+    defer { close(output) }
+    while true {
+        let count = sendfile(output, input, nil, 1 << 30)
+        if count < 0, errno == EINTR { continue }
+        if count > 0 { continue }
+        return count == 0 && fchmod(output, mode) == 0 && fsync(output) == 0
+    }
+}
+
+private func writeAll(_ bytes: [UInt8], to file: Int32) -> Bool {
+    var rest = bytes[...]
+    while !rest.isEmpty {
+        let count = rest.withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
+        if count < 0, errno == EINTR { continue }
+        guard count > 0 else { return false }
+        rest = rest.dropFirst(count)
+    }
+    return true
+}

@@ -1,0 +1,212 @@
+import ClusterHost
+import ClusterPlan
+import Configuration
+import Daemon
+import Glibc
+import Kairos
+import LinuxIO
+import MeshNode
+import ProcessSupport
+
+/// Runs this binary as a Kairos agent provider, through the link
+/// `/system/providers/agent-provider-edgevpn-swift`.
+///
+/// At each boot, the agent passes the merged cloud-config. The provider translates it into the
+/// files of the `edgevpn-swift` service, which are in memory on Kairos, then starts the service and
+/// exits.
+package enum KairosProvider {
+    /// The file name prefix by which the agent finds providers.
+    static let prefix = "agent-provider-"
+
+    /// Whether the binary was invoked under a provider name.
+    package static func isCalled(_ program: String) -> Bool {
+        program.split(separator: "/").last?.hasPrefix(prefix) ?? false
+    }
+
+    /// Responds to one event on standard output. Errors go into the response; a nonzero exit status
+    /// means that the event was invalid.
+    package static func run(_ arguments: [String]) -> CommandExit {
+        guard arguments.count == 1, let name = ProviderEventName(rawValue: arguments[0]) else {
+            printError("error: expected one argument, the name of a Kairos agent event")
+            return .invalidUsage
+        }
+        // Enough for the config and its tokens; the agent accepts no larger files.
+        guard let input = try? readFile("/dev/stdin", limit: 1 << 22),
+            var event = ProviderEvent(json: input)
+        else {
+            printError("error: standard input does not contain a Kairos agent event")
+            return .invalidUsage
+        }
+        if let file = event.file {
+            guard let data = try? readFile(file, limit: 1 << 22) else {
+                printError("error: cannot read \(file)")
+                return .operatingFailure
+            }
+            event.data = String(decoding: data, as: UTF8.self)
+        }
+        write(bytes: answer(to: name, event).json, to: STDOUT_FILENO)
+        return .done
+    }
+
+    private static func answer(to name: ProviderEventName, _ event: ProviderEvent)
+        -> ProviderResponse
+    {
+        let hasK3s = locateProgram("k3s") != nil
+        if let answer = ProviderResponse(
+            to: name, hasK3s: hasK3s, newToken: EdgeVPNCompatibility.newToken)
+        {
+            return answer
+        }
+        if name == .providerInfo { return versions() }
+        guard let config = event.cloudConfig else {
+            return ProviderResponse(error: "the event contains no cloud-config")
+        }
+        do throws(CommandFailure) {
+            var answer = try bootstrap(config)
+            // The agent prints the state and discards the log (Kairos v4.2, agent/internal/bus/bus.go).
+            if !answer.log.isEmpty { answer.state += "\n" + answer.log.dropLast() }
+            return answer
+        } catch {
+            // The agent adds its own error prefix.
+            return ProviderResponse(error: error.description.replacing("error: ", with: ""))
+        }
+    }
+
+    /// Reports the Kubernetes distribution and version in the image.
+    private static func versions() -> ProviderResponse {
+        for name in ["k3s", "k0s"] {
+            guard let program = locateProgram(name) else { continue }
+            let words = [program, name == "k3s" ? "--version" : "version"]
+            let output = ChildCommand.output(of: words, limit: 4_096) ?? ""
+            let version =
+                name == "k3s"
+                ? K3sVersion(output: output)?.text
+                : output.split(whereSeparator: \.isNewline).first.map(String.init)
+            return ProviderResponse(provider: name, version: version ?? "")
+        }
+        return ProviderResponse(state: "non-applicable")
+    }
+
+    // MARK: - Bootstrap
+
+    private static func bootstrap(_ config: CloudConfigFile) throws(CommandFailure)
+        -> ProviderResponse
+    {
+        let input = try CloudConfigInput([config])
+        var log = input.settings.warnings.map { "warning: \($0)\n" }.joined()
+        guard input.boot == .installed else {
+            let what = input.boot == .recovery ? "recovery" : "installation"
+            return ProviderResponse(
+                state:
+                    "this system booted in \(what) mode: no service is started, and this machine "
+                    + "does not vote",
+                log: log)
+        }
+        let settings = input.settings
+        guard settings.token != nil || settings.plainK3s != nil || settings.plainK0s != nil else {
+            return ProviderResponse(
+                state: "the cloud-config enables neither a mesh nor Kubernetes", log: log)
+        }
+        try rejectConflictingProvider()
+        log += runBootStage()
+        var started: [String] = []
+        do throws(HostFailure) {
+            try input.storeK3sSettings(directory: nil)
+            try input.storeK0sSettings()
+            try input.storeStageHooks()
+            if let role = settings.plainK3s {
+                try K3sRoleSettings().choose(DatastoreRole(role))
+                started.append(role == .server ? "k3s" : "k3s-agent")
+            }
+            if let role = settings.plainK0s {
+                try K0sRoleSettings().configureService(DatastoreRole(role))
+                ServiceManager.present?.reload()
+                started.append(K0sRoleSettings.unit(DatastoreRole(role)))
+            }
+        } catch {
+            throw .operating("\(error)", fix: "fix that error, then start again")
+        }
+        for unit in started { try KairosServices.start(unit, isChanged: false) }
+        if let token = input.settings.token {
+            let files = NodeServiceFiles(token: token, presets: input.settings.options)
+            try KairosServices.start(InstalledService.name, isChanged: try files.write())
+            started.append(InstalledService.name)
+        }
+        return ProviderResponse(state: "started: \(started.joined(separator: ", "))", log: log)
+    }
+
+    /// Runs what provider-kairos runs at each boot before it starts anything (internal/provider/bootstrap.go).
+    ///
+    /// - Returns: a warning line for each command that failed. A failure does not stop the bootstrap.
+    private static func runBootStage() -> String {
+        let commands = [
+            [BootstrapStages.agent, "run-stage", "kairos-agent.bootstrap"],
+            ["/usr/bin/kairos-agent.bootstrap.hook"],
+        ]
+        return commands.map { words in
+            guard let program = locateProgram(words[0]),
+                (try? ChildCommand.run([program] + words.dropFirst())) != 0
+            else { return "" }
+            return "warning: `\(words.joined(separator: " "))` failed\n"
+        }.joined()
+    }
+
+    /// Kairos' own provider receives the same events, and would start a second mesh and a second
+    /// cluster.
+    private static func rejectConflictingProvider() throws(CommandFailure) {
+        for directory in ["/system/providers", "/usr/local/system/providers"] {
+            let rival = "\(directory)/agent-provider-kairos"
+            guard access(rival, F_OK) != 0 else {
+                throw .refused(
+                    "\(rival) would bootstrap a second cluster", fix: "remove it from the image")
+            }
+        }
+    }
+}
+
+extension ProviderResponse {
+    fileprivate init(provider: String, version: String) {
+        self.init(state: "success", data: #"{"provider":"\#(provider)","version":"\#(version)"}"#)
+    }
+}
+
+/// The files that the `edgevpn-swift` service reads at startup.
+private struct NodeServiceFiles {
+    private static let mark = "# From the cloud-config, at each boot."
+    private let token: String
+    private let options: String
+
+    init(token: NetworkToken, presets: [NodeOption: Setting]) {
+        var given = presets.mapValues(\.values)
+        // Keep the state on the partition that survives upgrades.
+        if given[.stateDirectory] == nil { given[.stateDirectory] = ["/usr/local/.edgevpn"] }
+        self.token = token.text + "\n"
+        options = Self.mark + "\n" + ServiceConfigFile.text(given)
+    }
+
+    /// - Returns: whether anything changed.
+    func write() throws(CommandFailure) -> Bool {
+        let known = (try? readFile(InstalledService.configFile, limit: 65_536)).map {
+            String(decoding: $0, as: UTF8.self)
+        }
+        // A package installs a file in which every option is commented out.
+        let isFree = known.map { text in
+            text.hasPrefix(Self.mark)
+                || text.split(separator: "\n").allSatisfy { $0.hasPrefix("#") }
+        }
+        guard isFree ?? true else {
+            throw .refused(
+                "\(InstalledService.configFile) already sets options",
+                fix: "move them to p2p.vpn.env in the cloud-config, and remove the file")
+        }
+        do throws(HostFailure) {
+            let changes = [
+                try updateFile(InstalledService.tokenFile, Array(token.utf8)),
+                try updateFile(InstalledService.configFile, Array(options.utf8)),
+            ]
+            return changes.contains(true)
+        } catch {
+            throw .operating("\(error)", fix: "fix that error, then start again")
+        }
+    }
+}

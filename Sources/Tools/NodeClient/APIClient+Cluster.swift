@@ -1,0 +1,76 @@
+import HTTPAPI
+import Operations
+import ProcessSupport
+
+// Membership changes that return when the change is complete.
+extension APIClient {
+    /// Long enough for requests to two servers in a row to time out.
+    private static let leaveLimit = Duration.seconds(150)
+    /// Several times as long as the datastore takes to change its members.
+    private static let removeLimit = Duration.seconds(60)
+    /// A removal and a join, with one retry each.
+    private static let rejoinLimit = Duration.seconds(400)
+
+    package func leaveCluster() async throws -> ClusterStatusModel {
+        var status = try await ask(LeaveCluster())
+        let end = ContinuousClock.now + Self.leaveLimit
+        while status.cluster.phase != .none {
+            guard ContinuousClock.now < end else {
+                throw CommandFailure.operating(
+                    "this machine has not left the cluster yet: "
+                        + "\(status.cluster.reason ?? "no server responds")",
+                    fix: "the node keeps trying; run `edgevpn-swift cluster status` to "
+                        + "check its progress")
+            }
+            try await Task.sleep(for: .milliseconds(500))
+            status = try await ask(ShowCluster())
+        }
+        return status
+    }
+
+    package func rejoinCluster() async throws -> ClusterStatusModel {
+        var status = try await ask(RejoinCluster())
+        let end = ContinuousClock.now + Self.rejoinLimit
+        while !status.cluster.works {
+            guard ContinuousClock.now < end else {
+                throw CommandFailure.operating(
+                    "this machine has not rejoined yet: \(status.cluster.reason ?? "no reason")",
+                    fix: "the node keeps trying; run `edgevpn-swift doctor` to see the cause")
+            }
+            try await Task.sleep(for: .milliseconds(500))
+            status = try await ask(ShowCluster())
+        }
+        return status
+    }
+
+    package func removeFromCluster(_ machine: String) async throws -> RemoveMachine.Answer {
+        let removed = try await ask(RemoveMachine(machine))
+        let end = ContinuousClock.now + Self.removeLimit
+        while try await isListed(removed.name) {
+            guard ContinuousClock.now < end else {
+                let reason = try await ask(ShowCluster()).cluster.reason
+                throw CommandFailure.operating(
+                    "\(removed.name) has not been removed yet: "
+                        + "\(reason ?? "no reason reported")",
+                    fix: "check `edgevpn-swift cluster status`, then run this command again")
+            }
+            try await Task.sleep(for: .milliseconds(500))
+        }
+        return removed
+    }
+
+    /// Repeats the removal request, which is idempotent.
+    private func isListed(_ name: String) async throws -> Bool {
+        do throws(APIClientError) {
+            _ = try await ask(RemoveMachine(name))
+            return true
+        } catch {
+            if case .answered(let failure) = error {
+                if failure.kind == .notFound { return false }
+                // The quorum is briefly lost during a membership change.
+                if failure.kind == .unavailable { return true }
+            }
+            throw error
+        }
+    }
+}

@@ -1,0 +1,77 @@
+import ClusterHost
+import ProcessSupport
+import Simulator
+
+/// Runs one scenario, or replays a log.
+package struct SimulationRun {
+    private let world: SimulationKind
+    /// The maximum number of events.
+    private let steps: Int?
+
+    package init(world: SimulationKind, steps: Int? = nil) {
+        self.world = world
+        self.steps = steps
+    }
+
+    /// - Parameter log: a file for every event of a bootstrap scenario.
+    package func simulate(_ seed: UInt64, log: String? = nil) throws -> SimulationReport {
+        let report: SimulationReport
+        switch world {
+        case .founding:
+            let world = FoundingSimulation(seed: seed, keeping: log == nil ? .story : .everything)
+            world.run(steps: steps ?? .max)
+            if let log { try save(FoundingLog.lines(of: world), to: log) }
+            report = SimulationReport(world)
+        case .crowds:
+            let world = FoundingSimulation(scenario: .crowded(seed), seed: seed, keeping: .story)
+            world.run(steps: steps ?? .max)
+            report = SimulationReport(world)
+        case .leases:
+            var world = LeaseSimulation(seed: seed, recordsTrace: true)
+            world.run(steps: steps ?? .max)
+            report = SimulationReport(
+                headline: "seed \(seed): six machines and one lease", lines: world.story,
+                events: world.events, violation: world.violation)
+        case .nodes:
+            let trial = Trial(.hostile(seed: seed))
+            report = SimulationReport(
+                headline: "seed \(seed): \(trial.simulation.options.machines) complete nodes",
+                lines: trial.simulation.story, events: trial.simulation.steps,
+                violation: trial.problems.isEmpty ? nil : trial.problems.joined(separator: "; "))
+        }
+        return report
+    }
+
+    /// Replays a simulation's log or a node's bootstrap log.
+    package func replayLog(_ file: String) throws -> SimulationReport {
+        let text = String(decoding: try contents(of: file, option: "--replay"), as: UTF8.self)
+        if NodeLogReplay.recognizes(text) { return try replayNodeLog(text, file) }
+        let log: FoundingLog
+        do throws(FoundingLogProblem) {
+            log = try FoundingLog(text)
+        } catch {
+            throw CommandFailure.usageError(
+                "--replay", "\(file): \(error)",
+                fix: "create a log with `simulate --seed N --log FILE` or `up --bootstrap-log "
+                    + "FILE`")
+        }
+        let (world, isSame) = log.replay(steps: steps ?? .max)
+        var report = SimulationReport(world)
+        report.replaysExactly = isSame
+        return report
+    }
+
+    private func replayNodeLog(_ text: String, _ file: String) throws -> SimulationReport {
+        let replay: NodeLogReplay
+        do throws(FoundingLogProblem) {
+            replay = try NodeLogReplay(
+                text, steps: steps ?? .max, datastores: Datastore.kinds)
+        } catch {
+            throw CommandFailure.usageError(
+                "--replay", "\(file): \(error)",
+                fix: "use the log as the node wrote it, or edit only values")
+        }
+        return SimulationReport(replay)
+    }
+
+}

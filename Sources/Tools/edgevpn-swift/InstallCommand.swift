@@ -1,0 +1,95 @@
+import ArgumentParser
+import Installer
+import ProcessSupport
+
+struct InstallCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "install",
+        abstract: "Install edgevpn-swift as a system service and start it.",
+        discussion: """
+            Accepts the same options as `up` and saves them to /etc/edgevpn/config.yaml. Also \
+            saves the token to /etc/edgevpn/token, copies the binary to /usr/local/bin, and \
+            creates a systemd or OpenRC service. Running `install` again replaces the binary and \
+            keeps the token and the options. Run `uninstall` to remove these files.
+            """)
+
+    @OptionGroup var root: RootOptions
+    @Flag(help: .hidden) var asPackage = false
+    @Option(
+        help: ArgumentHelp(
+            "Copy this K3s binary to /usr/local/bin/k3s.", valueName: "file"))
+    var k3s: String?
+    @Option(
+        help: ArgumentHelp(
+            "Install this archive of container images from a K3s release (k3s-airgap-images-*). "
+                + "Can be repeated.", valueName: "file"))
+    var k3sImages: [String] = []
+    @OptionGroup var node: UpCommand
+
+    func run() throws {
+        let installation = Installation(
+            root: try root.directory(), layout: asPackage ? .package : .local,
+            documents: EdgeVPNCommand.documents)
+        try installation.install(
+            flags: node.flags, configFile: node.config,
+            k3s: K3sFiles(k3s: k3s, k3sImages: k3sImages))
+    }
+
+}
+
+struct UninstallCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "uninstall",
+        abstract: "Stop the service and remove the files that `install` created.",
+        discussion: """
+            Also removes the routes and firewall rules that a crashed node left behind, including \
+            the kill switch. Keeps the state directory, which holds the node's identity and the \
+            datastore's data. To remove this machine from the cluster, run `cluster leave` first.
+            """)
+
+    @OptionGroup var root: RootOptions
+    @Flag(help: .hidden) var asPackage = false
+
+    func run() throws {
+        let directory = try root.directory()
+        let installation = Installation(root: directory, layout: asPackage ? .package : .local)
+        try installation.uninstall()
+    }
+}
+
+/// `--root`, for installing into an image or another offline system.
+struct RootOptions: ParsableArguments {
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Operate on the system in this directory, such as an image, instead of the running "
+                + "system. Starts no service.",
+            valueName: "dir"))
+    var root: String?
+
+    func directory() throws(CommandFailure) -> String { try Installation.root(from: root) }
+}
+
+extension EdgeVPNCommand {
+    /// The shell completions and the man page.
+    fileprivate static var documents: [Installation.Document] {
+        let manual = ManualPage.text(
+            abstract: configuration.abstract, help: helpMessage(columns: 78),
+            commands: helpTexts(below: self, name: "edgevpn-swift"))
+        return [
+            ("bash-completion/completions/edgevpn-swift", completionScript(for: .bash) + "\n"),
+            ("zsh/site-functions/_edgevpn-swift", completionScript(for: .zsh) + "\n"),
+            ("fish/vendor_completions.d/edgevpn-swift.fish", completionScript(for: .fish) + "\n"),
+            ("man/man1/edgevpn-swift.1", manual),
+        ]
+    }
+
+    private static func helpTexts(below parent: any ParsableCommand.Type, name: String)
+        -> [ManualPage.Entry]
+    {
+        parent.configuration.subcommands.filter { $0.configuration.shouldDisplay }.flatMap {
+            let name = "\(name) \($0.configuration.commandName ?? "")"
+            return [(name, helpMessage(for: $0, columns: 78))] + helpTexts(below: $0, name: name)
+        }
+    }
+}

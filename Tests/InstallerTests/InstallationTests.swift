@@ -1,0 +1,75 @@
+import Configuration
+import Foundation
+import Installer
+import MeshNode
+import ProcessSupport
+import Testing
+
+@Suite(.serialized) final class InstallationTests {
+    private let root: String = NSTemporaryDirectory() + "installation-\(UUID())"
+
+    init() throws {
+        try FileManager.default.createDirectory(atPath: root, withIntermediateDirectories: true)
+    }
+
+    deinit { try? FileManager.default.removeItem(atPath: root) }
+
+    private func newToken() throws -> String {
+        var random = SystemRandomNumberGenerator()
+        return try NetworkToken.make(TokenRequest(), random: &random).token.text
+    }
+
+    private func read(_ path: String) throws -> String {
+        try String(contentsOfFile: root + path, encoding: .utf8)
+    }
+
+    @Test(
+        "A second install cannot replace the token or the options, and uninstall removes all files")
+    func installAndUninstall() throws {
+        let installation = Installation(
+            root: root, layout: .local, documents: [("man/page", "text")])
+        func install(_ flags: [NodeOption: [String]]) throws {
+            try installation.install(flags: flags, configFile: nil, k3s: K3sFiles())
+        }
+        let token = try newToken()
+        try install([.token: [token], .hostname: ["alpha"]])
+        #expect(try read("/usr/local/share/man/page") == "text")
+        for flags: [NodeOption: [String]] in [[.token: [try newToken()]], [.hostname: ["beta"]]] {
+            let failure = #expect(throws: CommandFailure.self) { try install(flags) }
+            #expect(failure?.code == .refusedForSafety)
+        }
+        #expect(try read(InstalledService.tokenFile) == token + "\n")
+        #expect(try read(InstalledService.configFile).contains("\nhostname: \"alpha\"\n"))
+        #expect(try !read(InstalledService.configFile).contains(token))
+        try installation.uninstall()
+        #expect(try FileManager.default.contentsOfDirectory(atPath: root) == [])
+    }
+
+    @Test("The generated configuration file sets the given options and comments out the others")
+    func configFile() throws {
+        let text = ServiceConfigFile.text([.peer: ["a.example:1", "b.example:2"]])
+        #expect(
+            try ConfigSources.options(inFile: text, path: "file") == [
+                .peer: ["a.example:1", "b.example:2"]
+            ])
+        #expect(text.contains("\n#mdns: true\n"))
+        #expect(!text.contains("#token"))
+    }
+
+    @Test("An image archive that K3s would ignore is rejected")
+    func imageArchive() throws {
+        for name in ["images.zip", "images.tar.zst"] {
+            try Data(count: 64).write(to: URL(fileURLWithPath: "\(root)/\(name)"))
+        }
+        try K3sFiles(k3sImages: ["\(root)/images.tar.zst"]).check()
+        #expect(throws: CommandFailure.self) {
+            try K3sFiles(k3sImages: ["\(self.root)/images.zip"]).check()
+        }
+    }
+
+    @Test("The man page escapes text that roff would interpret")
+    func manualPage() {
+        let page = ManualPage.text(abstract: "", help: "", commands: [("up", ".dot --flag a\\b")])
+        #expect(page.contains(".SH \"UP\"\n.nf\n\\&.dot \\-\\-flag a\\eb\n.fi\n"))
+    }
+}
