@@ -1,0 +1,57 @@
+import ClusterHost
+import Configuration
+import Daemon
+import YAML
+
+/// Generates the service's configuration file, which lists every option of `up` with its help.
+package enum ServiceConfigFile {
+    /// - Parameter given: the options to set; the others are commented out.
+    package static func text(_ given: [NodeOption: [String]]) -> String {
+        let header = """
+            # Configuration of the edgevpn-swift node. The token is stored in a separate file.
+            # To change an option, run `edgevpn-swift set`, or copy its line to a file such as
+            # \(ConfigFiles.installedDropIns)/local.yaml and run `edgevpn-swift reload`. Both override
+            # this file. If you edit this file, a package upgrade may ask which version to keep.
+            # `edgevpn-swift config show` prints the effective values.
+
+            """
+        return header
+            + listed.map { option in
+                "\n# \(help(of: option))\n" + line(option, given[option] ?? [])
+            }.joined()
+    }
+
+    /// Parses a configuration file. Returns `nil` if it is invalid.
+    package static func parsedConfig(_ text: String, path: String) -> DaemonOptions? {
+        resolve([ConfigFile(parsing: text, path: path)])
+    }
+
+    /// Returns `nil` if the files are invalid.
+    package static func resolve(_ files: [ConfigFile]) -> DaemonOptions? {
+        try? DaemonOptions.resolve(
+            ConfigSources(files: files), machineHostname: "", datastores: Datastore.kinds)
+    }
+
+    private static func line(_ option: NodeOption, _ values: [String]) -> String {
+        if values.isEmpty {
+            let example =
+                option.isFlag ? "true" : (option.valueName ?? option.rawValue).uppercased()
+            return "#\(option.rawValue): \(option.isList ? "[\(example)]" : example)\n"
+        }
+        guard option.isList else { return "\(option.rawValue): \(quoted(values[0]))\n" }
+        return "\(option.rawValue):\n" + values.map { "  - \(quoted($0))\n" }.joined()
+    }
+
+    private static func quoted(_ text: String) -> String {
+        "\"\(text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\""))\""
+    }
+
+    /// The options that the file lists, in the order of `up --help`.
+    private static var listed: [NodeOption] {
+        NodeOption.allCases.filter { !$0.help.isEmpty && ![.token, .tokenFile].contains($0) }
+    }
+
+    private static func help(of option: NodeOption) -> String {
+        option.description(listing: option == .cluster ? Datastore.choices : nil)
+    }
+}
