@@ -156,6 +156,28 @@ struct LargePacketTests {
         }
     }
 
+    @Test("A non-initial fragment whose payload resembles a SYN is not changed")
+    func laterFragment() throws {
+        let tunnel = try narrowTunnel(reassemblesFragments: true)
+        var a = tunnel.a.plane.makeWorker()
+        var b = tunnel.b.plane.makeWorker()
+        var template = PacketTemplate()
+        template.flags = 0x02
+        template.options = [2, 4] + big16(1380)
+        var fragment = template.packet([])
+        fragment.replaceSubrange(6..<8, with: big16(9))
+        fragment.replaceSubrange(10..<12, with: [0, 0])
+        let checksum = referenceChecksum(Array(fragment[0..<20]))
+        fragment.replaceSubrange(10..<12, with: big16(Int(checksum)))
+        tunnel.a.submit(fragment)
+        var received: [UInt8] = []
+        run(&a, &b) {
+            received = tunnel.b.take()?.packet ?? []
+            return !received.isEmpty
+        }
+        #expect(received == fragment)
+    }
+
     @Test("Reassembly handles reordered, lost and malformed fragments in bounded memory")
     func disorder() throws {
         let tunnel = try Tunnel()

@@ -100,7 +100,9 @@ extension PacketWorker {
         let isIPv6 = packet[0] >> 4 == 6
         let transport = isIPv6 ? 40 : Int(packet[0] & 15) &* 4
         let largest = limit &- (isIPv6 ? 60 : 40)
+        // A non-initial fragment has no TCP header. IPv6 fragments have another next header.
         guard packet[isIPv6 ? 6 : 9] == TransportProtocol.tcp, transport >= 20,
+            isIPv6 || UnsafePointer(packet).network16(6) & 0x1FFF == 0,
             count >= transport &+ 20,
             packet[transport &+ 13] & TransportProtocol.synchronize != 0
         else { return }
