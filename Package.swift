@@ -123,10 +123,10 @@ let package = Package(
         module("Node/Kairos", ["Configuration", "Consensus", "MeshNode", "YAML"]),
 
         // Platform: Linux
-        module("Platform/LinuxIO", ["CLinux", "CNetlink", "MeshBase", "NetAddress"]),
+        module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
         module("Platform/DataPlane", values + ["CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
         module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
-        module("Platform/Transport", ["CLwIP", "COpenSSL", "NetAddress"]),
+        module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
         module("Platform/HTTPAPI", ["Configuration", "NetAddress"] + nio),
         module(
             "Platform/HostNetwork",
@@ -247,8 +247,7 @@ let package = Package(
             "ConsensusTests", ["Consensus", "MeshBase", "Cryptography", "Simulator"],
             isOptimized: true),
         tests("ClusterPlanTests", values + ["ClusterPlan"]),
-        tests("LinuxIOTests", values + ["LinuxIO", "CLinux", "CNetlink", "CProcess"]),
-        tests("CProcessTests", ["CProcess"]),
+        tests("LinuxIOTests", values + ["LinuxIO", "CLinux", "CNetlink"]),
         tests(
             "StorageTests", ["Storage", "MeshBase", "Cryptography", "Consensus", "Simulator"],
             isOptimized: true),
@@ -277,7 +276,7 @@ let package = Package(
             path: "Tests/ClusterHostTests/Probe", swiftSettings: settings),
         tests(
             "ClusterHostTests",
-            values + ["ClusterHost", "ClusterHostProbe", "ClusterPlan", "CProcess"],
+            values + ["ClusterHost", "ClusterHostProbe", "ClusterPlan", "LinuxIO"],
             exclude: ["Probe"]),
         .target(name: "CAllocationCounter", path: "Tests/DataPlaneTests/CAllocationCounter"),
         .target(name: "CRefusingDevice", path: "Tests/DataPlaneTests/CRefusingDevice"),

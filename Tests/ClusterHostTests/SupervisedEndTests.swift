@@ -1,5 +1,5 @@
-import CProcess
 import Glibc
+import LinuxIO
 import Testing
 
 /// A datastore's child processes may outlive it and keep writing to its output.
@@ -14,12 +14,8 @@ func theEndOfAProcessIsToldThoughItsHelperGoesOnToWrite() throws {
         probeProgram, "internal-supervise", "\(getpid())", "0", scratch.path + "/log", "/bin/sh",
         "-c", script,
     ]
-    var arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) }
-    arguments.append(nil)
-    defer { for argument in arguments { free(argument) } }
-    var environment: [UnsafeMutablePointer<CChar>?] = [nil]
-    let supervisor = cprocess_start_bound(arguments, &environment, ends[1])
-    try #require(supervisor > 0)
+    let options: ChildProcess.Options = [.diesWithThread, .newSession]
+    let supervisor = try ChildProcess(words, input: ends[1], options: options).pid
     defer {
         kill(supervisor, SIGKILL)
         var status: Int32 = 0

@@ -1,5 +1,4 @@
 import CNetlink
-import CProcess
 import Glibc
 import LinuxIO
 import MeshBase
@@ -29,13 +28,8 @@ struct OpenFileTests {
         #expect(many.allSatisfy { $0 > 0 })
         let question = ["/bin/sh", "-c", "echo; test $(ulimit -Sn) -eq 1024"]
         #expect(try ChildCommand.run(question) == 0)
-        var result = cprocess_result()
-        var output = [CChar](repeating: 0, count: 16)
-        var words = question.map { strdup($0) } + [nil]
-        defer { for word in words { free(word) } }
-        var environment: [UnsafeMutablePointer<CChar>?] = [nil]
-        cprocess_run(&words, &environment, 10_000, -1, &output, 16, nil, 0, &result)
-        #expect(result.status == 0 && result.out_count == 1)
+        let result = try ChildCommand.capture(question, limit: 16, options: .diesWithThread)
+        #expect(result.status == 0 && result.output == "\n")
         #expect(limit() > 1_024)
         #expect(try filesRefusedWhileProgramsStart() == 0)
     }

@@ -10,7 +10,6 @@
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 // Runs a job under a lease. A watchdog process sits between the job and the command that holds the
@@ -24,12 +23,6 @@
 //                            expiry was the cause, and exits with the job's code
 
 static const uint64_t TERM_AHEAD = 2ULL * 1000000000ULL;
-
-static uint64_t boot_now(void) {
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now);
-    return (uint64_t)now.tv_sec * 1000000000ULL + (uint64_t)now.tv_nsec;
-}
 
 static void run_job(char *const argv[], char *const envp[], pid_t keeper) {
     setpgid(0, 0);
@@ -54,7 +47,7 @@ static void tell_end(int control, int was_lost) {
 static int keep(pid_t job, int watch, int parent, int control, uint64_t deadline) {
     int terminated = 0, parent_is_there = 1;
     for (;;) {
-        uint64_t now = boot_now();
+        uint64_t now = cprocess_boot_time();
         uint64_t due = deadline;
         struct pollfd end = {.fd = watch, .events = POLLIN};
         if (poll(&end, 1, 0) > 0) {
@@ -96,7 +89,7 @@ static int keep(pid_t job, int watch, int parent, int control, uint64_t deadline
                 for (int index = 7; index >= 0; index--)
                     number = number << 8 | message.number[index];
                 // The deadline is final once it has passed or the job has been signaled for it.
-                if (boot_now() < deadline && !terminated) deadline = number;
+                if (cprocess_boot_time() < deadline && !terminated) deadline = number;
             }
         }
         if (wanted[0].revents) {
@@ -165,12 +158,4 @@ ssize_t cprocess_receive(int control, void *message, size_t size, int flags) {
     // queued messages.
     if (count < 0 && errno == ECONNRESET) count = recv(control, message, size, flags);
     return count;
-}
-
-int cprocess_collect(pid_t pid) {
-    int status = 0;
-    pid_t got = waitpid(pid, &status, WNOHANG);
-    if (got == 0 || (got < 0 && errno == EINTR)) return -1;
-    if (got < 0) return 126;
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }

@@ -1,6 +1,14 @@
 import Glibc
 import MeshBase
 
+/// The milliseconds to pass to poll(2) or epoll_wait(2), rounded up; 0 once `deadline` has passed.
+/// Their clock stops while the machine is suspended, so they wait at most a minute for a deadline.
+func pollTimeout(until deadline: BootInstant?) -> Int32 {
+    guard let deadline else { return .max }
+    let rest = min(max((deadline - SystemClock.boot()).clampedNanoseconds, 0), 60_000_000_000)
+    return Int32(clamping: (rest + 999_999) / 1_000_000)
+}
+
 /// The machine's clocks.
 package enum SystemClock {
     /// Nanoseconds since boot, suspended time included (`CLOCK_BOOTTIME`).

@@ -36,10 +36,13 @@ int clinux_tun_set_offload(int fd, enum clinux_tun_offload offload);
 // limit. Call it once, before starting threads.
 int clinux_raise_files(unsigned limit);
 
+enum { CLINUX_DIES_WITH_THREAD = 1, CLINUX_NEW_SESSION = 2, CLINUX_NEW_GROUP = 4 };
+
 // Spawns argv[0] with this process's original open file limit and no blocked signals. streams
 // become its descriptors 0 to 2 (/dev/null if negative). kept is inherited under the same number
-// unless it is negative. Returns the process ID or -errno.
-pid_t clinux_start(char *const argv[], char *const envp[], const int streams[3], int kept);
+// unless it is negative, and all others are closed. Returns the process ID or -errno.
+pid_t clinux_start(
+    char *const argv[], char *const envp[], const int streams[3], int kept, int options);
 
 // UDP sockets
 

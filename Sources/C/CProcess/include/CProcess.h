@@ -9,26 +9,6 @@
 // Wrappers for fork, exec and prctl. This code is in C because only async-signal-safe functions may
 // run between fork and exec.
 
-// Starts argv[0] as a session leader that the kernel kills when the calling THREAD exits, so call
-// this from a thread that lives as long as the process. In the child, descriptor 0 is `control`, 1
-// and 2 are /dev/null, and all others are closed. Returns the PID or -errno.
-pid_t cprocess_start_bound(char *const argv[], char *const envp[], int control);
-
-// The result of cprocess_run.
-struct cprocess_result {
-    int status;        // exit code, 128 + signal, or -errno when it could not be run
-    int timed_out;     // killed on timeout
-    int interrupted;   // killed because `interrupt` became readable
-    size_t out_count;  // bytes in `out`; excess output is dropped
-    size_t err_count;
-};
-
-// Runs argv[0] with stdin from /dev/null for at most `limit_ms` milliseconds, and captures its
-// output. The command is killed if the descriptor `interrupt` (-1 for none) becomes readable.
-void cprocess_run(
-    char *const argv[], char *const envp[], int limit_ms, int interrupt, char *out,
-    size_t out_capacity, char *err, size_t err_capacity, struct cprocess_result *result);
-
 // Control socket messages: a type byte, followed (except for the environment) by a little-endian
 // 64-bit value.
 enum {
@@ -40,7 +20,7 @@ enum {
     CPROCESS_EXITED = 'x',    // from the supervisor: exit code, or 128 + signal
 };
 
-// The supervisor's main loop. Runs in the process that cprocess_start_bound started. `deadline` is
+// The supervisor's main loop. Descriptor 0 is the control socket. `deadline` is
 // in nanoseconds of CLOCK_BOOTTIME, or 0 for none. Returns the child's exit code.
 //
 //     bound     parent dies      -> the kernel kills the supervisor and the child
@@ -74,9 +54,6 @@ pid_t cprocess_start_job(
 // recv(2) for a control socket pair. Delivers the messages that the other process sent before it
 // exited, even if that process left data unread.
 ssize_t cprocess_receive(int control, void *message, size_t size, int flags);
-
-// Reaps a child and returns its exit code, or returns -1 while it is running.
-int cprocess_collect(pid_t pid);
 
 // Installs handlers that only record SIGTERM, SIGINT and SIGHUP. `cprocess_ending` returns the last
 // signal received, or 0.

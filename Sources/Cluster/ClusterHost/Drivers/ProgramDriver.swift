@@ -1,5 +1,6 @@
 import ClusterPlan
 import Configuration
+import LinuxIO
 import MeshBase
 import NetAddress
 

@@ -1,5 +1,6 @@
 import ClusterPlan
 import Glibc
+import LinuxIO
 import MeshBase
 import NetAddress
 

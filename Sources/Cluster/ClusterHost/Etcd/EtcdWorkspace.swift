@@ -1,6 +1,7 @@
 import CProcess
 import ClusterPlan
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// A private directory in which etcd's programs work on data that no client or peer can reach.

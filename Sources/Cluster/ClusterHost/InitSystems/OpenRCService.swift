@@ -1,6 +1,7 @@
 import CProcess
 import ClusterPlan
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// Runs K3s as an OpenRC service. ``OpenRCFiles`` lists the files that this takes.

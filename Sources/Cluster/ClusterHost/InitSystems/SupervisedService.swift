@@ -1,6 +1,7 @@
 import CProcess
 import ClusterPlan
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// Runs the datastore under a supervisor process, for machines without an init system.
@@ -71,11 +72,15 @@ package final class SupervisedService: InitSystem {
         let deadline = order.deadline?.nanoseconds ?? 0
         let arguments =
             supervisor + ["\(getpid())", "\(deadline)", order.logFile] + order.command
-        let id = startBound(arguments, control: ends[1])
-        close(ends[1])
-        guard id > 0 else {
+        let id: pid_t
+        do throws(SystemCallError) {
+            defer { close(ends[1]) }
+            // The calling thread lives as long as the process.
+            let options: ChildProcess.Options = [.diesWithThread, .newSession]
+            id = try ChildProcess(arguments, input: ends[1], options: options).pid
+        } catch {
             close(ends[0])
-            throw HostFailure("cannot start \(supervisor[0]): \(errnoText(-id))")
+            throw HostFailure("cannot \(error)")
         }
         control = ends[0]
         attach(id, isChild: true)

@@ -1,6 +1,7 @@
 import CProcess
 import ClusterPlan
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// Runs K3s as the systemd unit from its installer. The unit is left unchanged, and drop-ins are

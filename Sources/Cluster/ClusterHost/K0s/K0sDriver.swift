@@ -2,6 +2,7 @@ import ClusterPlan
 import Configuration
 import Cryptography
 import FoundationEssentials
+import LinuxIO
 import MeshBase
 import NetAddress
 

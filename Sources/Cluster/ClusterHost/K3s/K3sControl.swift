@@ -1,4 +1,5 @@
 import ClusterPlan
+import LinuxIO
 import MeshBase
 import NetAddress
 

@@ -1,4 +1,5 @@
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// Runs the kubelet: as `kubelet.service` if systemd has that unit, and otherwise as a supervised

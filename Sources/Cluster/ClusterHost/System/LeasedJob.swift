@@ -1,11 +1,12 @@
 import CProcess
 import Glibc
+import LinuxIO
 import MeshBase
 
 /// A command that runs under a lease. A watchdog process (job.c) kills its process group before the
 /// lease can pass to another machine, even if this process is killed or stopped.
 package final class LeasedJob {
-    private let keeper: pid_t
+    private let watchdog: ChildProcess
     private let control: Int32
     private var end: End?
 
@@ -32,16 +33,15 @@ package final class LeasedJob {
             socketpair(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends)
                 == 0
         else { throw LeasedJobFailure(number: errno) }
-        var argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
-        var envp: [UnsafeMutablePointer<CChar>?] = environment.map { strdup($0) } + [nil]
-        defer { for pointer in argv + envp { free(pointer) } }
-        let started = cprocess_start_job(&argv, &envp, ends[1], deadline.nanoseconds)
+        let started = withCStrings(arguments, environment) {
+            cprocess_start_job($0, $1, ends[1], deadline.nanoseconds)
+        }
         close(ends[1])
         guard started > 0 else {
             close(ends[0])
             throw LeasedJobFailure(number: -started)
         }
-        keeper = started
+        watchdog = ChildProcess(pid: started)
         control = ends[0]
     }
 
@@ -49,9 +49,8 @@ package final class LeasedJob {
 
     /// Returns the job's outcome, or `nil` while it is running.
     package func hasEnded() -> End? {
-        if end == nil {
-            let code = cprocess_collect(keeper)
-            if code >= 0 { end = lastWatchdogMessage == CPROCESS_ENDED ? .ended(code) : .lost }
+        if end == nil, let code = watchdog.poll() {
+            end = lastWatchdogMessage == CPROCESS_ENDED ? .ended(code) : .lost
         }
         return end
     }

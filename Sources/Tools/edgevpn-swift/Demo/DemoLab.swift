@@ -1,5 +1,6 @@
 import Configuration
 import Glibc
+import LinuxIO
 import ProcessSupport
 import Storage
 
@@ -90,9 +91,9 @@ struct DemoLab: Sendable {
 
     /// Starts a command in the namespace of `node`.
     func start(_ arguments: [String], in node: DemoNode, log: String?) throws(CommandFailure)
-        -> DemoProcess
+        -> ChildProcess
     {
-        try DemoProcess.start(
+        try startDemoProcess(
             ["ip", "netns", "exec", node.namespace] + arguments, log: log,
             environment: environment)
     }

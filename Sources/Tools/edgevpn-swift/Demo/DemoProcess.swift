@@ -3,79 +3,27 @@ import LinuxIO
 import ProcessSupport
 import Synchronization
 
-/// A child process of the demo.
-struct DemoProcess: Sendable {
-    let pid: pid_t
-
-    /// Starts a process in its own process group, so that Ctrl-C reaches only the demo.
-    ///
-    /// - Parameter arguments: the command, which is looked up in PATH, and its arguments.
-    /// - Parameter log: the file for standard output and standard error; `nil` discards them.
-    static func start(_ arguments: [String], log: String?, environment: [String: String])
-        throws(CommandFailure) -> DemoProcess
-    {
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        let target = log ?? "/dev/null"
-        let mode = O_WRONLY | O_CREAT | O_APPEND
-        posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
-        posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, target, mode, 0o600)
-        posix_spawn_file_actions_adddup2(&actions, STDOUT_FILENO, STDERR_FILENO)
-
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        posix_spawnattr_setpgroup(&attributes, 0)
-        // Worker threads block every signal, and a child inherits that.
-        var none = sigset_t()
-        sigemptyset(&none)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setflags(
-            &attributes, Int16(POSIX_SPAWN_SETPGROUP) | Int16(POSIX_SPAWN_SETSIGMASK))
-
-        var pid: pid_t = 0
-        let variables = environment.map { "\($0.key)=\($0.value)" }.sorted()
-        let status = withStrings(arguments) { argv in
-            withStrings(variables) {
-                posix_spawnp(&pid, arguments[0], &actions, &attributes, argv, $0)
-            }
-        }
-        guard status == 0 else {
-            throw .operating(
-                "cannot start \(arguments[0]): \(String(cString: strerror(status)))",
-                fix: "install it")
-        }
-        return DemoProcess(pid: pid)
+/// Starts a process in its own process group, so that Ctrl-C reaches only the demo.
+///
+/// - Parameter arguments: the command, which is looked up in PATH, and its arguments.
+/// - Parameter log: the file for standard output and standard error; `nil` discards them.
+func startDemoProcess(_ arguments: [String], log: String?, environment: [String: String])
+    throws(CommandFailure) -> ChildProcess
+{
+    let path = environment["PATH"]?.split(separator: ":").map(String.init)
+    do throws(SystemCallError) {
+        guard let program = ChildCommand.find(arguments[0], in: path ?? ChildProcess.searchPath)
+        else { throw SystemCallError("start \(arguments[0])", code: ENOENT) }
+        let file = open(log ?? "/dev/null", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw SystemCallError("start \(arguments[0])") }
+        defer { close(file) }
+        return try ChildProcess(
+            [program] + arguments.dropFirst(),
+            environment: environment.map { "\($0.key)=\($0.value)" }.sorted(), output: file,
+            errors: file, options: .newProcessGroup)
+    } catch {
+        throw .operating("cannot \(error)", fix: "install it")
     }
-
-    /// Blocks until the process exits. Returns its exit status, or 128 plus the signal number.
-    func wait() -> Int32 {
-        var status: Int32 = 0
-        while waitpid(pid, &status, 0) < 0, errno == EINTR {}
-        return DemoProcess.code(status)
-    }
-
-    /// Returns the exit status, or `nil` if the process is still running.
-    func poll() -> Int32? {
-        var status: Int32 = 0
-        return waitpid(pid, &status, WNOHANG) == pid ? DemoProcess.code(status) : nil
-    }
-
-    private static func code(_ status: Int32) -> Int32 {
-        let signal = status & 0x7F
-        return signal == 0 ? status >> 8 & 0xFF : 128 + signal
-    }
-}
-
-/// Calls `body` with `strings` as a null-terminated array of C strings.
-private func withStrings<Result>(
-    _ strings: [String], _ body: (UnsafePointer<UnsafeMutablePointer<CChar>?>) -> Result
-) -> Result {
-    var pointers: [UnsafeMutablePointer<CChar>?] = strings.map { strdup($0) }
-    pointers.append(nil)
-    defer { for pointer in pointers { free(pointer) } }
-    return body(pointers)
 }
 
 /// Runs a command to completion and returns its output.
@@ -85,7 +33,7 @@ func output(
     of arguments: [String], log: String, environment: [String: String]
 ) throws(CommandFailure) -> String {
     unlink(log)
-    let child = try DemoProcess.start(arguments, log: log, environment: environment)
+    let child = try startDemoProcess(arguments, log: log, environment: environment)
     let code = child.wait()
     let text = String(decoding: (try? readFile(log, limit: 1 << 20)) ?? [], as: UTF8.self)
     unlink(log)

@@ -41,7 +41,7 @@ struct DemoRunner {
     /// How many of the nodes become servers of the datastore.
     let servers: Int
     var screen: DemoScreen
-    var children: [DemoProcess] = []
+    var children: [ChildProcess] = []
     /// The latest status of each node.
     var statuses: [StatusModel?]
     private(set) var current = 0
