@@ -259,13 +259,12 @@ package final class NodeService: Service {
 
     private func startSocketBridge() throws(SystemCallError) {
         let isRelay = config.relay != .off
-        let loop = try SocketBridgeLoop(
-            socketBridge,
+        try socketBridge.start(
             SocketBridgeSettings(
                 port: plane.port, listens: isRelay, listensTLS: isRelay && config.relaysOverTLS,
                 firewallMark: config.firewallMark),
-            logger)
-        try WorkerThread(name: "evpn-sockets") { loop.run() }.detach()
+            logger
+        ).detach()
     }
 
     /// Resolves the configured peers periodically, because DNS records change.

@@ -34,7 +34,7 @@ package final class StreamListener: Sendable {
     /// Accepts one pending connection. Returns `nil` if there is none.
     ///
     /// - Throws: If the process or the machine is out of descriptors or memory. The connection
-    ///   stays pending, so the listener stays readable. See ``PausedListeners``.
+    ///   stays pending, so the listener stays readable. See ``EventLoop``.
     package func accept() throws(SystemCallError) -> (
         connection: StreamSocket, peer: SocketAddress
     )? {

@@ -7,20 +7,16 @@ import Transport
 /// A TCP connection that carries datagrams, paired with a loopback socket. The packet threads use
 /// that socket's address as the remote end's virtual address.
 final class BridgedStream {
-    let socket: StreamSocket
+    let connection: BufferedStream
     let loopback: DatagramSocket
     let remote: SocketAddress
     /// `nil` for an inbound connection.
     let outboundKind: StreamKind?
-    var tokens: (socket: UInt64, loopback: UInt64) = (0, 0)
-    var watched: ReadinessPoller.Interest
-    private let tls: TLSSession?
+    var loopbackToken: UInt64 = 0
     private var framing: StreamFraming
-    private var output: [UInt8] = []
     private(set) var isConnected: Bool
     /// Whether the node has responded. It never responds to unauthenticated senders.
     private(set) var isProven: Bool
-    private(set) var hasFailed = false
     private let openedAt: BootInstant
     /// When the oldest unanswered datagram was sent.
     private var unansweredSince: BootInstant?
@@ -40,31 +36,24 @@ final class BridgedStream {
         _ socket: StreamSocket, loopback: DatagramSocket, remote: SocketAddress,
         outboundKind: StreamKind?, tls: TLSSession?, at now: BootInstant
     ) {
-        self.socket = socket
+        connection = BufferedStream(socket, tls: tls, isConnecting: outboundKind != nil)
         self.loopback = loopback
         self.remote = remote
         self.outboundKind = outboundKind
-        self.tls = tls
         isConnected = outboundKind == nil
         isProven = outboundKind != nil
         framing = StreamFraming(
             limit: outboundKind == nil
                 ? StreamFraming.unauthenticatedLimit : StreamFraming.memberLimit)
-        watched = outboundKind == nil ? .input : [.input, .output]
         openedAt = now
         lastUse = now
     }
 
     var virtualAddress: SocketAddress { loopback.localAddress }
 
-    var interest: ReadinessPoller.Interest {
-        takeEncrypted()
-        return output.isEmpty && isConnected ? .input : [.input, .output]
-    }
-
     /// Whether the stream has failed, ended or timed out.
     func isOver(at now: BootInstant) -> Bool {
-        if hasFailed || tls?.failure != nil || tls?.hasEnded == true { return true }
+        if connection.hasFailed || connection.hasEnded { return true }
         if !isConnected || !isProven { return now - openedAt >= Self.openingTimeout }
         if let since = unansweredSince, now - since >= Self.answerTimeout { return true }
         return now - lastUse >= Self.idleTimeout
@@ -73,8 +62,8 @@ final class BridgedStream {
     /// Completes the connection attempt when the socket becomes writable.
     func connected(at now: BootInstant) {
         guard !isConnected else { return }
-        guard socket.pendingError == 0 else {
-            hasFailed = true
+        guard connection.socket.pendingError == 0 else {
+            connection.hasFailed = true
             return
         }
         isConnected = true
@@ -87,28 +76,20 @@ final class BridgedStream {
     ///   responded to yet.
     func receive(at now: BootInstant, allowsUnauthenticated: (SocketAddress) -> Bool) {
         var plain: [UInt8] = []
-        var wire: [UInt8] = []
-        switch socket.receive(into: &wire, limit: Self.chunk) {
-        case .moved: break
-        case .wouldBlock: return
-        case .ended, .failed: hasFailed = true
-        }
-        if let tls {
-            tls.receive(wire, into: &plain)
-        } else {
-            plain = wire
-        }
+        connection.receive(into: &plain, limit: Self.chunk)
         guard !plain.isEmpty else { return }
         unansweredSince = nil
         framing.append(plain)
-        while !hasFailed {
+        while true {
             switch framing.next() {
             case .incomplete: return
-            case .broken: hasFailed = true
+            case .broken:
+                connection.hasFailed = true
+                return
             case .datagram(let datagram):
                 // Only first-contact envelopes are allowed until the node has responded.
                 guard isProven || datagram.starts(with: EnvelopeFormat.magic) else {
-                    hasFailed = true
+                    connection.hasFailed = true
                     return
                 }
                 if isProven || allowsUnauthenticated(remote) { loopback.send(datagram, to: nil) }
@@ -126,32 +107,15 @@ final class BridgedStream {
                 framing.limit = StreamFraming.memberLimit
             }
             if unansweredSince == nil { unansweredSince = now }
-            guard output.count < Self.outputLimit else { continue }
-            let frame = StreamFraming.frame(datagram.bytes)
-            if let tls {
-                tls.send(frame)
-                takeEncrypted()
-            } else {
-                output += frame
-            }
+            guard connection.unsentCount < Self.outputLimit else { continue }
+            connection.enqueue(StreamFraming.frame(datagram.bytes))
         }
     }
 
-    private func takeEncrypted() {
-        if let tls { output += tls.takeOutput() }
-    }
-
-    func flush() {
+    /// Writes as much as the kernel accepts, and updates what the socket is polled for.
+    func flush(with poller: borrowing ReadinessPoller) {
         guard isConnected else { return }
-        takeEncrypted()
-        var sent = 0
-        defer { output.removeFirst(sent) }
-        while sent < output.count, !hasFailed {
-            switch socket.send(output[sent...]) {
-            case .moved(let count): sent += count
-            case .wouldBlock: return
-            case .ended, .failed: hasFailed = true
-            }
-        }
+        connection.flush()
+        connection.watch(.input, with: poller)
     }
 }

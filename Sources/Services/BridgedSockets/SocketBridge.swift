@@ -1,4 +1,5 @@
 import LinuxIO
+import Logging
 import MeshBase
 import PathDiscovery
 import Synchronization
@@ -12,10 +13,8 @@ import Synchronization
 /// Commands and events pass through two mailboxes. Only the ``SocketBridgeLoop`` thread uses the
 /// sockets.
 package final class SocketBridge: Sendable {
-    private let commands = Mutex<[SocketCommand]>([])
+    let commands: Mailbox<[SocketCommand]>
     private let events = Mutex<[SocketEvent]>([])
-    private let isStopping = Mutex(false)
-    let commandBell: Doorbell
     /// Readable when there are events.
     package let eventBell: Doorbell
 
@@ -26,15 +25,22 @@ package final class SocketBridge: Sendable {
     package static let eventLimit = 4_096
 
     package init() throws(SystemCallError) {
-        commandBell = try Doorbell()
+        commands = try Mailbox(empty: [])
         eventBell = try Doorbell()
     }
 
     // MARK: - For the node
 
+    /// Opens the listeners and starts the thread, which runs until ``stop()``.
+    package func start(
+        _ settings: SocketBridgeSettings, _ logger: Logger
+    ) throws(SystemCallError) -> WorkerThread {
+        let service = try SocketBridgeLoop(self, settings, logger)
+        return try service.loop.start(service, name: "evpn-sockets")
+    }
+
     package func execute(_ command: SocketCommand) {
-        commands.withLock { if $0.count < SocketBridge.commandLimit { $0.append(command) } }
-        commandBell.ring()
+        commands.post { if $0.count < SocketBridge.commandLimit { $0.append(command) } }
     }
 
     package func takeEvents() -> [SocketEvent] {
@@ -46,21 +52,10 @@ package final class SocketBridge: Sendable {
     }
 
     package func stop() {
-        isStopping.withLock { $0 = true }
-        commandBell.ring()
+        commands.stop()
     }
 
     // MARK: - For the thread
-
-    /// Returns `nil` if the thread should exit.
-    func takeCommands() -> [SocketCommand]? {
-        commandBell.answer()
-        if isStopping.withLock({ $0 }) { return nil }
-        return commands.withLock { commands in
-            defer { commands = [] }
-            return commands
-        }
-    }
 
     /// Whether the node keeps up, so that remote ends may open streams and flows.
     var hasRoom: Bool { events.withLock { $0.count < SocketBridge.eventLimit } }

@@ -6,9 +6,8 @@ import PathDiscovery
 import Transport
 
 /// Executes the commands of a ``SocketBridge``. Used by one thread.
-package final class SocketBridgeLoop: @unchecked Sendable {
-    private enum Endpoint {
-        case listener(StreamListener, isTLS: Bool)
+final class SocketBridgeLoop: EventLoopService, @unchecked Sendable {
+    enum Endpoint {
         case stream(BridgedStream)
         case streamBridge(BridgedStream)
         case extraSocket(ExtraSocket)
@@ -17,54 +16,36 @@ package final class SocketBridgeLoop: @unchecked Sendable {
 
     private let bridge: SocketBridge
     private let settings: SocketBridgeSettings
-    private let poller: ReadinessPoller
+    let loop: EventLoop<SocketBridgeLoop>
     private let logger: Logger
-    private var endpoints: [UInt64: Endpoint] = [:]
     private var streams: [SocketAddress: BridgedStream] = [:]
     private var extraSockets: [UInt32: ExtraSocket] = [:]
-    private var nextToken: UInt64 = 1
-    private var pausedListeners = PausedListeners()
     private var strangers = UnauthenticatedRateLimiter()
     private var random = SeededGenerator(seed: .random(in: 0...UInt64.max))
     private lazy var clientContext = TLSAnonymousContext(isServer: false)
     private lazy var serverContext = TLSAnonymousContext(isServer: true)
 
-    private static let bellToken: UInt64 = 0
     /// The maximum number of streams, for peers without UDP. Each uses two sockets and buffers.
     private static let streamLimit = 256
     /// Limits on unauthenticated connections: in total, and per address, which may be a whole
     /// site's NAT.
     private static let unauthenticatedLimit = 64
     private static let unauthenticatedPerAddress = 8
-    /// Connections accepted before the other sockets are served.
-    private static let acceptBurst = 64
 
-    package init(
+    init(
         _ bridge: SocketBridge, _ settings: SocketBridgeSettings, _ logger: Logger
     ) throws(SystemCallError) {
         self.bridge = bridge
         self.settings = settings
         self.logger = logger
-        poller = try ReadinessPoller()
-        try poller.add(bridge.commandBell.descriptor, .input, token: SocketBridgeLoop.bellToken)
-    }
-
-    package func run() {
+        loop = try EventLoop(bridge.commands)
         if settings.listens { listen(on: settings.port, isTLS: false) }
         if settings.listensTLS { listen(on: 443, isTLS: true) }
-        while true {
-            let isIdle = streams.isEmpty && pausedListeners.deadline == nil
-            let events = poller.wait(milliseconds: isIdle ? -1 : 500)
-            for event in events {
-                if event.token == SocketBridgeLoop.bellToken {
-                    guard let commands = bridge.takeCommands() else { return }
-                    for command in commands { execute(command) }
-                } else {
-                    handle(event)
-                }
-            }
-            handleTimeouts()
-        }
+    }
+
+    func advance(to now: BootInstant) -> BootInstant? {
+        for stream in streams.values where stream.isOver(at: now) { close(stream) }
+        return streams.isEmpty ? nil : now + .milliseconds(500)
     }
 
     /// Listens on both address families, or on the one that the machine has.
@@ -75,9 +56,8 @@ package final class SocketBridgeLoop: @unchecked Sendable {
             do throws(SystemCallError) {
                 let listener = try StreamListener(
                     boundTo: SocketAddress(ip: ip, port: port), firewallMark: settings.firewallMark)
-                if watch(listener.descriptor, .listener(listener, isTLS: isTLS)) != nil {
-                    count += 1
-                }
+                _ = try loop.listen(on: listener, for: isTLS)
+                count += 1
             } catch {
                 failure = error
             }
@@ -88,33 +68,9 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         }
     }
 
-    private func watch(
-        _ descriptor: Int32, _ endpoint: Endpoint, _ interest: ReadinessPoller.Interest = .input
-    ) -> UInt64? {
-        let token = nextToken
-        nextToken += 1
-        do throws(SystemCallError) {
-            try poller.add(descriptor, interest, token: token)
-        } catch {
-            return nil
-        }
-        endpoints[token] = endpoint
-        return token
-    }
-
-    private func handle(_ event: ReadinessPoller.Event) {
+    func handle(_ event: ReadinessPoller.Event, at endpoint: Endpoint) {
         let now = SystemClock.boot()
-        // An earlier event in the same batch may have closed the socket.
-        switch endpoints[event.token] {
-        case .listener(let listener, let isTLS):
-            do throws(SystemCallError) {
-                for _ in 0..<Self.acceptBurst {
-                    guard let (socket, peer) = try listener.accept() else { return }
-                    accept(socket, from: peer, isTLS: isTLS, at: now)
-                }
-            } catch {
-                pausedListeners.add(listener, token: event.token, of: poller, at: now)
-            }
+        switch endpoint {
         case .stream(let stream):
             if event.canWrite || event.hasFailed { finishConnecting(stream, at: now) }
             if event.canRead || event.hasFailed, stream.isConnected {
@@ -126,11 +82,14 @@ package final class SocketBridgeLoop: @unchecked Sendable {
             flushOrClose(stream, at: now)
         case .extraSocket(let socket): receive(at: socket, now)
         case .flowBridge(let socket, let flow): socket.forward(from: flow, at: now)
-        case nil: break
         }
     }
 
     // MARK: - Commands
+
+    func apply(_ commands: [SocketCommand]) {
+        for command in commands { execute(command) }
+    }
 
     private func execute(_ command: SocketCommand) {
         switch command {
@@ -163,9 +122,7 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         }
     }
 
-    private func accept(
-        _ socket: StreamSocket, from remote: SocketAddress, isTLS: Bool, at now: BootInstant
-    ) {
+    func accept(_ socket: StreamSocket, from remote: SocketAddress, for isTLS: Bool) {
         let strangers = streams.values.filter { !$0.isProven }
         guard bridge.hasRoom, streams.count < SocketBridgeLoop.streamLimit,
             strangers.count < SocketBridgeLoop.unauthenticatedLimit,
@@ -186,11 +143,15 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         let stream = BridgedStream(
             socket, loopback: loopback, remote: remote, outboundKind: outboundKind, tls: tls,
             at: SystemClock.boot())
-        guard
-            let outside = watch(socket.descriptor, .stream(stream), stream.watched),
-            let inside = watch(loopback.descriptor, .streamBridge(stream))
-        else { throw SystemCallError("watch a stream", code: 0) }
-        stream.tokens = (outside, inside)
+        let connection = stream.connection
+        connection.token = try loop.watch(
+            socket.descriptor, .stream(stream), for: connection.watched)
+        do throws(SystemCallError) {
+            stream.loopbackToken = try loop.watch(loopback.descriptor, .streamBridge(stream))
+        } catch {
+            loop.remove(connection.token)
+            throw error
+        }
         streams[stream.virtualAddress] = stream
         if outboundKind == nil { bridge.report(.accepted(stream.virtualAddress, from: remote)) }
     }
@@ -207,24 +168,15 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         }
     }
 
-    /// Flushes the output, then closes the stream or updates its poller interest.
     private func flushOrClose(_ stream: BridgedStream, at now: BootInstant) {
-        stream.flush()
-        guard !stream.isOver(at: now) else { return close(stream) }
-        let interest = stream.interest
-        guard interest != stream.watched else { return }
-        do throws(SystemCallError) {
-            try poller.change(stream.socket.descriptor, to: interest, token: stream.tokens.socket)
-            stream.watched = interest
-        } catch {
-            close(stream)
-        }
+        stream.flush(with: loop.poller)
+        if stream.isOver(at: now) { close(stream) }
     }
 
     private func close(_ stream: BridgedStream) {
         guard streams.removeValue(forKey: stream.virtualAddress) != nil else { return }
-        endpoints[stream.tokens.socket] = nil
-        endpoints[stream.tokens.loopback] = nil
+        loop.remove(stream.connection.token)
+        loop.remove(stream.loopbackToken)
         if let kind = stream.outboundKind, !stream.isConnected {
             bridge.report(.failed(stream.remote, kind))
         } else {
@@ -232,18 +184,12 @@ package final class SocketBridgeLoop: @unchecked Sendable {
         }
     }
 
-    private func handleTimeouts() {
-        let now = SystemClock.boot()
-        for stream in streams.values where stream.isOver(at: now) { close(stream) }
-        pausedListeners.resume(with: poller, at: now)
-    }
-
     // MARK: - Extra sockets
 
     private func openSocket(_ id: UInt32) {
         guard extraSockets[id] == nil,
             let extra = try? ExtraSocket(id, firewallMark: settings.firewallMark),
-            let token = watch(extra.socket.descriptor, .extraSocket(extra))
+            let token = try? loop.watch(extra.socket.descriptor, .extraSocket(extra))
         else { return }
         extra.token = token
         extraSockets[id] = extra
@@ -252,12 +198,12 @@ package final class SocketBridgeLoop: @unchecked Sendable {
 
     private func closeSocket(_ id: UInt32) {
         guard let extra = extraSockets.removeValue(forKey: id) else { return }
-        endpoints[extra.token] = nil
+        loop.remove(extra.token)
         for flow in extra.flows.values { close(flow) }
     }
 
     private func close(_ flow: ExtraSocket.Flow) {
-        endpoints[flow.token] = nil
+        loop.remove(flow.token)
         bridge.report(.ended(flow.loopback.localAddress))
     }
 
@@ -280,7 +226,9 @@ package final class SocketBridgeLoop: @unchecked Sendable {
             (try? loopback.connect(to: packetThreads)) != nil
         else { return nil }
         let flow = ExtraSocket.Flow(remote, loopback, at: now)
-        guard let token = watch(loopback.descriptor, .flowBridge(extra, flow)) else { return nil }
+        guard let token = try? loop.watch(loopback.descriptor, .flowBridge(extra, flow)) else {
+            return nil
+        }
         flow.token = token
         if let replaced = extra.add(flow) { close(replaced) }
         bridge.report(.flowOpened(loopback.localAddress, socket: extra.id, remote: remote))

@@ -86,13 +86,12 @@ package final class DNSServer: Sendable {
             logsQueries: configuration.queryLog != nil)
         settings.secureUpstreams = Set(configuration.secureUpstreams.keys)
         let resolver = Resolver(table: table, configuration: settings)
-        let loop = try DNSServerLoop(
+        let service = try DNSServerLoop(
             resolver: resolver, mailbox: mailbox,
             certificateNames: configuration.secureUpstreams.filter { !$0.value.isEmpty },
             upstreamFiles: configuration.upstreamFiles,
             queryLog: configuration.queryLog)
-        let thread = try WorkerThread(name: "evpn-names") { loop.run() }
-        start(thread)
+        start(try service.loop.start(service, name: "evpn-names"))
         listen(on: [])
     }
 
@@ -222,7 +221,7 @@ package final class DNSServer: Sendable {
 
     /// Stops the thread and closes all sockets. Idempotent.
     package func stop() {
-        mailbox.post { $0.isStopping = true }
+        mailbox.commands.stop()
         let thread = state.withLock { state in
             state.listeners = [:]
             return state.thread.take()
@@ -254,30 +253,16 @@ final class DNSServerMailbox: Sendable {
         var localClients: LocalClients?
         /// Overrides the servers in the machine's files.
         var exit: [SocketAddress]??
-        var isStopping = false
     }
 
-    private let orders = Mutex(Commands())
+    let commands: Mailbox<Commands>
     private let latest = Mutex((counters: ResolverCounters(), upstreams: [SocketAddress]()))
-    let doorbell: Doorbell
 
     init() throws(SystemCallError) {
-        doorbell = try Doorbell()
+        commands = try Mailbox(empty: Commands())
     }
 
-    func post(_ change: (inout Commands) -> Void) {
-        orders.withLock { change(&$0) }
-        doorbell.ring()
-    }
-
-    func take() -> Commands {
-        doorbell.answer()
-        return orders.withLock { orders in
-            let taken = orders
-            orders = Commands(isStopping: taken.isStopping)
-            return taken
-        }
-    }
+    func post(_ change: (inout Commands) -> Void) { commands.post(change) }
 
     var counters: ResolverCounters { latest.withLock { $0.counters } }
     var upstreams: [SocketAddress] { latest.withLock { $0.upstreams } }

@@ -21,8 +21,6 @@ final class TLSUpstream {
         lastUse = connection.lastActivity
     }
 
-    var isUsable: Bool { !connection.hasEnded && !connection.hasFailed }
-
     var idleDeadline: BootInstant? {
         waiting.isEmpty ? lastUse + TLSUpstream.idleLimit : nil
     }
@@ -52,7 +50,7 @@ extension DNSServerLoop {
         _ exchange: UInt64, _ address: SocketAddress, _ bytes: [UInt8]
     ) throws(SystemCallError) {
         let upstream: TLSUpstream
-        if let known = secureUpstreams[address], known.isUsable {
+        if let known = secureUpstreams[address], known.connection.isOpen {
             upstream = known
         } else {
             let name = certificateNames[address]
@@ -60,16 +58,8 @@ extension DNSServerLoop {
                 let session = TLSSession(
                     secureContext, name: name ?? "\(address.ip)", isAddress: name == nil)
             else { return fail(exchange) }
-            let connection = DNSConnection(
-                try StreamSocket(connectingTo: address), peer: address, tls: session,
-                at: SystemClock.boot())
-            upstream = TLSUpstream(connection, address)
-            connection.watched = [.input, .output]
-            guard
-                let token = watch(
-                    connection.socket.descriptor, .upstreamSecure(upstream), [.input, .output])
-            else { return fail(exchange) }
-            connection.token = token
+            upstream = TLSUpstream(try connect(to: address, tls: session), address)
+            try watch(upstream.connection, .upstreamSecure(upstream))
             secureUpstreams[address] = upstream
         }
         tlsExchanges[exchange] = upstream
@@ -90,25 +80,14 @@ extension DNSServerLoop {
         settle(upstream)
     }
 
-    /// Flushes the output, then closes the connection or updates its poller interest.
-    func settle(_ upstream: TLSUpstream) {
-        upstream.connection.flush()
-        guard upstream.isUsable else { return close(upstream) }
-        let interest = upstream.connection.interest
-        guard interest != upstream.connection.watched else { return }
-        do throws(SystemCallError) {
-            try poller.change(
-                upstream.connection.socket.descriptor, to: interest,
-                token: upstream.connection.token)
-            upstream.connection.watched = interest
-        } catch {
-            close(upstream)
-        }
+    private func settle(_ upstream: TLSUpstream) {
+        upstream.connection.flush(with: loop.poller)
+        if !upstream.connection.isOpen { close(upstream) }
     }
 
     /// Closes the connection. Its queries are retried on another upstream or a new connection.
     func close(_ upstream: TLSUpstream) {
-        guard endpoints.removeValue(forKey: upstream.connection.token) != nil else { return }
+        guard loop.remove(upstream.connection.stream.token) else { return }
         if secureUpstreams[upstream.address] === upstream {
             secureUpstreams[upstream.address] = nil
         }

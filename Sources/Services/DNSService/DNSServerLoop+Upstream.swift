@@ -2,6 +2,7 @@ import DNS
 import LinuxIO
 import MeshBase
 import NetAddress
+import Transport
 
 /// Upstream queries over UDP and TCP. ``TLSUpstream`` handles TLS.
 extension DNSServerLoop {
@@ -16,24 +17,28 @@ extension DNSServerLoop {
                 let any: IPAddress = upstream.ip.isIPv4 ? .v4(0) : .v6(0, 0)
                 let socket = try DatagramSocket(boundTo: SocketAddress(ip: any, port: 0))
                 try socket.connect(to: upstream)
-                exchanges[exchange] = watch(
+                exchanges[exchange] = try loop.watch(
                     socket.descriptor,
                     .upstreamDatagrams(socket, exchange: exchange, upstream: upstream))
                 socket.send(bytes, to: nil)
             case .tcp:
-                let socket = try StreamSocket(connectingTo: upstream)
-                let connection = DNSConnection(socket, peer: upstream, at: SystemClock.boot())
+                let connection = try connect(to: upstream, tls: nil)
                 connection.enqueue(bytes)
-                connection.watched = [.input, .output]
-                exchanges[exchange] = watch(
-                    socket.descriptor,
-                    .upstreamStream(connection, exchange: exchange, upstream: upstream),
-                    [.input, .output])
+                try watch(
+                    connection, .upstreamStream(connection, exchange: exchange, upstream: upstream))
+                exchanges[exchange] = connection.stream.token
             case .tls: try openTLS(exchange, upstream, bytes)
             }
         } catch {
             fail(exchange)
         }
+    }
+
+    func connect(
+        to upstream: SocketAddress, tls: TLSSession?
+    ) throws(SystemCallError) -> DNSConnection {
+        let socket = try StreamSocket(connectingTo: upstream)
+        return DNSConnection(BufferedStream(socket, tls: tls, isConnecting: true), peer: upstream)
     }
 
     func receiveReplies(
@@ -58,18 +63,7 @@ extension DNSServerLoop {
         _ connection: DNSConnection, _ event: ReadinessPoller.Event, _ exchange: UInt64,
         _ upstream: SocketAddress
     ) {
-        if event.canWrite {
-            connection.flush()
-            if connection.interest != connection.watched {
-                do throws(SystemCallError) {
-                    try poller.change(
-                        connection.socket.descriptor, to: connection.interest, token: event.token)
-                    connection.watched = connection.interest
-                } catch {
-                    return fail(exchange)
-                }
-            }
-        }
+        if event.canWrite { connection.flush(with: loop.poller) }
         if event.canRead || event.hasFailed { connection.fill() }
         while exchanges[exchange] != nil, let reply = connection.nextMessage() {
             resolver.receive(
@@ -77,9 +71,7 @@ extension DNSServerLoop {
                 random: &random, into: &actions)
             carryOut()
         }
-        if exchanges[exchange] != nil, connection.hasEnded || connection.hasFailed {
-            fail(exchange)
-        }
+        if exchanges[exchange] != nil, !connection.isOpen { fail(exchange) }
     }
 
     func fail(_ exchange: UInt64) {

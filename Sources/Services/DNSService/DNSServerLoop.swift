@@ -4,12 +4,11 @@ import MeshBase
 import NetAddress
 import Transport
 
-/// The DNS server's event loop. It polls the sockets, feeds the ``Resolver`` and executes its
-/// actions. Used by one thread.
-final class DNSServerLoop: @unchecked Sendable {
+/// Feeds the ``Resolver`` from the DNS server's sockets and executes its actions. Used by one thread.
+final class DNSServerLoop: EventLoopService, @unchecked Sendable {
     var resolver: Resolver
     private let mailbox: DNSServerMailbox
-    let poller: ReadinessPoller
+    let loop: EventLoop<DNSServerLoop>
     private var upstreamFile: UpstreamFile?
     /// Overrides the servers in ``upstreamFile``.
     private var exit: [SocketAddress]?
@@ -21,14 +20,11 @@ final class DNSServerLoop: @unchecked Sendable {
     lazy var secureContext = TLSClientContext()
     private let queryLog: (@Sendable (AnsweredQuery) -> Void)?
     var random = SystemRandom.generator()
-    var endpoints: [UInt64: Endpoint] = [:]
     private var listenerTokens: [ObjectIdentifier: [UInt64]] = [:]
     /// The token of the socket of each exchange.
     var exchanges: [UInt64: UInt64] = [:]
     var actions: [ResolverAction] = []
-    private var nextToken: UInt64 = 1
-    private var connectionCount = 0
-    private var pausedListeners = PausedListeners()
+    private var clients: [UInt64: DNSConnection] = [:]
     private let batch = DatagramBatch()
     /// The listener whose replies wait in ``batch``.
     private var batched: DNSListener?
@@ -37,14 +33,12 @@ final class DNSServerLoop: @unchecked Sendable {
 
     enum Endpoint {
         case datagrams(DNSListener)
-        case streams(StreamListener)
         case client(DNSConnection)
         case upstreamDatagrams(DatagramSocket, exchange: UInt64, upstream: SocketAddress)
         case upstreamStream(DNSConnection, exchange: UInt64, upstream: SocketAddress)
         case upstreamSecure(TLSUpstream)
     }
 
-    private static let doorbellToken: UInt64 = 0
     /// Queries read from one socket before the others are served.
     static let burst = 64
     /// The maximum number of client connections. At the limit, the longest idle one is closed.
@@ -60,43 +54,26 @@ final class DNSServerLoop: @unchecked Sendable {
         upstreamFile = upstreamFiles.isEmpty ? nil : UpstreamFile(upstreamFiles)
         self.resolver = resolver
         self.mailbox = mailbox
-        poller = try ReadinessPoller()
-        try poller.add(mailbox.doorbell.descriptor, .input, token: DNSServerLoop.doorbellToken)
+        loop = try EventLoop(mailbox.commands)
     }
 
-    func run() {
-        while true {
-            let events = poller.wait(milliseconds: pollTimeout())
-            reloadUpstreams()
-            for event in events {
-                if event.token == DNSServerLoop.doorbellToken {
-                    guard takeCommands() else { return endpoints.removeAll() }
-                } else {
-                    handle(event)
-                }
-                carryOut()
-            }
-            handleTimeouts()
-            carryOut()
-            mailbox.report(resolver.counters, resolver.upstreams)
+    func advance(to now: BootInstant) -> BootInstant? {
+        if let deadline = resolver.deadline, deadline <= now {
+            resolver.timeout(at: now, random: &random, into: &actions)
         }
-    }
-
-    private func pollTimeout() -> Int32 {
-        let now = SystemClock.boot()
-        var deadline = earlier(resolver.deadline, pausedListeners.deadline)
+        for upstream in secureUpstreams.values where upstream.isIdle(at: now) { close(upstream) }
+        for client in clients.values where client.idleDeadline <= now { close(client) }
+        carryOut()
+        mailbox.report(resolver.counters, resolver.upstreams)
+        var deadline = resolver.deadline
         for upstream in secureUpstreams.values {
             deadline = earlier(deadline, upstream.idleDeadline)
         }
-        if connectionCount > 0 {
-            for case .client(let connection) in endpoints.values {
-                deadline = earlier(deadline, connection.idleDeadline)
-            }
-        }
-        guard let deadline else { return -1 }
-        let milliseconds = max(0, (deadline - now).clampedNanoseconds / 1_000_000 + 1)
-        return Int32(clamping: min(milliseconds, 60_000))
+        for client in clients.values { deadline = earlier(deadline, client.idleDeadline) }
+        return deadline
     }
+
+    func didWake() { reloadUpstreams() }
 
     private func reloadUpstreams() {
         let own = ownAddresses
@@ -106,9 +83,7 @@ final class DNSServerLoop: @unchecked Sendable {
 
     // MARK: Commands
 
-    /// Returns `false` if the server should stop.
-    private func takeCommands() -> Bool {
-        let commands = mailbox.take()
+    func apply(_ commands: DNSServerMailbox.Commands) {
         if let table = commands.table { resolver.table = table }
         if let clients = commands.localClients { resolver.setLocalClients(clients) }
         if let exit = commands.exit {
@@ -120,7 +95,6 @@ final class DNSServerLoop: @unchecked Sendable {
             resolver.setRoutes(forwarding.routes)
         }
         if let listeners = commands.listeners { replaceListeners(listeners) }
-        return !commands.isStopping
     }
 
     private func replaceListeners(_ listeners: [DNSListener]) {
@@ -129,50 +103,36 @@ final class DNSServerLoop: @unchecked Sendable {
         reloadUpstreams()
         let wanted = Set(listeners.map(ObjectIdentifier.init))
         for (identity, tokens) in listenerTokens where !wanted.contains(identity) {
-            for token in tokens {
-                endpoints[token] = nil
-                pausedListeners.remove(token: token)
-            }
+            for token in tokens { loop.remove(token) }
             listenerTokens[identity] = nil
         }
         for listener in listeners where listenerTokens[ObjectIdentifier(listener)] == nil {
             let tokens = [
-                watch(listener.datagrams.descriptor, .datagrams(listener)),
-                listener.streams.flatMap { watch($0.descriptor, .streams($0)) },
+                try? loop.watch(listener.datagrams.descriptor, .datagrams(listener)),
+                listener.streams.flatMap { try? loop.listen(on: $0, for: ()) },
             ]
             listenerTokens[ObjectIdentifier(listener)] = tokens.compactMap { $0 }
         }
     }
 
-    func watch(
-        _ descriptor: Int32, _ endpoint: Endpoint, _ interest: ReadinessPoller.Interest = .input
-    ) -> UInt64? {
-        let token = nextToken
-        nextToken += 1
-        do throws(SystemCallError) {
-            try poller.add(descriptor, interest, token: token)
-        } catch {
-            return nil
-        }
-        endpoints[token] = endpoint
-        return token
-    }
-
     // MARK: Sockets
 
-    private func handle(_ event: ReadinessPoller.Event) {
-        // An earlier event in the same batch may have closed the socket.
-        switch endpoints[event.token] {
+    func watch(_ connection: DNSConnection, _ endpoint: Endpoint) throws(SystemCallError) {
+        let stream = connection.stream
+        stream.token = try loop.watch(stream.socket.descriptor, endpoint, for: stream.watched)
+    }
+
+    func handle(_ event: ReadinessPoller.Event, at endpoint: Endpoint) {
+        switch endpoint {
         case .datagrams(let listener): receiveQueries(listener, token: event.token)
-        case .streams(let listener): acceptConnections(listener, token: event.token)
         case .client(let connection): serve(connection, event)
         case .upstreamDatagrams(let socket, let exchange, let upstream):
             receiveReplies(socket, exchange, upstream)
         case .upstreamStream(let connection, let exchange, let upstream):
             handleUpstreamEvent(connection, event, exchange, upstream)
         case .upstreamSecure(let upstream): handleUpstreamEvent(upstream, event)
-        case nil: break
         }
+        carryOut()
     }
 
     private func receiveQueries(_ listener: DNSListener, token: UInt64) {
@@ -213,20 +173,15 @@ final class DNSServerLoop: @unchecked Sendable {
         }
     }
 
-    private func acceptConnections(_ listener: StreamListener, token: UInt64) {
-        do throws(SystemCallError) {
-            for _ in 0..<DNSServerLoop.burst {
-                guard let (socket, peer) = try listener.accept() else { return }
-                if connectionCount >= DNSServerLoop.maximumConnections { closeLongestIdle() }
-                let connection = DNSConnection(socket, peer: peer, at: SystemClock.boot())
-                if let token = watch(socket.descriptor, .client(connection)) {
-                    connection.token = token
-                    connectionCount += 1
-                }
-            }
-        } catch {
-            pausedListeners.add(listener, token: token, of: poller, at: SystemClock.boot())
+    func accept(_ socket: StreamSocket, from peer: SocketAddress, for purpose: Void) {
+        if clients.count >= DNSServerLoop.maximumConnections,
+            let longestIdle = clients.values.min(by: { $0.lastActivity < $1.lastActivity })
+        {
+            close(longestIdle)
         }
+        let client = DNSConnection(
+            BufferedStream(socket, tls: nil, isConnecting: false), peer: peer)
+        if (try? watch(client, .client(client))) != nil { clients[client.stream.token] = client }
     }
 
     private func serve(_ connection: DNSConnection, _ event: ReadinessPoller.Event) {
@@ -237,7 +192,7 @@ final class DNSServerLoop: @unchecked Sendable {
         while let query = connection.nextMessage() {
             let now = SystemClock.boot()
             let client = DNSClient(
-                address: connection.peer, transport: .tcp, channel: connection.token)
+                address: connection.peer, transport: .tcp, channel: event.token)
             connection.outstanding += 1
             let before = actions.count
             resolver.receive(
@@ -253,46 +208,14 @@ final class DNSServerLoop: @unchecked Sendable {
         settle(connection)
     }
 
-    /// Flushes the output, then closes the connection or updates its poller interest.
     private func settle(_ connection: DNSConnection) {
-        connection.flush()
-        guard !connection.isFinished else { return close(connection) }
-        let interest = connection.interest
-        guard interest != connection.watched else { return }
-        do throws(SystemCallError) {
-            try poller.change(
-                connection.socket.descriptor, to: interest, token: connection.token)
-            connection.watched = interest
-        } catch {
-            close(connection)
-        }
+        connection.flush(with: loop.poller)
+        if connection.isFinished { close(connection) }
     }
 
     private func close(_ connection: DNSConnection) {
-        guard endpoints.removeValue(forKey: connection.token) != nil else { return }
-        connectionCount -= 1
-    }
-
-    private func closeLongestIdle() {
-        var oldest: DNSConnection?
-        for case .client(let connection) in endpoints.values
-        where connection.lastActivity < oldest?.lastActivity ?? .distantFuture {
-            oldest = connection
-        }
-        if let oldest { close(oldest) }
-    }
-
-    private func handleTimeouts() {
-        let now = SystemClock.boot()
-        pausedListeners.resume(with: poller, at: now)
-        if let deadline = resolver.deadline, deadline <= now {
-            resolver.timeout(at: now, random: &random, into: &actions)
-        }
-        for upstream in secureUpstreams.values where upstream.isIdle(at: now) { close(upstream) }
-        guard connectionCount > 0 else { return }
-        for case .client(let connection) in endpoints.values where connection.idleDeadline <= now {
-            close(connection)
-        }
+        loop.remove(connection.stream.token)
+        clients[connection.stream.token] = nil
     }
 
     // MARK: Actions
@@ -309,7 +232,7 @@ final class DNSServerLoop: @unchecked Sendable {
                 if tlsExchanges.removeValue(forKey: exchange)?.forget(exchange) == nil,
                     let token = exchanges.removeValue(forKey: exchange)
                 {
-                    endpoints[token] = nil
+                    loop.remove(token)
                 }
             case .dropped: break
             case .answered(let line): queryLog?(line)
@@ -320,7 +243,7 @@ final class DNSServerLoop: @unchecked Sendable {
     }
 
     private func reply(_ bytes: [UInt8], to client: DNSClient) {
-        switch endpoints[client.channel] {
+        switch loop.endpoints[client.channel] {
         case .datagrams(let listener):
             if listener === batched, batch.append(bytes, to: client.address) { return }
             listener.datagrams.send(bytes, to: client.address, from: client.local)
@@ -328,7 +251,7 @@ final class DNSServerLoop: @unchecked Sendable {
             connection.outstanding -= 1
             connection.enqueue(bytes)
             settle(connection)
-        case .streams, .upstreamDatagrams, .upstreamStream, .upstreamSecure, nil: break
+        case .upstreamDatagrams, .upstreamStream, .upstreamSecure, nil: break
         }
     }
 }

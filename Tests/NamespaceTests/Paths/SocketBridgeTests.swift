@@ -22,8 +22,7 @@ struct SocketBridgeTests {
             let node = SocketAddress(ip: .v4(0x7F00_0001), port: 7_000)
             let settings = SocketBridgeSettings(
                 port: node.port, listens: true, listensTLS: false)
-            let loop = try SocketBridgeLoop(bridge, settings, Logger(label: "bridge"))
-            let thread = try WorkerThread(name: "bridge") { loop.run() }
+            let thread = try bridge.start(settings, Logger(label: "bridge"))
             for _ in 0..<SocketBridge.eventLimit { bridge.report(.ended(node)) }
             let busy = try Self.connect(to: node, bridge, takesEvents: false)
             let idle = try Self.connect(to: node, bridge, takesEvents: true)

@@ -27,7 +27,7 @@ extension ExposedPortLoop {
     }
 
     private func flow(_ key: ExposedFlow.Key, _ listener: DatagramSocket) -> ExposedFlow? {
-        if let token = flows[key], case .flow(let flow) = endpoints[token] { return flow }
+        if let token = flows[key], case .flow(let flow) = loop.endpoints[token] { return flow }
         guard let port = target(of: key.place) else { return nil }
         if flows.count >= Self.flowLimit {
             limitLog.report(
@@ -37,7 +37,7 @@ extension ExposedPortLoop {
         }
         guard let socket = loopbackSocket(isIPv4: true, port: port.target) else { return nil }
         let flow = ExposedFlow(key, listener, socket, target: port.target)
-        flows[key] = watch(socket.descriptor, .input, .flow(flow))
+        flows[key] = try? loop.watch(socket.descriptor, .flow(flow))
         flowsDue = flowsDue ?? SystemClock.boot() + Self.flowCheckInterval
         return flow
     }
@@ -83,7 +83,7 @@ extension ExposedPortLoop {
         let isIPv4 = !flow.program.localAddress.ip.isIPv4
         guard let token = flows[flow.key],
             let socket = loopbackSocket(isIPv4: isIPv4, port: flow.target),
-            (try? poller.add(socket.descriptor, .input, token: token)) != nil
+            (try? loop.poller.add(socket.descriptor, .input, token: token)) != nil
         else { return false }
         flow.program = socket
         return true
@@ -91,7 +91,8 @@ extension ExposedPortLoop {
 
     func expireIdleFlows(at now: BootInstant) {
         for token in flows.values {
-            if case .flow(let flow) = endpoints[token], now - flow.lastUse >= Self.flowLifetime {
+            if case .flow(let flow) = loop.endpoints[token], now - flow.lastUse >= Self.flowLifetime
+            {
                 end(flow)
             }
         }
@@ -100,13 +101,13 @@ extension ExposedPortLoop {
 
     private func evictLongestIdleFlow() {
         let present = flows.values.compactMap { token -> ExposedFlow? in
-            if case .flow(let flow) = endpoints[token] { flow } else { nil }
+            if case .flow(let flow) = loop.endpoints[token] { flow } else { nil }
         }
         if let oldest = present.min(by: { $0.lastUse < $1.lastUse }) { end(oldest) }
     }
 
     func end(_ flow: ExposedFlow) {
-        if let token = flows.removeValue(forKey: flow.key) { endpoints[token] = nil }
+        if let token = flows.removeValue(forKey: flow.key) { loop.remove(token) }
     }
 }
 

@@ -10,31 +10,24 @@ extension ExposedPortLoop {
     /// Chunks relayed for one connection before the others are served.
     private static let burst = 8
 
-    func accept(_ listener: StreamListener, _ place: ExposedBinding, token: UInt64) {
-        do throws(SystemCallError) {
-            while let (socket, address) = try listener.accept() {
-                let member = RelaySocket(socket)
-                guard streamCount < Self.streamLimit else {
-                    limitLog.report(
-                        "exposed ports reached their limit of \(Self.streamLimit) connections; "
-                            + "a new connection was reset")
-                    continue
-                }
-                guard let port = target(of: place) else { continue }
-                socket.keepAlive()
-                let stream = ExposedStream(member, at: place, target: port.target)
-                if port.usesProxyProtocol {
-                    stream.toServer.rest = Array(proxyLine(from: address, to: place))[...]
-                }
-                streamCount += 1
-                stream.memberToken = register(.member(stream))
-                stream.serverToken = register(.program(stream))
-                connect(stream)
-            }
-        } catch {
-            limitLog.report("an exposed port is not accepting connections: \(error)")
-            pausedListeners.add(listener, token: token, of: poller, at: SystemClock.boot())
+    func accept(_ socket: StreamSocket, from address: SocketAddress, for place: ExposedBinding) {
+        let member = RelaySocket(socket)
+        guard streamCount < Self.streamLimit else {
+            return limitLog.report(
+                "exposed ports reached their limit of \(Self.streamLimit) connections; "
+                    + "a new connection was reset")
         }
+        guard let port = target(of: place) else { return }
+        socket.keepAlive()
+        let stream = ExposedStream(member, at: place, target: port.target)
+        if port.usesProxyProtocol {
+            stream.toServer.rest = Array(proxyLine(from: address, to: place))[...]
+        }
+        streamCount += 1
+        (stream.memberToken, stream.serverToken) = (loop.makeToken(), loop.makeToken())
+        loop.register(.member(stream), as: stream.memberToken)
+        loop.register(.program(stream), as: stream.serverToken)
+        connect(stream)
     }
 
     /// Starts connecting to the local server's next loopback address.
@@ -107,8 +100,8 @@ extension ExposedPortLoop {
         _ stream: ExposedStream, member: ReadinessPoller.Interest, program: ReadinessPoller.Interest
     ) {
         do throws(SystemCallError) {
-            try stream.member.watch(member, with: poller, token: stream.memberToken)
-            try stream.program?.watch(program, with: poller, token: stream.serverToken)
+            try stream.member.watch(member, with: loop.poller, token: stream.memberToken)
+            try stream.program?.watch(program, with: loop.poller, token: stream.serverToken)
         } catch {
             limitLog.report("a connection to an exposed port was reset: \(error)")
             end(stream)
@@ -117,8 +110,8 @@ extension ExposedPortLoop {
 
     /// Closes both sockets, which resets them unless the transfer was complete.
     func end(_ stream: ExposedStream) {
-        guard endpoints.removeValue(forKey: stream.memberToken) != nil else { return }
-        endpoints[stream.serverToken] = nil
+        guard loop.remove(stream.memberToken) else { return }
+        loop.remove(stream.serverToken)
         streamCount -= 1
     }
 

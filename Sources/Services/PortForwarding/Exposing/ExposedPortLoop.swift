@@ -6,20 +6,24 @@ import MeshBase
 import NetAddress
 import Synchronization
 
-/// The event loop that relays between peers and local servers. Used by one thread.
-final class ExposedPortLoop: @unchecked Sendable {
-    private let mailbox: ExposedPortMailbox
+/// Relays between peers and local servers. Used by one thread.
+final class ExposedPortLoop: EventLoopService, @unchecked Sendable {
+    /// Only the latest value of each is kept.
+    struct Commands {
+        var ports: [ExposedPort]?
+        var addresses: [IPAddress]?
+    }
+
+    /// The errors of ports that could not be opened. Any thread may read them.
+    let problems = Mutex<[ServicePort: SystemCallError]>([:])
     /// The mesh and loopback interfaces. Binding to them excludes other clients, such as a LAN
     /// neighbor that routes the mesh's addresses here.
     private let devices: [String]
-    let poller: ReadinessPoller
+    let loop: EventLoop<ExposedPortLoop>
     let limitLog: LimitLog
-    var endpoints: [UInt64: Endpoint] = [:]
-    private var nextToken: UInt64 = 1
     private var ports: [ServicePort: ExposedPort] = [:]
     private var addresses: [IPAddress] = []
     private var listeners: [ExposedBinding: UInt64] = [:]
-    var pausedListeners = PausedListeners()
     /// When to retry binding ports that were in use.
     private var retryAt: BootInstant?
     var streamCount = 0
@@ -30,96 +34,53 @@ final class ExposedPortLoop: @unchecked Sendable {
     var flowsDue: BootInstant?
 
     enum Endpoint {
-        case streams(StreamListener, ExposedBinding)
         case datagrams(DatagramSocket, ExposedBinding)
         case member(ExposedStream)
         case program(ExposedStream)
         case flow(ExposedFlow)
     }
 
-    private static let doorbellToken: UInt64 = 0
     /// The longest delay until a port is bound after another process releases it.
     private static let retryInterval = Duration.seconds(2)
 
-    init(_ mailbox: ExposedPortMailbox, device: String, _ logger: Logger) throws(SystemCallError) {
-        self.mailbox = mailbox
+    init(_ mailbox: Mailbox<Commands>, device: String, _ logger: Logger) throws(SystemCallError) {
         limitLog = LimitLog(logger)
         devices = [device, "lo"]
-        poller = try ReadinessPoller()
-        try poller.add(mailbox.doorbell.descriptor, .input, token: Self.doorbellToken)
+        loop = try EventLoop(mailbox)
     }
 
     deinit { chunk.deallocate() }
 
-    func run() {
-        while true {
-            for event in poller.wait(milliseconds: pollTimeout()) {
-                if event.token == Self.doorbellToken {
-                    guard applyCommands() else { return endpoints.removeAll() }
-                } else {
-                    handle(event)
-                }
-            }
-            let now = SystemClock.boot()
-            pausedListeners.resume(with: poller, at: now)
-            if let due = flowsDue, due <= now { expireIdleFlows(at: now) }
-            if let due = retryAt, due <= now { openListeners() }
-        }
+    func advance(to now: BootInstant) -> BootInstant? {
+        if let due = flowsDue, due <= now { expireIdleFlows(at: now) }
+        if let due = retryAt, due <= now { openListeners() }
+        return earlier(retryAt, flowsDue)
     }
 
-    private func pollTimeout() -> Int32 {
-        let deadline = earlier(earlier(pausedListeners.deadline, retryAt), flowsDue)
-        guard let deadline else { return -1 }
-        let rest = (deadline - SystemClock.boot()).clampedNanoseconds / 1_000_000 + 1
-        return Int32(clamping: max(0, min(rest, 60_000)))
-    }
-
-    private func handle(_ event: ReadinessPoller.Event) {
-        // An earlier event in the same batch may have closed the socket.
-        switch endpoints[event.token] {
-        case .streams(let listener, let place): accept(listener, place, token: event.token)
+    func handle(_ event: ReadinessPoller.Event, at endpoint: Endpoint) {
+        switch endpoint {
         case .datagrams(let listener, let place): receive(listener, place)
         case .member(let stream): handleMember(of: stream, event)
         case .program(let stream): handleServer(of: stream, event)
         case .flow(let flow): handle(flow)
-        case nil: break
         }
     }
 
-    func watch(
-        _ descriptor: Int32, _ interest: ReadinessPoller.Interest, _ endpoint: Endpoint
-    ) -> UInt64? {
-        let token = register(endpoint)
-        guard (try? poller.add(descriptor, interest, token: token)) != nil else {
-            endpoints[token] = nil
-            return nil
-        }
-        return token
-    }
-
-    /// Assigns a token to an endpoint that is watched later.
-    func register(_ endpoint: Endpoint) -> UInt64 {
-        let token = nextToken
-        nextToken += 1
-        endpoints[token] = endpoint
-        return token
+    func didPauseListener(_ error: SystemCallError) {
+        limitLog.report("an exposed port is not accepting connections: \(error)")
     }
 
     func target(of place: ExposedBinding) -> ExposedPort? { ports[place.port] }
 
     // MARK: Commands
 
-    /// Returns `false` if the thread should exit.
-    private func applyCommands() -> Bool {
-        let orders = mailbox.take()
-        ports = Dictionary(orders.ports.map { ($0.port, $0) }) { first, _ in first }
-        addresses = orders.addresses
-        if !orders.isStopping {
-            closeUnexposed()
-            openListeners()
+    func apply(_ commands: Commands) {
+        if let exposed = commands.ports {
+            ports = Dictionary(exposed.map { ($0.port, $0) }) { first, _ in first }
         }
-        for waiter in orders.waiting { waiter.resume() }
-        return !orders.isStopping
+        addresses = commands.addresses ?? addresses
+        closeUnexposed()
+        openListeners()
     }
 
     private var places: Set<ExposedBinding> {
@@ -138,11 +99,10 @@ final class ExposedPortLoop: @unchecked Sendable {
     private func closeUnexposed() {
         let places = places
         for (place, token) in listeners where !places.contains(place) {
-            endpoints[token] = nil
-            pausedListeners.remove(token: token)
+            loop.remove(token)
             listeners[place] = nil
         }
-        for endpoint in endpoints.values {
+        for endpoint in loop.endpoints.values {
             switch endpoint {
             case .member(let stream) where !places.contains(stream.place):
                 end(stream)
@@ -150,7 +110,7 @@ final class ExposedPortLoop: @unchecked Sendable {
             where !places.contains(flow.key.place)
                 || ports[flow.key.place.port]?.target != flow.target:
                 end(flow)
-            case .streams, .datagrams, .member, .program, .flow: break
+            case .datagrams, .member, .program, .flow: break
             }
         }
     }
@@ -166,18 +126,18 @@ final class ExposedPortLoop: @unchecked Sendable {
             }
         }
         retryAt = problems.isEmpty ? nil : SystemClock.boot() + Self.retryInterval
-        mailbox.report(problems)
+        self.problems.withLock { [problems] in $0 = problems }
     }
 
-    private func open(_ place: ExposedBinding) throws(SystemCallError) -> UInt64? {
+    private func open(_ place: ExposedBinding) throws(SystemCallError) -> UInt64 {
         let address = SocketAddress(ip: place.address, port: place.port.number)
         switch place.port.transport {
         case .tcp:
             let listener = try StreamListener(boundTo: address, device: place.device)
-            return watch(listener.descriptor, .input, .streams(listener, place))
+            return try loop.listen(on: listener, for: place)
         case .udp:
             let listener = try DatagramSocket(boundTo: address, device: place.device)
-            return watch(listener.descriptor, .input, .datagrams(listener, place))
+            return try loop.watch(listener.descriptor, .datagrams(listener, place))
         }
     }
 }
@@ -187,53 +147,4 @@ struct ExposedBinding: Hashable, Sendable {
     let port: ServicePort
     let address: IPAddress
     let device: String
-}
-
-/// Passes commands to the loop's thread, and errors back.
-final class ExposedPortMailbox: Sendable {
-    struct Commands {
-        var ports: [ExposedPort] = []
-        var addresses: [IPAddress] = []
-        var isStopping = false
-        /// Resumed once the commands have been applied.
-        fileprivate(set) var waiting: [CheckedContinuation<Void, Never>] = []
-    }
-
-    private let orders = Mutex(Commands())
-    private let latest = Mutex<[ServicePort: SystemCallError]>([:])
-    let doorbell: Doorbell
-
-    init() throws(SystemCallError) {
-        doorbell = try Doorbell()
-    }
-
-    func post(_ change: (inout Commands) -> Void) {
-        orders.withLock { change(&$0) }
-        doorbell.ring()
-    }
-
-    /// Waits until the thread has applied all posted commands.
-    func settle() async {
-        await withCheckedContinuation { continuation in
-            let isOver = orders.withLock { orders in
-                if !orders.isStopping { orders.waiting.append(continuation) }
-                return orders.isStopping
-            }
-            if isOver { continuation.resume() } else { doorbell.ring() }
-        }
-    }
-
-    func take() -> Commands {
-        doorbell.answer()
-        return orders.withLock { orders in
-            defer { orders.waiting = [] }
-            return orders
-        }
-    }
-
-    var problems: [ServicePort: SystemCallError] { latest.withLock { $0 } }
-
-    func report(_ problems: [ServicePort: SystemCallError]) {
-        latest.withLock { $0 = problems }
-    }
 }

@@ -14,7 +14,8 @@ import Synchronization
 ///     127.0.0.1, or ::1 if the server listens only there
 package final class PortExposure: Sendable {
     private let file: AtomicFile
-    private let mailbox: ExposedPortMailbox
+    private let mailbox: Mailbox<ExposedPortLoop.Commands>
+    private let service: ExposedPortLoop
     private let exposed: Mutex<[ExposedPort]>
 
     /// The maximum number of exposed ports; each uses four sockets.
@@ -35,17 +36,17 @@ package final class PortExposure: Sendable {
             warn(error)
         }
         exposed = Mutex(saved)
-        mailbox = try ExposedPortMailbox()
+        mailbox = try Mailbox(empty: ExposedPortLoop.Commands())
         mailbox.post { [saved] in $0.ports = saved }
-        let loop = try ExposedPortLoop(mailbox, device: device, logger)
-        try WorkerThread(name: "evpn-ports") { loop.run() }.detach()
+        service = try ExposedPortLoop(mailbox, device: device, logger)
+        try service.loop.start(service, name: "evpn-ports").detach()
     }
 
     /// Sorted by transport and number.
     package var ports: [ExposedPort] { exposed.withLock { $0 } }
 
     /// The errors of ports that could not be opened.
-    package var problems: [ServicePort: SystemCallError] { mailbox.problems }
+    package var problems: [ServicePort: SystemCallError] { service.problems.withLock { $0 } }
 
     /// Exposes a port persistently. Replaces an entry for the same port, and keeps its connections.
     package func expose(_ port: ExposedPort) async throws(PortExposureError) {
@@ -54,7 +55,7 @@ package final class PortExposure: Sendable {
             guard ports.count < PortExposure.limit else { throw .tooMany }
             ports.append(port)
         }
-        await mailbox.settle()
+        await mailbox.waitUntilApplied()
     }
 
     /// Stops exposing a port and closes its connections.
@@ -63,7 +64,7 @@ package final class PortExposure: Sendable {
             guard let index = ports.firstIndex(where: { $0.port == port }) else { throw .missing }
             ports.remove(at: index)
         }
-        await mailbox.settle()
+        await mailbox.waitUntilApplied()
     }
 
     private func change(
@@ -92,7 +93,7 @@ package final class PortExposure: Sendable {
     }
 
     package func stop() {
-        mailbox.post { $0.isStopping = true }
+        mailbox.stop()
     }
 }
 

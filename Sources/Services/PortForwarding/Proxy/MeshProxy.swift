@@ -5,7 +5,6 @@ import Logging
 import NetAddress
 import ProcessSupport
 import Proxy
-import Synchronization
 import Transport
 
 /// Connects local applications to peers, and peers to local ports, on a node without a mesh
@@ -16,19 +15,10 @@ import Transport
 /// The proxy and the stack share one thread, and the device is a socket pair. The node passes DNS
 /// records and addresses through a mailbox, so neither side blocks.
 package final class MeshProxy: Sendable {
-    /// Pending updates from the node. Each is consumed once.
-    struct Updates {
-        var addresses: (ipv4: IPAddress?, ipv6: IPAddress)?
-        var names: NameTable?
-        var isStopping = false
-    }
-
     package let choices: ProxyOptions
     package let device: InProcessDevice
-    let bell: Doorbell
-    private let updates = Mutex(Updates())
-    private let openConnections = Atomic<Int>(0)
-    private let loop: ProxyLoop
+    private let mailbox: Mailbox<ProxyLoop.Commands>
+    private let service: ProxyLoop
 
     /// Acquires every resource that can fail. The proxy stays idle until ``start()``.
     package init(_ choices: ProxyOptions, mtu: Int, _ logger: Logger) throws(NodeServiceError) {
@@ -42,7 +32,9 @@ package final class MeshProxy: Sendable {
         device = try wrapSystem { () throws(SystemCallError) in
             try InProcessDevice(name: "none")
         }
-        bell = try wrapSystem { () throws(SystemCallError) in try Doorbell() }
+        mailbox = try wrapSystem { () throws(SystemCallError) in
+            try Mailbox(empty: ProxyLoop.Commands())
+        }
         let listeners = try MeshProxy.listeners(choices)
         for forward in choices.forwards where !forward.listen.ip.isLoopback {
             logger.warning(
@@ -51,8 +43,8 @@ package final class MeshProxy: Sendable {
         }
         let stack = try MeshProxy.stack(device, mtu: mtu)
         do throws(SystemCallError) {
-            loop = try ProxyLoop(
-                stack, device: device.otherEnd, bell: bell, listeners: listeners,
+            service = try ProxyLoop(
+                stack, device: device.otherEnd, mailbox: mailbox, listeners: listeners,
                 login: login.flatMap { $0 }, servedPorts: choices.servedPorts, logger)
         } catch {
             throw .system(error)
@@ -93,38 +85,21 @@ package final class MeshProxy: Sendable {
     // MARK: - For the node
 
     package func start() throws(SystemCallError) {
-        try WorkerThread(name: "evpn-proxy") { [self] in loop.run(self) }.detach()
+        try service.loop.start(service, name: "evpn-proxy").detach()
     }
 
-    package func stop() { post { $0.isStopping = true } }
+    package func stop() { mailbox.stop() }
 
     package func setAddresses(ipv4: IPAddress?, ipv6: IPAddress) {
-        post { $0.addresses = (ipv4, ipv6) }
+        mailbox.post { $0.addresses = (ipv4, ipv6) }
     }
 
-    package func publish(_ names: NameTable) { post { $0.names = names } }
-
-    private func post(_ change: (inout Updates) -> Void) {
-        updates.withLock { change(&$0) }
-        bell.ring()
-    }
-
-    // MARK: - For the thread
-
-    func takeUpdates() -> Updates {
-        bell.answer()
-        return updates.withLock { updates in
-            defer { updates = Updates() }
-            return updates
-        }
-    }
-
-    func report(connections: Int) { openConnections.store(connections, ordering: .relaxed) }
+    package func publish(_ names: NameTable) { mailbox.post { $0.names = names } }
 
     // MARK: - Status
 
     /// The number of established and pending connections.
-    package var connectionCount: Int { openConnections.load(ordering: .relaxed) }
+    package var connectionCount: Int { service.connectionCount.load(ordering: .relaxed) }
 
     /// Returns sentences that describe what works without an interface, and what does not.
     package static func introduction(_ config: DaemonOptions) -> [String] {

@@ -5,33 +5,37 @@ import Logging
 import MeshBase
 import NetAddress
 import Proxy
+import Synchronization
 import Transport
 
-/// The event loop of a ``MeshProxy``. In each iteration, the stack reads packets from the device
+/// The service of a ``MeshProxy``. In each iteration, the stack reads packets from the device
 /// and reports the streams that changed, and each connection relays what its two ends accept. The
 /// loop then waits for an application, a packet, an update from the node or a stack timer.
-final class ProxyLoop: @unchecked Sendable {
-    private enum Endpoint {
-        case listener(StreamListener, PortForward?)
+final class ProxyLoop: EventLoopService, @unchecked Sendable {
+    enum Endpoint {
+        case device
         case connection(ProxyConnection)
     }
 
+    /// Updates from the node. Only the latest value of each is kept.
+    struct Commands {
+        var addresses: (ipv4: IPAddress?, ipv6: IPAddress)?
+        var names: NameTable?
+    }
+
+    let loop: EventLoop<ProxyLoop>
+    /// Any thread may read it.
+    let connectionCount = Atomic<Int>(0)
     private let stack: UserspaceTCPStack
     private let device: OwnedDescriptor
-    private let poller: ReadinessPoller
     private let login: ProxyLogin?
     private let limitLog: LimitLog
-    private var endpoints: [UInt64: Endpoint] = [:]
     private var connections: [UInt64: ProxyConnection] = [:]
-    private var nextToken: UInt64 = 2
-    private var pausedListeners = PausedListeners()
     private var names: NameTable?
     private var servedCount = 0
     /// The buffer for data from an application to the stack.
     private let room = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: 65_536)
 
-    private static let bellToken: UInt64 = 0
-    private static let deviceToken: UInt64 = 1
     /// A connection buffers at most two windows, of 256 KiB each in the static binary: 128 MiB in
     /// total.
     private static let connectionLimit = 256
@@ -39,7 +43,7 @@ final class ProxyLoop: @unchecked Sendable {
     private static let servedLimit = 128
 
     init(
-        _ stack: UserspaceTCPStack, device: OwnedDescriptor, bell: Doorbell,
+        _ stack: UserspaceTCPStack, device: OwnedDescriptor, mailbox: Mailbox<Commands>,
         listeners: [(StreamListener, PortForward?)], login: ProxyLogin?, servedPorts: [UInt16],
         _ logger: Logger
     ) throws(SystemCallError) {
@@ -47,14 +51,9 @@ final class ProxyLoop: @unchecked Sendable {
         self.device = device
         self.login = login
         limitLog = LimitLog(logger)
-        poller = try ReadinessPoller()
-        try poller.add(bell.descriptor, .input, token: ProxyLoop.bellToken)
-        try poller.add(device.number, .input, token: ProxyLoop.deviceToken)
-        for (listener, forward) in listeners {
-            let token = takeToken()
-            try poller.add(listener.descriptor, .input, token: token)
-            endpoints[token] = .listener(listener, forward)
-        }
+        loop = try EventLoop(mailbox)
+        _ = try loop.watch(device.number, .device)
+        for (listener, forward) in listeners { _ = try loop.listen(on: listener, for: forward) }
         for port in Set(servedPorts) where !stack.listen(on: port) {
             logger.warning("cannot serve port \(port) to members: out of memory")
         }
@@ -62,68 +61,46 @@ final class ProxyLoop: @unchecked Sendable {
 
     deinit { room.deallocate() }
 
-    func run(_ proxy: MeshProxy) {
-        while true {
-            let pause = stack.work()
-            while let stream = stack.nextChanged() { handle(stream) }
-            reportEvictions()
-            proxy.report(connections: connections.count)
-            let isWaiting = pausedListeners.deadline != nil || !connections.isEmpty
-            for event in poller.wait(milliseconds: isWaiting ? min(pause, 500) : pause) {
-                switch event.token {
-                case ProxyLoop.deviceToken: break
-                case ProxyLoop.bellToken:
-                    let updates = proxy.takeUpdates()
-                    if updates.isStopping { return closeAll() }
-                    if let names = updates.names { self.names = names }
-                    if let (ipv4, ipv6) = updates.addresses {
-                        stack.setAddresses(ipv4: ipv4, ipv6: ipv6)
-                    }
-                default: handle(event)
-                }
-            }
-            handleTimeouts()
-        }
+    func advance(to now: BootInstant) -> BootInstant? {
+        handleTimeouts(at: now)
+        let pause = stack.work()
+        while let stream = stack.nextChanged() { handle(stream) }
+        reportEvictions()
+        connectionCount.store(connections.count, ordering: .relaxed)
+        return now + .milliseconds(connections.isEmpty ? pause : min(pause, 500))
     }
 
-    private func takeToken() -> UInt64 {
-        defer { nextToken += 1 }
-        return nextToken
+    func apply(_ commands: Commands) {
+        names = commands.names ?? names
+        if let (ipv4, ipv6) = commands.addresses { stack.setAddresses(ipv4: ipv4, ipv6: ipv6) }
+    }
+
+    func didPauseListener(_ error: SystemCallError) {
+        limitLog.report("the proxy is not accepting connections: \(error)")
     }
 
     // MARK: - Local applications
 
-    private func handle(_ event: ReadinessPoller.Event) {
-        switch endpoints[event.token] {
-        case .listener(let listener, let forward):
-            do throws(SystemCallError) {
-                while let (socket, _) = try listener.accept() {
-                    accept(RelaySocket(socket), forward)
-                }
-            } catch {
-                limitLog.report("the proxy is not accepting connections: \(error)")
-                pausedListeners.add(
-                    listener, token: event.token, of: poller, at: SystemClock.boot())
-            }
-        case .connection(let connection):
-            if connection.phase == .connectingToServer {
-                connection.finishConnectingToServer()
-            } else {
-                connection.socket.handle(event)
-            }
-            if connection.phase == .handshake, let target = connection.readHandshake(through: room)
-            {
-                connectToPeer(connection, to: target)
-            }
-            settle(connection)
-        case nil: break
+    func handle(_ event: ReadinessPoller.Event, at endpoint: Endpoint) {
+        // The stack reads the device before the next wait.
+        guard case .connection(let connection) = endpoint else { return }
+        if connection.phase == .connectingToServer {
+            connection.finishConnectingToServer()
+        } else {
+            connection.socket.handle(event)
         }
+        if connection.phase == .handshake, let target = connection.readHandshake(through: room) {
+            connectToPeer(connection, to: target)
+        }
+        settle(connection)
     }
 
-    private func accept(_ socket: RelaySocket, _ forward: PortForward?) {
+    func accept(_ accepted: StreamSocket, from peer: SocketAddress, for forward: PortForward?) {
+        let socket = RelaySocket(accepted)
         guard makeRoom(isIncoming: false) else { return }
         let connection = ProxyConnection(
-            takeToken(), socket, handshake: forward == nil ? ProxyHandshake(login: login) : nil,
+            loop.makeToken(), socket,
+            handshake: forward == nil ? ProxyHandshake(login: login) : nil,
             stream: nil, limitLog)
         add(connection)
         if let target = forward?.target {
@@ -172,7 +149,7 @@ final class ProxyLoop: @unchecked Sendable {
         var candidates = RelaySocket.loopbackAddresses(port: stream.servedPort)
         guard makeRoom(isIncoming: true), let socket = RelaySocket.connect(toNextOf: &candidates)
         else { return stream.end() }
-        stream.token = takeToken()
+        stream.token = loop.makeToken()
         let connection = ProxyConnection(
             stream.token, socket, handshake: nil, stream: stream, limitLog)
         connection.candidates = candidates
@@ -225,7 +202,7 @@ final class ProxyLoop: @unchecked Sendable {
 
     private func add(_ connection: ProxyConnection) {
         connections[connection.token] = connection
-        endpoints[connection.token] = .connection(connection)
+        loop.register(.connection(connection), as: connection.token)
         if connection.isIncoming { servedCount += 1 }
     }
 
@@ -234,7 +211,8 @@ final class ProxyLoop: @unchecked Sendable {
         connection.relay(through: room)
         guard connection.phase != .closed else { return close(connection) }
         do throws(SystemCallError) {
-            try connection.socket.watch(connection.interest, with: poller, token: connection.token)
+            try connection.socket.watch(
+                connection.interest, with: loop.poller, token: connection.token)
         } catch {
             limitLog.report("the proxy reset a connection: \(error)")
             close(connection)
@@ -243,18 +221,16 @@ final class ProxyLoop: @unchecked Sendable {
 
     private func close(_ connection: ProxyConnection) {
         guard connections.removeValue(forKey: connection.token) != nil else { return }
-        endpoints[connection.token] = nil
+        loop.remove(connection.token)
         if connection.isIncoming { servedCount -= 1 }
         connection.close()
     }
 
-    private func closeAll() {
+    func willStop() {
         for connection in connections.values { close(connection) }
     }
 
-    private func handleTimeouts() {
-        let now = SystemClock.boot()
-        pausedListeners.resume(with: poller, at: now)
+    private func handleTimeouts(at now: BootInstant) {
         for connection in connections.values {
             let isGivenUp = connection.abandonAt.map { $0 <= now } ?? false
             guard let deadline = connection.deadline, deadline <= now || isGivenUp else { continue }
