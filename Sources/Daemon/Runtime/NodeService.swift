@@ -267,9 +267,9 @@ package final class NodeService: Service {
     }
 
     private func startSocketBridge() throws(SystemCallError) {
-        let loop = try SocketBridgeLoop(
-            socketBridge, config.bridgeSettings(port: plane.port), logger)
-        try WorkerThread(name: "evpn-sockets") { loop.run() }.detach()
+        try socketBridge.start(
+            config.bridgeSettings(port: plane.port), logger
+        ).detach()
     }
 
     /// Keeps the addresses of the configured peers current.

@@ -1,4 +1,5 @@
 import LinuxIO
+import Logging
 import MeshBase
 import PathDiscovery
 import Synchronization
@@ -12,17 +13,15 @@ import Synchronization
 /// Commands and events pass through two mailboxes. Only the ``SocketBridgeLoop`` thread uses the
 /// sockets.
 package final class SocketBridge: Sendable {
-    private let commands = Mutex<[SocketCommand]>([])
+    let commands: Mailbox<Commands>
     private let events = Mutex<[SocketEvent]>([])
-    private let isStopping = Mutex(false)
-    private let changes = Mutex<[SettingsChange]>([])
-    let commandBell: Doorbell
     /// Readable when there are events.
     package let eventBell: Doorbell
 
-    typealias SettingsChange = (
-        settings: SocketBridgeSettings, done: CheckedContinuation<Void, Never>
-    )
+    struct Commands {
+        var sockets: [SocketCommand] = []
+        var settings: SocketBridgeSettings?
+    }
 
     /// The maximum number of queued commands. Further commands are dropped, like datagrams.
     private static let commandLimit = 4_096
@@ -31,23 +30,30 @@ package final class SocketBridge: Sendable {
     package static let eventLimit = 4_096
 
     package init() throws(SystemCallError) {
-        commandBell = try Doorbell()
+        commands = try Mailbox(empty: Commands())
         eventBell = try Doorbell()
     }
 
     // MARK: - For the node
 
+    /// Opens the listeners and starts the thread, which runs until ``stop()``.
+    package func start(
+        _ settings: SocketBridgeSettings, _ logger: Logger
+    ) throws(SystemCallError) -> WorkerThread {
+        let service = try SocketBridgeLoop(self, settings, logger)
+        return try service.loop.start(service, name: "evpn-sockets")
+    }
+
     package func execute(_ command: SocketCommand) {
-        commands.withLock { if $0.count < SocketBridge.commandLimit { $0.append(command) } }
-        commandBell.ring()
+        commands.post {
+            if $0.sockets.count < SocketBridge.commandLimit { $0.sockets.append(command) }
+        }
     }
 
     /// Returns when the loop, which must be running, has applied `settings`. Streams stay open.
     package func configure(_ settings: SocketBridgeSettings) async {
-        await withCheckedContinuation { done in
-            changes.withLock { $0.append((settings, done)) }
-            commandBell.ring()
-        }
+        commands.post { $0.settings = settings }
+        await commands.waitUntilApplied()
     }
 
     package func takeEvents() -> [SocketEvent] {
@@ -59,33 +65,10 @@ package final class SocketBridge: Sendable {
     }
 
     package func stop() {
-        isStopping.withLock { $0 = true }
-        commandBell.ring()
+        commands.stop()
     }
 
     // MARK: - For the thread
-
-    /// Returns `nil` if the thread should exit.
-    func takeCommands() -> [SocketCommand]? {
-        commandBell.answer()
-        if isStopping.withLock({ $0 }) { return nil }
-        return commands.withLock { commands in
-            defer { commands = [] }
-            return commands
-        }
-    }
-
-    /// Passes each pending change to `apply`, and resumes its caller.
-    func takeSettings(_ apply: (SocketBridgeSettings) -> Void) {
-        let pending = changes.withLock { changes in
-            defer { changes = [] }
-            return changes
-        }
-        for change in pending {
-            apply(change.settings)
-            change.done.resume()
-        }
-    }
 
     /// Whether the node keeps up, so that remote ends may open streams and flows.
     var hasRoom: Bool { events.withLock { $0.count < SocketBridge.eventLimit } }
