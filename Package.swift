@@ -169,9 +169,9 @@ let package = Package(
         module(
             "Daemon/Daemon",
             values + cores + [
-                "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "Kairos", "LinuxIO",
-                "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime", "Storage",
-                logging, lifecycle,
+                "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "HostNetwork", "Kairos",
+                "LinuxIO", "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime",
+                "Storage", logging, lifecycle,
             ]),
 
         // Tools: the command, and what only the command uses
@@ -266,7 +266,7 @@ let package = Package(
             [
                 "Operations", "HTTPAPI", "Runtime", "Configuration", "Simulator", "Consensus",
                 "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
-                logging,
+                "Daemon", "ProcessSupport", logging,
             ]),
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(

@@ -3,12 +3,20 @@ import Testing
 /// The sections and codes are string literals, so the tests collect them from the sources.
 @Suite("The troubleshooting page covers everything that doctor reports")
 struct TroubleshootingTests {
+    private let doctorCodes: String = "Daemon/Operations/Diagnostics/DoctorCode.swift"
+
+    @Test("The page lists exactly the codes of doctor's findings")
+    func doctorFindingCodes() throws {
+        let text: String = try SourceTree.text("Sources/\(doctorCodes)")
+        let codes: [String] = try captures(#"case \w+ = "([^"]+)""#, in: text)
+        #expect(codes.count == (try captures(#"\n    case (\w+)"#, in: text)).count)
+        try expectTable(under: "Doctor codes", toList: Set(codes))
+    }
+
     @Test("The page lists exactly the sections that doctor prints")
     func doctorSections() throws {
-        var sections: Set<String> = []
-        for path in SourceTree.files(in: "Sources/Tools/edgevpn-swift", suffixes: [".swift"]) {
-            sections.formUnion(try captures(#"section: "([^"]+)""#, in: SourceTree.text(path)))
-        }
+        let table: String = try capture(#"var section: String \{([^}]+)\}"#, inFile: doctorCodes)
+        var sections: Set<String> = Set(try captures(#""([^"]+)""#, in: table))
         let subjects: String = try capture(
             #"enum Subject: String[^{]*\{([^}]+)\}"#,
             inFile: "Platform/HostNetwork/HostStatus.swift")

@@ -31,6 +31,10 @@ extension DocumentedRoute {
     private static var node: [DocumentedRoute] {
         [
             Self(ShowStatus.self, "getStatus", "Get the status of the node, peers and cluster"),
+            Self(
+                RunDoctor.self, "getDoctor", "Diagnose the node and its machine",
+                "Each finding has a stable `code`. The probes can take several seconds, and "
+                    + "concurrent requests share one run."),
             Self(ListPeers.self, "listPeers", "List peers"),
             Self(
                 PingMachine.self, "ping", "Ping a peer through the tunnel",

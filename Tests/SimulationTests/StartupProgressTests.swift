@@ -72,7 +72,7 @@ struct StartupProgressTests {
         #expect((2...5).contains(waits.count), "\(waits.map { $0.at - began })")
         let first = try #require(waits.first)
         #expect(first.at - began < .seconds(30))
-        #expect(first.report.lines.contains { $0.contains("--peer HOST:PORT") })
+        #expect(first.report.lines.contains { $0.contains("`edgevpn-swift set --peer HOST:PORT`") })
         for (former, next) in zip(waits, waits.dropFirst()) {
             #expect(next.at - former.at >= StartupProgress.firstPause)
         }

@@ -14,7 +14,7 @@ extension CommandFailure {
             let word = problem.kind == .refused ? "refused" : "error"
             self.init(code: code, description: "\(word): \(problem.message); \(problem.fix)")
         } else {
-            let (text, fix) = failure.words
+            let (text, fix) = failure.message
             self = .operating(text, fix: fix)
         }
     }
@@ -22,12 +22,12 @@ extension CommandFailure {
 
 extension APIClientError {
     /// The error message and its fix.
-    package var words: (text: String, fix: String) {
+    package var message: (text: String, fix: String) {
         switch self {
         case .unreachable(let address):
             (
                 "cannot connect to a node at \(address)",
-                "start it with `\(nodeStartCommand)`, or specify its socket with --api"
+                "start it with `\(ServiceCommands.current.start)`, or specify its socket with --api"
             )
         case .forbidden(let address):
             (
@@ -37,23 +37,13 @@ extension APIClientError {
         case .timedOut(let address):
             (
                 "the node at \(address) did not respond in time",
-                "check its log, and restart it if the problem persists"
+                "\(ServiceCommands.current.logAdvice); if the problem persists, "
+                    + ServiceCommands.current.restartAdvice
             )
         case .invalidResponse(let what): (what, "use the same version for the command and the node")
         case .answered(let problem): (problem.message, problem.fix)
         }
     }
-}
-
-/// The command that starts the node, through its service manager if it is installed as a service.
-private var nodeStartCommand: String {
-    let name = InstalledService.name
-    let isUnit = ["/etc", "/usr/lib", "/lib"].contains {
-        access("\($0)/systemd/system/\(name).service", F_OK) == 0
-    }
-    if isUnit, ServiceManager.present != .openRC { return "systemctl start \(name)" }
-    return access("/etc/init.d/\(name)", F_OK) == 0
-        ? "rc-service \(name) start" : "\(name) up"
 }
 
 /// The current command line with `sudo`. Values that may be secret are omitted.

@@ -30,6 +30,8 @@ package struct RunningNode: Sendable {
     var restore: RestoreService?
     /// `state-dir/cluster`; `nil` where plain etcd is not the datastore.
     var etcdDirectory: String?
+    /// Shared by concurrent requests for a diagnosis, so that their probes cannot pile up.
+    let doctorRun = SingleFlight<DoctorReport>()
 
     package init(_ runtime: NodeRuntime, zone: String, version: String) {
         self.runtime = runtime

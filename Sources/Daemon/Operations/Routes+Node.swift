@@ -25,6 +25,7 @@ extension Routes {
         RequestLease.self,
         RestoreCluster.self,
         RevokeMembership.self,
+        RunDoctor.self,
         ShowCluster.self,
         ShowEtcdClient.self,
         ShowGuest.self,

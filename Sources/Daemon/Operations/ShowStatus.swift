@@ -13,18 +13,23 @@ package struct ShowStatus: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> StatusModel {
-        let status = await node.runtime.statusWithFindings()
-        let cluster = await node.clusterModel(status)
-        var model = StatusModel(status, version: node.version, cluster: cluster)
-        let host = (node.runtime.host?.status.findings ?? []).map(HostFindingModel.init)
+        await node.statusModel(await node.runtime.statusWithFindings())
+    }
+}
+
+extension RunningNode {
+    func statusModel(_ status: NodeStatus) async -> StatusModel {
+        let cluster = await clusterModel(status)
+        var model = StatusModel(status, version: version, cluster: cluster)
+        let host = (runtime.host?.status.findings ?? []).map(HostFindingModel.init)
         if !host.isEmpty { model.host = host }
         let warnings = (model.node.warnings ?? []) + host.filter(\.isProblem).map(\.warning)
         if !warnings.isEmpty { model.node.warnings = warnings }
-        model.proxy = node.proxy.map(ProxyModel.init)
-        let exposed = node.exposedPorts(status)
+        model.proxy = proxy.map(ProxyModel.init)
+        let exposed = exposedPorts(status)
         if !exposed.isEmpty { model.exposed = exposed }
-        if !node.ciphers.isEmpty { model.packetCiphers = node.ciphers }
-        model.mesh = MeshModel(name: await node.runtime.meshName, id: status.meshID.hex)
+        if !ciphers.isEmpty { model.packetCiphers = ciphers }
+        model.mesh = MeshModel(name: await runtime.meshName, id: status.meshID.hex)
         return model
     }
 }

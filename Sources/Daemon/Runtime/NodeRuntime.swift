@@ -12,6 +12,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import PortForwarding
+import ProcessSupport
 import Storage
 import Synchronization
 import WireGuard
@@ -67,6 +68,8 @@ package actor NodeRuntime {
     var startup: StartupProgress?
     /// Configured peers whose hostnames do not resolve, as `HOST:PORT`.
     var unresolvedPeers: [String] = []
+    /// The values of `--peer`.
+    package internal(set) var configuredPeers: [String] = []
     /// Whether a failed write has been logged and has not recovered yet.
     var hasLoggedDiskFull = false
     nonisolated let hasConceded: Atomic<Bool> = Atomic(false)
@@ -358,16 +361,21 @@ package actor NodeRuntime {
 
     package func status() -> NodeStatus {
         var status = node.status(at: SystemClock.boot())
-        status.warnings += peerWarnings
+        status.problems += peerWarnings
         if let problem = store.problem {
-            status.warnings.append("cannot save the node's state: \(problem); \(problem.fix)")
+            status.problems.append(
+                NodeWarning(
+                    .stateNotSaved, "cannot save the node's state: \(problem); \(problem.fix)"))
         }
         if !store.quarantine.isEmpty {
-            status.warnings.append(
-                "\(store.quarantine.count) ledger entries are quarantined because this node "
-                    + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
-                    + "remove "
-                    + store.directory.path(of: "quarantine"))
+            let count = counted(store.quarantine.count, "ledger entry is", "ledger entries are")
+            status.problems.append(
+                NodeWarning(
+                    .quarantine,
+                    "\(count) quarantined because this node "
+                        + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
+                        + "remove "
+                        + store.directory.path(of: "quarantine")))
         }
         for reason in PacketDropReason.allCases {
             let count = dataPlane.drops(reason)

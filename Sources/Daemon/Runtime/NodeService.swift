@@ -281,7 +281,7 @@ package final class NodeService: Service {
                 if found.isEmpty { unresolved.append("\(peer.host):\(peer.port)") }
                 addresses += found
             }
-            await runtime.resolved(addresses, unresolved: unresolved)
+            await runtime.resolved(addresses, unresolved: unresolved, configured: config.peers)
             // Retry failures sooner, so that a corrected DNS record takes effect quickly.
             try await Task.sleep(for: .seconds(unresolved.isEmpty ? 60 : 10))
         }

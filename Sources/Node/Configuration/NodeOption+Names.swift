@@ -5,8 +5,8 @@ extension NodeOption {
     package static let dns = NodeOption(
         "dns", "address:port",
         "Serve DNS on this address, or pass off to disable the DNS server. "
-            + "(default: port 53 of the node's mesh addresses)",
-        takes: "ADDRESS:PORT or off", dnsListen
+            + "(default: on, which is port 53 of the node's mesh addresses)",
+        takes: "on, ADDRESS:PORT or off", dnsListen
     ) { $0.dns = $1 }.withBooleanValues(off: "off").withEdgevpnName("DNSADDRESS")
 
     package static let dnsZone = NodeOption(

@@ -132,7 +132,11 @@ func overlayAddress(_ text: String) -> (address: IPAddress, length: Int?)? {
 }
 
 func dnsListen(_ text: String) -> DNSListen? {
-    text == "off" ? .off : listenAddress(text).map { .address($0) }
+    switch text {
+    case "on": .overlay
+    case "off": .off
+    default: listenAddress(text).map { .address($0) }
+    }
 }
 
 /// `ADDRESS[:PORT]`, or `tls://ADDRESS[:PORT][#NAME]` (port 853, RFC 7858 section 3.1).

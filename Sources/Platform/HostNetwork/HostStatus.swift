@@ -21,6 +21,12 @@ package struct HostFinding: Hashable, Sendable {
         case interface, routes, exit, firewall
     }
 
+    package enum Kind: Hashable, Sendable {
+        case changeFailed, unreadable, ipv6Disabled, firewallDrops, noSubnetRoute
+        case noDefaultRoute, noExitDNS, uplinkNotForwarded, policyRule, staticRoute
+    }
+
+    package var kind: Kind
     package var subject: Subject
     /// `false` if the configuration works, or may be intended.
     package var isProblem: Bool = true

@@ -45,6 +45,14 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         }
     }
 
+    private static func listenAdvice(_ port: UInt16) -> String {
+        let service = ServiceCommands.current
+        return service == .manual
+            ? "such as `edgevpn-swift up --listen \(port)`"
+            : "such as \"listen: \(port)\" in \(InstalledService.configFile), and "
+                + service.restartAdvice
+    }
+
     /// How to fix it, in one sentence.
     package var fix: String {
         switch self {
@@ -59,7 +67,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         case .interfaceTaken: "choose another name with --interface"
         case .portTaken(let port):
             "stop the process that uses it (see `ss -lunp sport = :\(port)`), or use another port, "
-                + "such as `edgevpn-swift up --listen \(port < .max ? port + 1 : port - 1)`"
+                + Self.listenAdvice(port < .max ? port + 1 : port - 1)
         case .noProxy(_, let fix): fix
         case .otherMesh(let path):
             "to leave that mesh, run `mv \(path) \(path).old` and start again; or choose another "

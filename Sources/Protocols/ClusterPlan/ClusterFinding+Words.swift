@@ -99,8 +99,8 @@ extension ClusterFinding {
                 "an agent will be promoted once all servers are responding and no other node is "
                     + "joining"
             case .nobody:
-                "no agent is eligible for promotion; add a machine, or restart an agent without "
-                    + "--role agent"
+                "no agent is eligible for promotion; add a machine, or run "
+                    + "`edgevpn-swift set --role auto` on an agent and restart its node"
             case .promotionCandidate:
                 isOwn
                     ? "no action is needed: this agent will be promoted in a few minutes"
@@ -172,7 +172,8 @@ extension JoinObstacle {
         case .noServer:
             "run `edgevpn-swift peers` on \(place) to check that it can reach the servers"
         case .noPlace:
-            "restart it without --role server to make it an agent, or free a slot with "
+            "to make it an agent, run `edgevpn-swift set --role auto` on \(place) and restart its "
+                + "node, or free a slot with "
                 + "`edgevpn-swift cluster remove`"
         case .postponed: "run `edgevpn-swift cluster status` on the servers"
         case .notNamed: "make it a voter with `edgevpn-swift token voter ID` and the admin key"

@@ -56,7 +56,7 @@ extension Founding {
         // partition.
         let absent = absentMachines(at: now)
         if rules.choosesVoters, absent > policy.identityLimit - policy.quorum, !operatorWantsInit {
-            return "waiting for \(absent) machines that were recently online"
+            return VoterSelectionObstacle.absentMachines(absent).text
         }
         let occupied = freshReports(at: now).first { $0.status.hasLocalData }
         if let occupied, !operatorWantsInit {

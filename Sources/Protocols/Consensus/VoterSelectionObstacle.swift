@@ -17,9 +17,12 @@ enum VoterSelectionObstacle: Hashable, Sendable {
         case .tooFewMachines(let here, let expected, let needed):
             "\(here) of \(expected) machines are online; \(needed) must agree on the founder"
         case .silentVoters(let count):
-            "\(count) voters are not responding; start them"
+            count == 1
+                ? "1 voter is not responding; start it"
+                : "\(count) voters are not responding; start them"
         case .absentMachines(let count):
-            "waiting for \(count) machines that were recently online"
+            "waiting for \(count) \(count == 1 ? "machine that was" : "machines that were") "
+                + "recently online"
         case .enoughOthers: "the mesh already has enough voters"
         case .observing(let here, let expected):
             "\(here) of \(expected) machines are online; waiting for the others"

@@ -48,7 +48,7 @@ struct GuestAddCommand: AsyncParsableCommand {
             _ = try await node.ask(RemoveGuest(access.guest.name))
             throw CommandFailure.operating(
                 "the running node is an earlier release that does not support --allow-exit",
-                fix: "restart the node with this release, then add the guest again")
+                fix: "\(ServiceCommands.current.restartAdvice), then add the guest again")
         }
         let configuration = GuestConfiguration(access, endpoint: try endpoint.value(for: access))
         var secret = key.secret.exposedCopy()

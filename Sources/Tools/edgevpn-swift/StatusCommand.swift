@@ -71,7 +71,7 @@ struct StatusCommand: AsyncParsableCommand {
     private func describe(_ dht: DHTModel) -> String {
         guard dht.mode != "off" else { return "off" }
         let role = dht.mode == "public" && !dht.reachable ? ", client only" : ""
-        return "\(dht.mode), \(dht.nodesIPv4 + dht.nodesIPv6) nodes\(role)"
+        return "\(dht.mode), \(counted(dht.nodesIPv4 + dht.nodesIPv6, "node"))\(role)"
     }
 }
 

@@ -199,8 +199,10 @@ struct TokenSummary: Codable {
         } else if let policy {
             rows.append([
                 "bootstrap",
-                "\(policy.mode), \(policy.nodes) voters of which \(policy.quorum) must agree, "
-                    + "\(policy.diskLosses) may lose their disk, \(policy.servers) servers",
+                "\(policy.mode), \(counted(policy.nodes, "voter")) of which "
+                    + "\(policy.quorum) must agree, "
+                    + "\(policy.diskLosses) may lose their disk, "
+                    + counted(policy.servers, "server"),
             ])
         } else {
             rows.append([

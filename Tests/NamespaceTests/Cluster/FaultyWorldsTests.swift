@@ -157,11 +157,11 @@ struct FaultyWorldsTests {
         ) { mesh, machines, operators in
             var bert = operators[1]
             bert.settings["EDGEVPN_PEER"] = "anna.example:7001"
-            let first = try await bert.starts()
+            try await bert.starts()
             let words = try await bert.diagnosis("cannot resolve peer anna.example:7001")
-            try await stop(first)
-            try await bert.starts(
-                bert.command("edgevpn-swift up", in: words, ["ADDRESS": "192.168.60.1"]))
+            try await bert.types(
+                bert.command(
+                    "edgevpn-swift set --peer ADDRESS", in: words, ["ADDRESS": "192.168.60.1"]))
             try await bert.waitUntilHealthy(beside: "anna")
         }
     }
@@ -171,16 +171,14 @@ struct FaultyWorldsTests {
         try await withMachines(["anna", "bert", "carl"]) { mesh, machines, operators in
             var pair = Array(operators[1...])
             for index in pair.indices { pair[index].settings["EDGEVPN_HOSTNAME"] = "dora" }
-            var processes: [LabProcess] = []
-            for one in pair { processes.append(try await one.starts()) }
+            for one in pair { try await one.starts() }
             let words = try await pair[0].diagnosis("2 nodes use the hostname dora")
-            let command = try pair[0].command("edgevpn-swift up --hostname", in: words)
+            let command = try pair[0].command("edgevpn-swift set --hostname", in: words)
             // Find the node that was renamed.
             let name = try #require(command.split(separator: " ").last)
             let status = try await pair[0].types("edgevpn-swift status")
             let renamed = status.contains(name) ? 0 : 1
-            try await stop(processes[renamed])
-            try await pair[renamed].starts(command)
+            try await pair[renamed].types(command)
             for one in pair { try await one.waitUntilHealthy(beside: "anna") }
         }
     }
@@ -225,12 +223,12 @@ struct FaultyWorldsTests {
             var bert = operators[1]
             bert.settings["EDGEVPN_DNS"] = nil
             bert.settings["EDGEVPN_DNS_UPSTREAM"] = "192.168.60.99"
-            let first = try await bert.starts()
+            try await bert.starts()
             let words = try await bert.diagnosis(
                 "do not resolve: no response from upstream DNS server 192.168.60.99")
-            try await stop(first)
-            try await bert.starts(
-                bert.command("edgevpn-swift up", in: words, ["ADDRESS": "192.168.60.1"]))
+            try await bert.types(
+                bert.command(
+                    "edgevpn-swift set --dns-upstream", in: words, ["ADDRESS": "192.168.60.1"]))
             try await bert.waitUntilHealthy(beside: "anna")
             let address = try #require(try await machines[1].status().node.ipv4)
             let found = try await machines[1].resolve("example.com", "A", at: address)

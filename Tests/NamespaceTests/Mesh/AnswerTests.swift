@@ -108,7 +108,7 @@ import Testing
     /// Each command and the fields that it prints with `--json`.
     private static let commands = [
         ("status", status), ("peers", peer), ("ping OTHER --count 1", "id hostname rttMs path"),
-        ("id", "id"), ("doctor", "section level text"),
+        ("id", "id"), ("doctor", "code section level text"),
         ("cluster status", clusterStatus), ("cluster explain", "facts next"),
         ("cluster env", "endpoints caFile certificateFile keyFile"),
         (

@@ -39,7 +39,7 @@ extension MeshTests {
                 let doctor = try await trio.anna.ask(["doctor"]).output
                 for words in [
                     "the NAT maps each connection to a different port (symmetric)",
-                    "--birthday-punching on", "bert is relayed through ",
+                    "`edgevpn-swift set --birthday-punching on`", "bert is relayed through ",
                     "(only working path)",
                     "; no response from ", "45.18.3.2:", "rosa is direct at 45.18.1.2:7001",
                 ] {

@@ -2,6 +2,7 @@ import Consensus
 import HTTPAPI
 import MeshBase
 import MeshNode
+import ProcessSupport
 
 /// Shows the status of the bootstrap and the datastore, with the decision certificates.
 package struct ShowCluster: NodeOperation {
@@ -102,6 +103,6 @@ private func describe(_ policy: GenesisPolicy) -> String {
     if case .designated(let node) = policy.mode, policy.voterLimit == 1 {
         return "\(node.short) bootstraps the cluster, the others join"
     }
-    return "\(mode): \(policy.voterLimit) voters of which \(policy.quorum) must agree, "
-        + "\(policy.diskLosses) may lose their disk, \(policy.servers) servers"
+    return "\(mode): \(counted(policy.voterLimit, "voter")) of which \(policy.quorum) must agree, "
+        + "\(policy.diskLosses) may lose their disk, \(counted(policy.servers, "server"))"
 }

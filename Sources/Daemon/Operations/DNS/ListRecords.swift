@@ -58,8 +58,8 @@ extension AddressWarning {
             "that address refers to a different machine for each client: publish a "
                 + "mesh address instead"
         case .notOffered:
-            "no node advertises a subnet that contains it: set --route on a node in "
-                + "that subnet, and --accept-routes on the others"
+            "no node advertises a subnet that contains it: add the subnet to the route option of "
+                + "a node in that subnet, and to accept-routes on the others"
         }
     }
 }

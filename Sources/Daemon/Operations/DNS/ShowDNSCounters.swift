@@ -13,7 +13,7 @@ package struct ShowDNSCounters: NodeOperation {
         guard let counters = await node.dnsCounters() else {
             throw APIError(
                 .unavailable, "this node's DNS server is not running",
-                fix: "restart the node without --dns off, and check its log")
+                fix: "run `edgevpn-swift set --dns on`, and check the node's log")
         }
         return counters
     }

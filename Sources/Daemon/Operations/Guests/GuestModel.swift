@@ -137,7 +137,7 @@ extension APIError {
                 APIError(
                     .invalid, "this machine is not an exit node, so a guest cannot use it as one",
                     fix:
-                        "start this node with `--offer-exit`, or add the guest on an exit node "
+                        "run `edgevpn-swift set --offer-exit`, or add the guest on an exit node "
                         + "(`edgevpn-swift peers` lists them)")
             case .missing(let name):
                 APIError(

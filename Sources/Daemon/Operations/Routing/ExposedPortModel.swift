@@ -4,6 +4,7 @@ import HTTPAPI
 import LinuxIO
 import MeshNode
 import PortForwarding
+import ProcessSupport
 import Runtime
 
 /// A mesh port that forwards to a local server on loopback.
@@ -77,7 +78,8 @@ extension RunningNode {
         guard let exposure = runtime.exposure else {
             throw APIError(
                 .unavailable, "cannot expose ports because this node has no mesh interface",
-                fix: "restart the node without --interface none")
+                fix: "run `edgevpn-swift set --interface edgevpn0`, then "
+                    + ServiceCommands.current.restartAdvice)
         }
         return exposure
     }

@@ -2,6 +2,8 @@ import HostNetwork
 
 /// Something that the node observed in the host's routes, sysctls or firewall.
 package struct HostFindingModel: Codable, Hashable, Sendable {
+    /// A stable identifier; absent in responses from older nodes.
+    package var code: String?
     /// `interface`, `routes`, `exit` or `firewall`.
     package var subject: String
     /// `false` if the configuration works, or may be intended.
@@ -10,6 +12,7 @@ package struct HostFindingModel: Codable, Hashable, Sendable {
     package var fix: String
 
     init(_ finding: HostFinding) {
+        code = DoctorCode(finding.kind).rawValue
         subject = finding.subject.rawValue
         isProblem = finding.isProblem
         text = finding.text

@@ -5,6 +5,7 @@ import Glibc
 import HostNetwork
 import Logging
 import MeshNode
+import ProcessSupport
 import Runtime
 import ServiceLifecycle
 import Synchronization
@@ -102,8 +103,10 @@ package actor FirewallService: Service {
         }
         guard found != former else { return }
         guard let found else { return logger.notice("the firewall accepts traffic from the mesh") }
-        let advice = config.opensFirewall ? "" : " (--open-firewall adds the rule)"
-        logger.warning("\(found.text)\(advice): \(found.fix)")
+        let advice =
+            "; to let the node add the rule, run `edgevpn-swift set --open-firewall` and "
+            + ServiceCommands.current.restartAdvice
+        logger.warning("\(found.text): \(found.fix)\(config.opensFirewall ? "" : advice)")
     }
 
     private static func remedy(_ remedies: [String]?, interface: String) -> String {

@@ -101,7 +101,7 @@ extension Records {
         guard let network = plans.conflicts.first else {
             guard address.ipv4 == nil, let fixed = fixedIPv4 else { return nil }
             return "no IPv4 address in the mesh: \(fixed) is outside the mesh's address range "
-                + "\(plans.current); remove --address"
+                + "\(plans.current); remove the address option and restart the node"
         }
         let conflict =
             "this machine's route \(network) overlaps the mesh's address range \(plans.current)"

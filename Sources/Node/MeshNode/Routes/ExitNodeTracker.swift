@@ -31,10 +31,12 @@ package enum ExitState: Hashable, Sendable {
     package func text(name: String) -> String {
         switch self {
         case .unknown: "no member of the mesh is named \(name)"
-        case .itself: "\(name) is this machine: set --exit-node to another member"
+        case .itself:
+            "\(name) is this machine: select another member with "
+                + "`edgevpn-swift set --exit-node NAME`"
         case .outdated: "\(name) runs a release without exit node support: upgrade it"
         case .notOffered:
-            "\(name) is not an exit node: restart it with `edgevpn-swift up --offer-exit`"
+            "\(name) is not an exit node: run `edgevpn-swift set --offer-exit` there"
         case .cutOff: "\(name) cannot forward to the Internet: run `edgevpn-swift doctor` there"
         case .unreached: "\(name) does not respond"
         case .carrying(let families):

@@ -80,12 +80,15 @@ extension NodeStatus {
             text.facts.append("Local datastore: \(cluster.reason).")
         } else if founding.phase == .ready, !cluster.findings.contains(where: { $0.level > .note })
         {
-            text.facts.append(
-                "The cluster is healthy: \(cluster.members.count) servers are responding.")
+            let count = cluster.members.count
+            let servers = count == 1 ? "1 server is" : "\(count) servers are"
+            text.facts.append("The cluster is healthy: \(servers) responding.")
         }
         if case .designated(let founder) = policy.mode, policy.voterLimit == 1 {
             text.facts.append(
                 "The token designates \(name(founder)) as the founder; no other node votes.")
+        } else if policy.voterLimit == 1 {
+            text.facts.append("The token is for 1 machine, which becomes the founder.")
         } else {
             text.facts.append(
                 "The token is for \(policy.voterLimit) machines that elect the founder: "

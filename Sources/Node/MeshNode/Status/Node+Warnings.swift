@@ -2,25 +2,31 @@ import MeshBase
 
 /// Human-readable warnings about this node's membership.
 extension Node {
-    package var warnings: [String] {
-        var result: [String] = []
-        if membership.isRevoked {
-            result.append("this machine's certificate was revoked with the admin key")
+    package var warnings: [String] { problems.map(\.text) }
+
+    var problems: [NodeWarning] {
+        var result: [NodeWarning] = []
+        func warn(_ kind: NodeWarning.Kind, _ text: String?) {
+            if let text { result.append(NodeWarning(kind, text)) }
         }
-        if let twinWarning { result.append(twinWarning) }
-        if let problem = records.addressProblem(mesh) { result.append(problem) }
+        if membership.isRevoked {
+            warn(.revoked, "this machine's certificate was revoked with the admin key")
+        }
+        warn(.duplicateIdentity, twinWarning)
+        warn(.addressRange, records.addressProblem(mesh))
         if let rival = records.conflictingClaimant(in: members), let ipv4 {
-            result.append(
+            warn(
+                .duplicateAddress,
                 "member \(rival.short) also claims this machine's address \(ipv4): assign a "
                     + "different address to one of the two")
         }
-        if let nameWarning { result.append(nameWarning) }
-        if let problem = records.zoneWarning { result.append(problem) }
+        warn(.duplicateHostname, nameWarning)
+        warn(.recordLimit, records.zoneWarning)
         if members.isEmpty, let stranger = reachability.stranger {
-            result.append(
+            warn(
+                .differentMesh,
                 "\(configuration.hostname) has no peers, and \(stranger) is in a different mesh: "
-                    + "to join that mesh, copy its token to this machine and run "
-                    + "`edgevpn-swift up --token-file FILE`")
+                    + "to join that mesh, copy its token to this machine")
         }
         return result
     }
@@ -37,7 +43,8 @@ extension Node {
         let renamed = ([id] + others).compactMap { names[$0] }.filter { $0.lowercased() != wanted }
         return
             "\(others.count + 1) nodes use the hostname \(configuration.hostname), so the mesh "
-            + "assigned \(renamed.joined(separator: ", ")): restart each renamed node with a "
-            + "unique name, for example `edgevpn-swift up --hostname \(renamed.first ?? "NAME")`"
+            + "assigned \(renamed.joined(separator: ", ")): give each renamed node a "
+            + "unique name, for example with "
+            + "`edgevpn-swift set --hostname \(renamed.first ?? "NAME")` on that node"
     }
 }

@@ -35,7 +35,8 @@ package struct NodeStatus: Sendable {
     package var mapped: SocketAddress?
     package var mappedBy: PortMappingMethod?
     /// Warnings about this node's membership.
-    package var warnings: [String]
+    package var problems: [NodeWarning]
+    package var warnings: [String] { problems.map(\.text) }
     package var dht: DHTSummary
     /// Subnet routes, sorted.
     package var routes: [RouteStatus]
@@ -100,7 +101,7 @@ extension Node {
             sentBytes: context.sentBytes.merging(paths.sentBytes, uniquingKeysWith: +),
             natBehavior: paths.natBehavior, observed: paths.observedAddresses,
             mapped: reachability.portMapper?.mapped,
-            mappedBy: reachability.portMapper?.mappedBy, warnings: warnings,
+            mappedBy: reachability.portMapper?.mappedBy, problems: problems,
             dht: DHTSummary(
                 mode: configuration.dht.mode,
                 status: reachability.dht?.agent.node.status ?? .off), routes: routeStatus,

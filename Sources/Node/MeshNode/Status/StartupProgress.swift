@@ -167,7 +167,7 @@ package struct StartupProgress: Sendable {
             return [
                 "waiting for peers: none discovered yet",
                 "  start another machine with the same token",
-                "  if one is running, pass its address: --peer HOST:PORT",
+                "  if one is running, set the peer list: `edgevpn-swift set --peer HOST:PORT`",
             ]
         case .members(let known):
             let names = status.peers.prefix(3).map { $0.hostname ?? $0.id.short }

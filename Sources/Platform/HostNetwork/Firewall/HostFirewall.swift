@@ -148,7 +148,7 @@ package struct HostFirewall: Sendable {
             // Docker 28 protects each container with such a rule in the raw table.
             let isDocker = !trace.isDropped && chain.hook == "prerouting"
             return HostFinding(
-                subject: subject, isProblem: isWhole || isDocker,
+                kind: .firewallDrops, subject: subject, isProblem: isWhole || isDocker,
                 text: "the firewall drops \(isWhole ? "" : "some ")\(flow.summary): "
                     + "\(cause) in \(chain.description)"
                     + (isDocker ? ", which Docker adds for each container" : ""),

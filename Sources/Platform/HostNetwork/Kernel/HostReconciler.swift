@@ -176,7 +176,9 @@ package final class HostReconciler: Sendable {
             after = try convergence.run(intent, readsFirewall: readsFirewall)
         } catch {
             after.findings = [
-                HostFinding(subject: .interface, text: "\(error)", fix: "check `dmesg` for details")
+                HostFinding(
+                    kind: .unreadable, subject: .interface, text: "\(error)",
+                    fix: "check `dmesg` for details")
             ]
         }
         shared.withLock { $0.status = after }

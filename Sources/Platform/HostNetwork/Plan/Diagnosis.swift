@@ -55,7 +55,7 @@ extension DesiredState {
         if change.isIPv6, host.sysctls[Sysctl.disableIPv6(name)] != "0" {
             // A node works with IPv4 alone, but a tunnel's configuration demands its addresses.
             return HostFinding(
-                subject: .interface, isProblem: intent.forwarding == nil,
+                kind: .ipv6Disabled, subject: .interface, isProblem: intent.forwarding == nil,
                 text: "\(name) cannot use IPv6, because IPv6 is disabled on this machine",
                 fix: "run `sysctl -w net.ipv6.conf.all.disable_ipv6=0`"
                     + (intent.forwarding == nil ? ", or remove IPv6 from the file" : ""))
@@ -82,7 +82,8 @@ extension DesiredState {
         default: fix = "check `dmesg` for details"
         }
         var finding = HostFinding(
-            subject: subject(of: change), text: "cannot \(change.action): \(cause)", fix: fix)
+            kind: .changeFailed, subject: subject(of: change),
+            text: "cannot \(change.action): \(cause)", fix: fix)
         if case .loadTables = change {
             // A node that neither routes nor uses an exit node is no worse off than without us.
             finding.isProblem = finding.subject != .firewall || intent.forwarding == nil

@@ -213,27 +213,32 @@ struct ForwardingPlan {
         if wanted.offersExit, allUplinks.isEmpty {
             findings.append(
                 HostFinding(
-                    subject: .exit, text: "this exit node has no default route",
-                    fix: "add a default route, or remove --offer-exit"))
+                    kind: .noDefaultRoute, subject: .exit,
+                    text: "this exit node has no default route",
+                    fix: "add a default route, or run `edgevpn-swift set --no-offer-exit`"))
         }
         if wanted.offersExit, !wanted.servesDNS {
             findings.append(
                 HostFinding(
-                    subject: .exit, isProblem: false,
+                    kind: .noExitDNS, subject: .exit, isProblem: false,
                     text: "this exit node does not serve DNS to the mesh, so its users have no DNS",
-                    fix: "remove --dns here, or set --dns-upstream on each of its users"))
+                    fix: "run `edgevpn-swift set --dns on` here, or "
+                        + "`edgevpn-swift set --dns-upstream ADDRESS` on each of its users"))
         }
+        let routes = wanted.subnets.map {
+            " --route \($0.network)" + ($0.isMapped ? "=\($0.advertised)" : "")
+        }.joined()
         let allowed = wanted.masquerades ? [] : subnets.flatMap(interfaces)
         for link in topology.uplinks(.ipv4).subtracting(allowed).sorted()
         where intent.exit != nil && forwardsWithoutUs(link) {
             findings.append(
                 HostFinding(
-                    subject: .exit, isProblem: false,
+                    kind: .uplinkNotForwarded, subject: .exit, isProblem: false,
                     text:
                         "hosts on the uplink \(link) cannot use the exit node through this machine",
                     fix:
-                        "if this machine is their gateway, advertise their subnet with --route and "
-                        + "--route-masquerade off"))
+                        "if this machine is their gateway, advertise their subnet with "
+                        + "`edgevpn-swift set\(routes) --route SUBNET --route-masquerade off`"))
         }
         return findings
     }
@@ -248,7 +253,7 @@ struct ForwardingPlan {
         }
         let hasDefault = !routes.isEmpty
         return HostFinding(
-            subject: .routes, isProblem: !hasDefault || attached != nil,
+            kind: .noSubnetRoute, subject: .routes, isProblem: !hasDefault || attached != nil,
             text: "this machine advertises \(network) but has no route to it"
                 + (hasDefault ? " other than the default route" : ""),
             fix: fix ?? "connect it to that network, or run \(command)via GATEWAY`")

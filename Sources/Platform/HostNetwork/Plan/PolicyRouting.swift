@@ -226,7 +226,7 @@ struct PolicyRouting {
         {
             findings.append(
                 HostFinding(
-                    subject: .exit,
+                    kind: .policyRule, subject: .exit,
                     text: "another program's policy rule routes Internet traffic to \(link.name), "
                         + (exit.blocks ? "where the kill switch drops it" : "past the exit node"),
                     fix: "start that VPN before this node, or give its rule a priority above "
@@ -240,7 +240,7 @@ struct PolicyRouting {
             let others = bypasses.count > 1 ? " and \(bypasses.count - 1) more networks" : ""
             findings.append(
                 HostFinding(
-                    subject: .exit, isProblem: false,
+                    kind: .staticRoute, subject: .exit, isProblem: false,
                     text: "a static route sends traffic to \(first)\(others) past the exit node",
                     fix: "if that is not intended, run `ip route del \(first)`"))
         }

@@ -38,7 +38,8 @@ package enum IntegrationProblem: Error, Hashable, Sendable, CustomStringConverti
     package var description: String {
         switch self {
         case .answersNothing: "this node does not listen on port 53 of its mesh addresses"
-        case .unasked(let reason): "\(reason); pass --dns-integration auto to override this"
+        case .unasked(let reason):
+            "\(reason); to override this, run `edgevpn-swift set --dns-integration auto`"
         case .booting: "a DHCP client may still start in the first minute after boot"
         case .locked: "another node with this interface name is running or cleaning up"
         case .noUpstreams: "resolv.conf lists no upstream DNS server yet"

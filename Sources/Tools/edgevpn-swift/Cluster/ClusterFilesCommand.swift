@@ -110,7 +110,8 @@ extension ClusterCommand {
             if source == nil {
                 printError(
                     "note: this kubeconfig uses this server's own address; to get the shared "
-                        + "address, restart the node and run the command again")
+                        + "address, \(ServiceCommands.current.restartAdvice) and run the command again"
+                )
             }
         }
     }

@@ -1,11 +1,9 @@
-import HTTPAPI
-import Operations
+import NetAddress
 import ProcessSupport
 
-/// Checks the node's connectivity to its peers.
-struct PathsSection: DoctorSection {
-    func examine(_ client: APIClient?) async -> [DoctorFinding] {
-        guard let client, let status = try? await client.ask(ShowStatus()) else { return [] }
+/// The node's connectivity to its peers.
+extension Diagnosis {
+    var pathFindings: [DoctorFinding] {
         var findings = [nat(status)]
         if let gateway = gateway(status) { findings.append(gateway) }
         findings += reach(status)
@@ -14,13 +12,20 @@ struct PathsSection: DoctorSection {
         return findings
     }
 
+    /// Omits the endpoints that only neighbors on the same link or machine can observe.
+    func external(_ endpoints: [String]) -> [String] {
+        endpoints.filter { endpoint in
+            SocketAddress(endpoint).map { !$0.ip.isLinkLocal && !$0.ip.isLoopback } ?? false
+        }
+    }
+
     /// Reports if segmented UDP sends from this machine are lost.
     private func segmentation(_ status: StatusModel) -> DoctorFinding? {
         let peers = status.peers.filter { $0.refusesJoined == true }
         guard !peers.isEmpty else { return nil }
         let names = peers.map { $0.hostname ?? shortID($0.id) }.joined(separator: ", ")
-        return finding(
-            .note,
+        return DoctorFinding(
+            .segmentationOff, .note,
             "UDP segmentation offload (UDP_SEGMENT) is off for \(names), because this machine's "
                 + "kernel or network card corrupts such packets",
             fix: "to restore full throughput, upgrade the kernel or run `ethtool -K INTERFACE "
@@ -28,35 +33,41 @@ struct PathsSection: DoctorSection {
     }
 
     private func nat(_ status: StatusModel) -> DoctorFinding {
-        let seen = status.node.observed.map {
-            "; external address: \($0.joined(separator: ", "))"
-        }
+        let addresses = external(status.node.observed ?? [])
+        let seen =
+            addresses.isEmpty ? "" : "; external address: \(addresses.joined(separator: ", "))"
         switch status.node.nat {
         case nil:
-            return finding(
-                .note,
+            return DoctorFinding(
+                .natUnknown, .note,
                 "NAT type unknown: too few peers on other networks have responded"
-                    + (seen ?? ""))
-        case "none": return finding(.good, "this machine is not behind a NAT" + (seen ?? ""))
+                    + seen)
+        case "none":
+            return DoctorFinding(.natNone, .good, "this machine is not behind a NAT" + seen)
         case let nat? where nat.hasPrefix("symmetric"):
-            return finding(
-                .note, "the NAT maps each connection to a different port (\(nat))" + (seen ?? ""),
+            return DoctorFinding(
+                .natSymmetric, .note,
+                "the NAT maps each connection to a different port (\(nat))" + seen,
                 fix: "traffic to peers behind such NATs stays relayed; enable UPnP, NAT-PMP "
-                    + "or PCP on the router, forward \(port(status)) to this machine, or set "
-                    + "--birthday-punching on for both nodes")
-        case let nat?: return finding(.good, "the NAT allows hole punching (\(nat))" + (seen ?? ""))
+                    + "or PCP on the router, forward \(port(status)) to this machine, or run "
+                    + "`edgevpn-swift set --birthday-punching on` on both nodes")
+        case let nat?:
+            return DoctorFinding(
+                .natTraversable, .good, "the NAT allows hole punching (\(nat))" + seen)
         }
     }
 
     private func gateway(_ status: StatusModel) -> DoctorFinding? {
         if let mapped = status.node.mapped {
-            return finding(
-                .good,
+            return DoctorFinding(
+                .portMapped, .good,
                 "the gateway forwards \(mapped) to this node "
                     + "(\(status.node.mappedBy ?? "port mapping"))")
         }
         guard status.node.nat != "none" else { return nil }
-        return finding(.note, "no port mapping on the gateway (--port-mapping auto requests one)")
+        return DoctorFinding(
+            .portNotMapped, .note,
+            "no port mapping on the gateway (--port-mapping auto requests one)")
     }
 
     /// Checks whether UDP works at all.
@@ -65,19 +76,21 @@ struct PathsSection: DoctorSection {
         if status.peers.isEmpty {
             return [
                 // This is normal for a mesh's first machine.
-                finding(
-                    .note, "no peers discovered",
+                DoctorFinding(
+                    .noPeers, .note, "no peers discovered",
                     fix:
-                        "set --peer to the HOST:PORT of a running member, or use --dht or "
-                        + "multicast discovery; allow outbound traffic from \(port(status))")
+                        "if another member is running, "
+                        + advice(adding: "HOST:PORT", to: "peer", details?.peers)
+                        + ", or use DHT or multicast discovery; allow outbound traffic from \(port(status))"
+                )
             ]
         }
         let streams = alive.filter { $0.via != nil }
         let direct = alive.filter { $0.path == .direct && $0.via == nil }
         if alive.isEmpty {
             return [
-                finding(
-                    .problem, "no peer responds over UDP or TCP",
+                DoctorFinding(
+                    .peersUnreachable, .problem, "no peer responds over UDP or TCP",
                     fix: "check that the other nodes are running and that this network allows "
                         + "outbound traffic from \(port(status))")
             ]
@@ -85,8 +98,8 @@ struct PathsSection: DoctorSection {
         guard direct.isEmpty, !streams.isEmpty else { return [] }
         let names = streams.map { $0.hostname ?? shortID($0.id) }.joined(separator: ", ")
         return [
-            finding(
-                .note, "this network blocks UDP; traffic uses TCP through \(names)",
+            DoctorFinding(
+                .udpBlocked, .note, "this network blocks UDP; traffic uses TCP through \(names)",
                 fix: "allow outbound UDP (any port) for direct connections; TCP is slower on "
                     + "lossy links")
         ]
@@ -105,30 +118,25 @@ struct PathsSection: DoctorSection {
         let why = peer.pathReason.map { " (\($0))" } ?? ""
         switch (peer.path, peer.via) {
         case (.direct?, nil):
-            return finding(
-                .good, "\(name) is direct at \(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
+            return DoctorFinding(
+                .peerDirect, .good,
+                "\(name) is direct at \(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
         case (.direct?, let via?):
-            return finding(
-                .note,
+            return DoctorFinding(
+                .peerOverTCP, .note,
                 "\(name) is connected over \(via.uppercased()) at "
                     + "\(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
         case (.relay?, _):
             let tried = (peer.candidates ?? []).prefix(4).joined(separator: ", ")
-            return finding(
-                .note,
+            return DoctorFinding(
+                .peerRelayed, .note,
                 "\(name) is relayed through \(peer.relay ?? "a relay")\(speed)\(why)\(rest)"
                     + (tried.isEmpty ? "" : "; no response from \(tried)"))
-        case (nil, _): return finding(.note, "\(name) has not responded")
+        case (nil, _): return DoctorFinding(.peerUnresponsive, .note, "\(name) has not responded")
         }
     }
 
     private func port(_ status: StatusModel) -> String {
         status.node.port.map { "UDP port \($0)" } ?? "the node's UDP port"
-    }
-
-    private func finding(_ level: DoctorFinding.Level, _ text: String, fix: String? = nil)
-        -> DoctorFinding
-    {
-        DoctorFinding(section: "paths", level: level, text: text, fix: fix)
     }
 }

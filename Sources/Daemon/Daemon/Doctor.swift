@@ -1,0 +1,48 @@
+import DataPlane
+import HTTPAPI
+import HostNetwork
+import Operations
+import ProcessSupport
+
+/// Obtains a diagnosis of this machine, whether or not its node is running.
+package enum Doctor {
+    /// Long enough for the node's probes, if every DNS server times out.
+    package static let diagnosisTimeout: Duration = .seconds(60)
+
+    /// - Parameter client: has a short timeout, which detects a hung node.
+    /// - Parameter slowClient: reaches the same node, with ``diagnosisTimeout``.
+    package static func report(client: APIClient, slowClient: APIClient) async -> DoctorReport {
+        do throws(APIClientError) {
+            let status = try await client.ask(ShowStatus())
+            do throws(APIClientError) {
+                return try await slowClient.ask(RunDoctor())
+            } catch {
+                guard case .answered(let problem) = error, problem.kind == .notFound else {
+                    throw error
+                }
+                return await RunDoctor.perform(through: client, status: status)
+            }
+        } catch {
+            let ciphers = (try? CipherSelection.make().map(PacketCipherModel.init)) ?? []
+            return DoctorReport(
+                hostname: machineHostname(),
+                findings: findings(for: error)
+                    + Diagnosis.findingsWithoutNode(ciphers: ciphers, resolver: ResolverReport()))
+        }
+    }
+
+    private static func findings(for error: APIClientError) -> [DoctorFinding] {
+        let code: DoctorCode =
+            switch error {
+            case .unreachable: .nodeUnreachable
+            case .forbidden: .nodeForbidden
+            case .timedOut: .nodeUnresponsive
+            case .invalidResponse, .answered: .nodeRequestFailed
+            }
+        let finding = DoctorFinding(code, .problem, error.message.text, fix: error.message.fix)
+        guard code == .nodeUnreachable, let service = StoppedService.observe() else {
+            return [finding]
+        }
+        return service.findings(explaining: finding)
+    }
+}

@@ -1,0 +1,114 @@
+import HostNetwork
+import MeshNode
+import ProcessSupport
+
+/// Everything that `doctor` knows about a running node. The findings follow from it without I/O.
+package struct Diagnosis: Sendable {
+    /// What the node knows about itself in addition to its API models.
+    package struct NodeDetails: Sendable {
+        package var warnings: [NodeWarning]
+        /// The values of `--peer` and `--accept-routes`.
+        package var peers: [String]
+        package var acceptedRoutes: [String]
+        package var hasInterface: Bool
+
+        package init(
+            warnings: [NodeWarning] = [], peers: [String] = [], acceptedRoutes: [String] = [],
+            hasInterface: Bool = true
+        ) {
+            self.warnings = warnings
+            self.peers = peers
+            self.acceptedRoutes = acceptedRoutes
+            self.hasInterface = hasInterface
+        }
+    }
+
+    package var status: StatusModel
+    /// `nil` for a node of an earlier release.
+    package var details: NodeDetails?
+    package var names: [NameModel] = []
+    /// `nil` if the node's DNS server is not running.
+    package var dnsUpstreams: [String]?
+    package var hasOtherEtcd: Bool = false
+    package var probes = HostProbes()
+
+    package init(status: StatusModel, details: NodeDetails?) {
+        self.status = status
+        self.details = details
+    }
+
+    package var report: DoctorReport {
+        let sections: [[DoctorFinding]] = [
+            pathFindings, routeFindings, exitFindings, podFindings, guestFindings, proxyFindings,
+            portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
+            dnsFindings, dhtFindings, clusterFindings, etcdFindings,
+        ]
+        // A section is not reported as good if the host contradicts what the node intends.
+        let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
+        return DoctorReport(
+            hostname: status.node.hostname,
+            findings: nodeFindings + hostFindings
+                + sections.joined().filter { $0.level != .good || !broken.contains($0.section) })
+    }
+
+    /// The findings that do not need a node.
+    ///
+    /// - Parameter ciphers: the libraries that a node would select.
+    package static func findingsWithoutNode(
+        ciphers: [PacketCipherModel], resolver: ResolverReport?
+    ) -> [DoctorFinding] {
+        findings(for: ciphers, verb: "would use") + [finding(for: resolver)]
+    }
+
+    /// An instruction to add `value` to a list option without losing its `current` values.
+    func advice(adding value: String, to option: String, _ current: [String]?) -> String {
+        guard let current else {
+            return "add \(value) to the \(option) option and \(probes.service.restartAdvice)"
+        }
+        return "run \(setCommand(option, current + [value]))"
+    }
+
+    private var nodeFindings: [DoctorFinding] {
+        guard let details else {
+            let host = (status.host ?? []).map(\.warning)
+            return (status.node.warnings ?? []).filter { !host.contains($0) }
+                .map { DoctorFinding(.nodeWarning, .problem, $0) } + [outdated]
+        }
+        return details.warnings.map { warning in
+            DoctorFinding(
+                DoctorCode(warning.kind), .problem, warning.text,
+                fix: warning.kind == .differentMesh ? tokenAdvice : nil)
+        }
+    }
+
+    private var outdated: DoctorFinding {
+        DoctorFinding(
+            .nodeOutdated, .note,
+            "the running node (\(status.node.version)) is an earlier release than this command",
+            fix: "before you change an option, \(probes.service.restartAdvice)")
+    }
+
+    private var tokenAdvice: String {
+        probes.service == .manual
+            ? "stop the node, then run `edgevpn-swift up --token-file FILE`"
+            : "save the token as \(InstalledService.tokenFile), then \(probes.service.restartAdvice)"
+    }
+
+    private var hostFindings: [DoctorFinding] {
+        (status.host ?? []).map { host in
+            DoctorFinding(
+                code: host.code ?? DoctorCode.hostFinding.rawValue, section: host.subject,
+                level: host.isProblem ? .problem : .note, text: host.text, fix: host.fix)
+        }
+    }
+
+    private static func findings(for ciphers: [PacketCipherModel], verb: String) -> [DoctorFinding]
+    {
+        ciphers.map { cipher in
+            DoctorFinding(
+                .packetCipher, .good,
+                "\(cipher.suite) \(verb) \(cipher.library): \(cipher.sealNs) ns to encrypt 1,420 "
+                    + "bytes, \(cipher.openNs) ns to decrypt")
+        }
+    }
+}

@@ -1,0 +1,180 @@
+import HostNetwork
+import MeshNode
+
+/// The stable identifier of a finding. Scripts depend on the raw values, so they never change.
+///
+/// The cluster's own findings keep the codes of ``FindingModel``.
+package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
+    case nodeUnreachable = "node-unreachable"
+    case nodeForbidden = "node-forbidden"
+    case nodeUnresponsive = "node-unresponsive"
+    case nodeRequestFailed = "node-request-failed"
+    case nodeOutdated = "node-outdated"
+    case configInvalid = "config-invalid"
+    case tokenMissing = "token-missing"
+    case tokenInvalid = "token-invalid"
+    case serviceFailed = "service-failed"
+    case nodeRevoked = "node-revoked"
+    case duplicateIdentity = "duplicate-identity"
+    case addressRange = "address-range"
+    case duplicateAddress = "duplicate-address"
+    case duplicateHostname = "duplicate-hostname"
+    case dnsZoneFull = "dns-zone-full"
+    case differentMesh = "different-mesh"
+    case peerUnresolved = "peer-unresolved"
+    case stateNotSaved = "state-not-saved"
+    case ledgerQuarantine = "ledger-quarantine"
+    case nodeWarning = "node-warning"
+
+    case hostChangeFailed = "host-change-failed"
+    case hostUnreadable = "host-unreadable"
+    case ipv6Disabled = "ipv6-disabled"
+    case forwardingBlocked = "forwarding-blocked"
+    case hostFinding = "host-finding"
+
+    case natUnknown = "nat-unknown"
+    case natNone = "nat-none"
+    case natSymmetric = "nat-symmetric"
+    case natTraversable = "nat-traversable"
+    case portMapped = "port-mapped"
+    case portNotMapped = "port-not-mapped"
+    case noPeers = "no-peers"
+    case peersUnreachable = "peers-unreachable"
+    case udpBlocked = "udp-blocked"
+    case peerDirect = "peer-direct"
+    case peerOverTCP = "peer-over-tcp"
+    case peerRelayed = "peer-relayed"
+    case peerUnresponsive = "peer-unresponsive"
+    case segmentationOff = "segmentation-off"
+
+    case routeActive = "route-active"
+    case routeNotAccepted = "route-not-accepted"
+    case routeUnused = "route-unused"
+    case routeRejected = "route-rejected"
+    case routeUnreachable = "route-unreachable"
+    case routeDetached = "route-detached"
+    case subnetRouteMissing = "subnet-route-missing"
+
+    case exitAdvertised = "exit-advertised"
+    case exitActive = "exit-active"
+    case exitUnavailable = "exit-unavailable"
+    case captivePortal = "captive-portal"
+    case exitNoDefaultRoute = "exit-no-default-route"
+    case exitNoDNS = "exit-no-dns"
+    case exitUplinkHosts = "exit-uplink-hosts"
+    case exitPolicyRule = "exit-policy-rule"
+    case exitStaticRoute = "exit-static-route"
+
+    case podsReachable = "pods-reachable"
+    case podsUnreachable = "pods-unreachable"
+
+    case guestReady = "guest-ready"
+    case guestMemberOffline = "guest-member-offline"
+    case guestNoIPv4 = "guest-no-ipv4"
+
+    case proxyActive = "proxy-active"
+    case forwardUnknownHost = "forward-unknown-host"
+
+    case portOpen = "port-open"
+    case portIdle = "port-idle"
+    case portInUse = "port-in-use"
+    case portFailed = "port-failed"
+
+    case packetCipher = "packet-cipher"
+
+    case resolvConf = "resolv-conf"
+    case resolvConfMissing = "resolv-conf-missing"
+    case resolvedWithoutDBus = "resolved-without-dbus"
+    case resolvConfNetworkManager = "resolv-conf-network-manager"
+    case dnsThroughProxy = "dns-through-proxy"
+    case dnsOff = "dns-off"
+    case upstreamsRespond = "upstreams-respond"
+    case upstreamsMissing = "upstreams-missing"
+    case upstreamsDegraded = "upstreams-degraded"
+    case upstreamsDown = "upstreams-down"
+    case hostnameResolves = "hostname-resolves"
+    case hostnameUnresolved = "hostname-unresolved"
+
+    case dhtOff = "dht-off"
+    case dhtConnected = "dht-connected"
+    case dhtNoBootstrap = "dht-no-bootstrap"
+    case dhtUnreachable = "dht-unreachable"
+    case dhtServing = "dht-serving"
+    case dhtClientOnly = "dht-client-only"
+    case externalAddress = "external-address"
+
+    case clusterHealthy = "cluster-healthy"
+    case clusterRefused = "cluster-refused"
+    case clusterPending = "cluster-pending"
+
+    case otherEtcd = "other-etcd"
+
+    /// The section that reports the code. A finding about the host specifies its own.
+    var section: String {
+        switch self {
+        case .nodeUnreachable, .nodeForbidden, .nodeUnresponsive, .nodeRequestFailed, .nodeOutdated,
+            .configInvalid, .tokenMissing, .tokenInvalid, .serviceFailed, .nodeRevoked,
+            .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
+            .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .nodeWarning:
+            "node"
+        case .hostChangeFailed, .hostUnreadable, .ipv6Disabled, .forwardingBlocked, .hostFinding:
+            "interface"
+        case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,
+            .noPeers, .peersUnreachable, .udpBlocked, .peerDirect, .peerOverTCP, .peerRelayed,
+            .peerUnresponsive, .segmentationOff:
+            "paths"
+        case .routeActive, .routeNotAccepted, .routeUnused, .routeRejected, .routeUnreachable,
+            .routeDetached, .subnetRouteMissing:
+            "routes"
+        case .exitAdvertised, .exitActive, .exitUnavailable, .captivePortal, .exitNoDefaultRoute,
+            .exitNoDNS, .exitUplinkHosts, .exitPolicyRule, .exitStaticRoute:
+            "exit"
+        case .podsReachable, .podsUnreachable: "pods"
+        case .guestReady, .guestMemberOffline, .guestNoIPv4: "guests"
+        case .proxyActive, .forwardUnknownHost: "proxy"
+        case .portOpen, .portIdle, .portInUse, .portFailed: "ports"
+        case .packetCipher: "packets"
+        case .resolvConf, .resolvConfMissing, .resolvedWithoutDBus, .resolvConfNetworkManager,
+            .dnsThroughProxy, .dnsOff, .upstreamsRespond, .upstreamsMissing, .upstreamsDegraded,
+            .upstreamsDown, .hostnameResolves, .hostnameUnresolved:
+            "names"
+        case .dhtOff, .dhtConnected, .dhtNoBootstrap, .dhtUnreachable, .dhtServing, .dhtClientOnly,
+            .externalAddress:
+            "dht"
+        case .clusterHealthy, .clusterRefused, .clusterPending: "cluster"
+        case .otherEtcd: "etcd"
+        }
+    }
+
+    init(_ kind: NodeWarning.Kind) {
+        self =
+            switch kind {
+            case .revoked: .nodeRevoked
+            case .duplicateIdentity: .duplicateIdentity
+            case .addressRange: .addressRange
+            case .duplicateAddress: .duplicateAddress
+            case .duplicateHostname: .duplicateHostname
+            case .recordLimit: .dnsZoneFull
+            case .differentMesh: .differentMesh
+            case .unresolvedPeer: .peerUnresolved
+            case .stateNotSaved: .stateNotSaved
+            case .quarantine: .ledgerQuarantine
+            }
+    }
+
+    init(_ kind: HostFinding.Kind) {
+        self =
+            switch kind {
+            case .changeFailed: .hostChangeFailed
+            case .unreadable: .hostUnreadable
+            case .ipv6Disabled: .ipv6Disabled
+            case .firewallDrops: .forwardingBlocked
+            case .noSubnetRoute: .subnetRouteMissing
+            case .noDefaultRoute: .exitNoDefaultRoute
+            case .noExitDNS: .exitNoDNS
+            case .uplinkNotForwarded: .exitUplinkHosts
+            case .policyRule: .exitPolicyRule
+            case .staticRoute: .exitStaticRoute
+            }
+    }
+}

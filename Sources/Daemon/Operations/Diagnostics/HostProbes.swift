@@ -1,0 +1,53 @@
+import ClusterHost
+import Glibc
+import HostNetwork
+import LinuxIO
+import ProcessSupport
+
+/// What a diagnosis observes on the host, in addition to the node's API models.
+package struct HostProbes: Sendable {
+    package var service: ServiceCommands = .manual
+    /// `nil` if there is no resolv.conf.
+    package var resolver: ResolverReport?
+    /// The upstream DNS servers that did not respond.
+    package var unresponsiveUpstreams: [String] = []
+    /// The addresses that the system resolver returns for this node's name.
+    package var ownAddresses: [String] = []
+    package var hasCaptivePortal: Bool = false
+    /// The command that stops the distribution's etcd service, if there is one.
+    package var etcdStopCommand: String?
+
+    package init() {}
+
+    /// Runs the probes that `diagnosis` needs. Each one blocks, so each gets a thread.
+    static func run(for diagnosis: Diagnosis) async -> HostProbes {
+        let name = diagnosis.servedName?.name
+        let upstreams = name == nil ? [] : diagnosis.dnsUpstreams ?? []
+        let mayBePortal = diagnosis.status.exit?.mayBeBehindPortal ?? false
+        async let resolver = try? runBlocking { ResolverReport() }
+        async let unresponsive = try? runBlocking { DNSServerProbe.unresponsive(upstreams) }
+        async let addresses = try? runBlocking {
+            name.map { HostResolver.addresses(of: $0, port: 0) } ?? []
+        }
+        async let hasPortal = try? runBlocking { mayBePortal && CaptivePortal.isPresent() }
+        var probes = HostProbes()
+        probes.service = .current
+        probes.etcdStopCommand = installedEtcdStopCommand
+        probes.resolver = await resolver
+        probes.unresponsiveUpstreams = await unresponsive ?? []
+        probes.ownAddresses = (await addresses ?? []).map { "\($0.ip)" }
+        probes.hasCaptivePortal = await hasPortal ?? false
+        return probes
+    }
+
+    /// Distributions' packages install a service called `etcd`. The cluster's etcd is not part of it.
+    private static var installedEtcdStopCommand: String? {
+        let exists = { (path: String) in access(path, F_OK) == 0 }
+        let hasUnit = ["/etc", "/usr/lib", "/lib"].contains {
+            exists("\($0)/systemd/system/etcd.service")
+        }
+        if hasUnit, exists("/run/systemd/system") { return "systemctl disable --now etcd" }
+        guard exists("/etc/init.d/etcd"), exists("/run/openrc") else { return nil }
+        return "rc-service etcd stop && rc-update del etcd default"
+    }
+}

@@ -1,0 +1,54 @@
+import Glibc
+
+/// How an operator controls the node on one machine.
+package enum ServiceCommands: Hashable, Sendable {
+    case systemd
+    case openRC
+    /// No service is installed, so the node is started with `up`.
+    case manual
+
+    /// Selects the commands by the service files that are installed on this machine.
+    package static var current: ServiceCommands {
+        let name = InstalledService.name
+        let exists = { (path: String) in access(path, F_OK) == 0 }
+        let hasUnit = ["/etc", "/usr/lib", "/lib"].contains {
+            exists("\($0)/systemd/system/\(name).service")
+        }
+        let runsOpenRC = !exists("/run/systemd/system") && exists("/run/openrc/softlevel")
+        if hasUnit, !runsOpenRC { return .systemd }
+        return exists("/etc/init.d/\(name)") ? .openRC : .manual
+    }
+
+    /// The command that starts the node.
+    package var start: String { command("start") ?? "\(InstalledService.name) up" }
+
+    /// An instruction to restart the node.
+    package var restartAdvice: String {
+        "restart the node" + (command("restart").map { " with `\($0)`" } ?? "")
+    }
+
+    /// An instruction to read the node's log.
+    package var logAdvice: String {
+        switch self {
+        case .systemd: "read the log with `journalctl -e -u \(InstalledService.name)`"
+        case .openRC: "read the log with `tail \(InstalledService.logFile)`"
+        case .manual: "read the node's log"
+        }
+    }
+
+    private func command(_ action: String) -> String? {
+        switch self {
+        case .systemd: "systemctl \(action) \(InstalledService.name)"
+        case .openRC: "rc-service \(InstalledService.name) \(action)"
+        case .manual: nil
+        }
+    }
+}
+
+/// Returns the backticked `set` command that gives a list option exactly these values. `set`
+/// replaces a list as a whole, so `values` must include the ones to keep.
+package func setCommand(_ option: String, _ values: [String]) -> String {
+    // A shell would expand the brackets of an IPv6 address.
+    let words = values.map { "--\(option) " + ($0.contains("[") ? "'\($0)'" : $0) }
+    return "`edgevpn-swift set \(words.joined(separator: " "))`"
+}

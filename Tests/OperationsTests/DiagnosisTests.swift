@@ -1,0 +1,176 @@
+import Configuration
+import HTTPAPI
+import MeshNode
+import Operations
+import ProcessSupport
+import Testing
+
+@Suite("Findings about a running node")
+struct DiagnosisTests {
+    /// - Parameter node: additional JSON members of `node`, each with a leading comma.
+    /// - Parameter rest: the same for the status itself.
+    private func diagnosis(
+        node: String = "", _ rest: String = "", details: Diagnosis.NodeDetails? = .init()
+    ) throws -> Diagnosis {
+        let json = """
+            {"node": {"id": "1", "hostname": "a", "version": "0.1"\(node)},
+             "peers": [], "cluster": {"phase": "none"}\(rest)}
+            """
+        return Diagnosis(
+            status: try decodeJSON(StatusModel.self, from: Array(json.utf8)), details: details)
+    }
+
+    private func finding(_ code: DoctorCode, in diagnosis: Diagnosis) throws -> DoctorFinding {
+        try #require(diagnosis.report.findings.first { $0.code == code.rawValue })
+    }
+
+    private let ignoredRoute: String =
+        #", "routes": [{"network": "192.0.2.0/24", "state": "ignored", "offeredBy": ["b"]}]"#
+
+    @Test("Advice to extend a list keeps its current values")
+    func lists() throws {
+        let details = Diagnosis.NodeDetails(peers: ["[fd00::1]:7"], acceptedRoutes: ["10.9.0.0/16"])
+        let diagnosis = try diagnosis(ignoredRoute, details: details)
+        #expect(
+            try finding(.routeNotAccepted, in: diagnosis).fix
+                == "to use this route, run `edgevpn-swift set --accept-routes 10.9.0.0/16 "
+                + "--accept-routes 192.0.2.0/24`")
+        let fix = try #require(try finding(.noPeers, in: diagnosis).fix)
+        #expect(fix.contains("`edgevpn-swift set --peer '[fd00::1]:7' --peer HOST:PORT`"))
+    }
+
+    @Test("A node of an earlier release gets no command that would replace an unknown list")
+    func earlierRelease() throws {
+        var diagnosis = try diagnosis(node: #", "warnings": ["w"]"#, ignoredRoute, details: nil)
+        diagnosis.probes.service = .openRC
+        #expect(
+            try finding(.routeNotAccepted, in: diagnosis).fix
+                == "to use this route, add 192.0.2.0/24 to the accept-routes option and restart "
+                + "the node with `rc-service edgevpn-swift restart`")
+        #expect(try finding(.nodeWarning, in: diagnosis).text == "w")
+        #expect(try finding(.nodeOutdated, in: diagnosis).level == .note)
+    }
+
+    @Test(
+        "Advice to join another mesh fits the way the node is run",
+        arguments: [
+            (ServiceCommands.systemd, "`systemctl restart edgevpn-swift`"),
+            (.openRC, "`rc-service edgevpn-swift restart`"),
+            (.manual, "`edgevpn-swift up --token-file FILE`"),
+        ])
+    func restart(service: ServiceCommands, command: String) throws {
+        var diagnosis = try diagnosis(details: .init(warnings: [NodeWarning(.differentMesh, "w")]))
+        diagnosis.probes.service = service
+        #expect(try finding(.differentMesh, in: diagnosis).fix?.hasSuffix(command) == true)
+    }
+
+    @Test("A link-local address is not reported as the external address")
+    func linkLocal() throws {
+        let diagnosis = try diagnosis(
+            node: #", "nat": "none", "observed": ["[fe80::1%2]:7", "192.0.2.1:7"]"#,
+            """
+            , "dht": {"mode": "private", "nodesIPv4": 0, "nodesIPv6": 1, "reachable": true,
+                      "observedIPv6": "[fe80::1]:7", "storedItems": 0, "storedPeers": 0}
+            """)
+        #expect(try finding(.natNone, in: diagnosis).text.hasSuffix("address: 192.0.2.1:7"))
+        #expect(!diagnosis.report.findings.contains { $0.text.contains("fe80") })
+    }
+
+    @Test("A problem on the host comes first and hides its section's good findings")
+    func hostProblem() throws {
+        let host = """
+            , "host": [{"code": "exit-no-default-route", "subject": "exit", "isProblem": true,
+                        "text": "t", "fix": "f"}]
+            """
+        let node = #", "exit": ["IPv4"]"#
+        #expect(try finding(.exitAdvertised, in: diagnosis(node: node)).level == .good)
+        let findings = try diagnosis(node: node, host).report.findings
+        #expect(findings.filter { $0.section == "exit" }.map(\.code) == ["exit-no-default-route"])
+        #expect(!findings.drop { $0.level == .problem }.contains { $0.level == .problem })
+    }
+
+    @Test(
+        "Upstream DNS servers are a problem only if none responds",
+        arguments: [
+            ([], DoctorCode.upstreamsRespond, DoctorFinding.Level.good),
+            (["x"], .upstreamsDegraded, .note), (["x", "y"], .upstreamsDown, .problem),
+        ])
+    func upstreams(unresponsive: [String], code: DoctorCode, level: DoctorFinding.Level) throws {
+        var diagnosis = try diagnosis()
+        diagnosis.names = try decodeJSON(
+            [NameModel].self, from: Array(#"[{"name": "a", "addresses": [], "id": "1"}]"#.utf8))
+        diagnosis.dnsUpstreams = ["x", "y"]
+        diagnosis.probes.unresponsiveUpstreams = unresponsive
+        #expect(try finding(code, in: diagnosis).level == level)
+    }
+
+    @Test("A captive portal replaces the finding about an unreachable exit node")
+    func captivePortal() throws {
+        var diagnosis = try diagnosis(
+            #", "exit": {"node": "b", "state": "unreached", "families": [], "fallback": "block"}"#)
+        #expect(try finding(.exitUnavailable, in: diagnosis).level == .problem)
+        diagnosis.probes.hasCaptivePortal = true
+        let codes = diagnosis.report.findings.filter { $0.section == "exit" }.map(\.code)
+        #expect(codes == ["captive-portal"])
+    }
+
+    @Test("A cluster finding keeps its code")
+    func clusterCode() throws {
+        var diagnosis = try diagnosis()
+        let json = """
+            {"phase": "ready",
+             "findings": [{"code": "quorum-lost", "level": "outage", "text": "t", "fix": "f"}]}
+            """
+        diagnosis.status.cluster = try decodeJSON(ClusterModel.self, from: Array(json.utf8))
+        let findings = diagnosis.report.findings.filter { $0.section == "cluster" }
+        #expect(findings.map(\.code) == ["quorum-lost"] && findings.map(\.level) == [.problem])
+    }
+}
+
+@Suite("Findings about a service that is not running")
+struct StoppedServiceTests {
+    private let unreachable = DoctorFinding(.nodeUnreachable, .problem, "t", fix: "start it")
+    private let failed: String = "Result=exit-code\nExecMainStatus=3\nActiveState=failed\n"
+
+    @Test("Configuration errors and a missing token are reported instead of the failed unit")
+    func causes() {
+        var service = StoppedService(.systemd)
+        service.errors = [
+            ConfigError(path: "/c.yaml", line: 7, message: "m", fix: "f"),
+            ConfigError(path: InstalledService.tokenFile, message: "m", fix: "f"),
+        ]
+        #expect(service.findings(explaining: unreachable).map(\.code).contains("token-invalid"))
+        service.hasTokenFile = false
+        service.unitState = failed
+        let findings = service.findings(explaining: unreachable)
+        #expect(findings.map(\.code) == ["config-invalid", "token-missing", "node-unreachable"])
+        #expect(findings.first?.text == "the service cannot start: /c.yaml:7: m")
+        #expect(findings.last?.fix?.hasSuffix("`systemctl restart edgevpn-swift`") == true)
+    }
+
+    @Test("A failed unit is reported with its exit status and its log")
+    func failedUnit() {
+        var service = StoppedService(.systemd)
+        service.unitState = failed
+        let first = service.findings(explaining: unreachable).first
+        #expect(first?.text == "the service has failed (exit status 3)")
+        #expect(first?.fix == "read the log with `journalctl -e -u edgevpn-swift`")
+        service.unitState = "ActiveState=activating\nSubState=auto-restart\nResult=watchdog\n"
+        #expect(
+            service.findings(explaining: unreachable).first?.text
+                == "the service keeps failing (watchdog)")
+    }
+
+    @Test("Without a known cause, the fix points to the log, or to sudo if nothing was checked")
+    func noCause() {
+        var service = StoppedService(.openRC)
+        #expect(
+            service.findings(explaining: unreachable).map(\.fix) == [
+                "start it; if the service does not start, read the log with "
+                    + "`tail /var/log/edgevpn-swift.log`"
+            ])
+        service.isChecked = false
+        let fix = service.findings(explaining: unreachable).first?.fix
+        #expect(fix?.hasSuffix("`sudo edgevpn-swift doctor`") == true)
+    }
+}
