@@ -22,6 +22,7 @@ struct AdviceTests {
         "The check rejects a command that does not parse",
         arguments: [
             "stauts", "cluster explian", "up --accept-route X", "up --hostname", "status X",
+            "set --role auto",
         ])
     func invalid(command: String) throws {
         #expect(error(in: command, try CommandHelp.root()) != nil)
@@ -66,7 +67,8 @@ struct AdviceTests {
             } else if word.hasPrefix("--") {
                 let name = String(word.dropFirst(2))
                 let argument = arguments.first { ($0.names ?? []).contains { $0.name == name } }
-                guard let argument else { return "unknown option \(word)" }
+                // `set` hides the options that it parses only to reject them.
+                guard let argument, argument.shouldDisplay else { return "unknown option \(word)" }
                 if argument.kind == "option" {
                     guard let value = words.popFirst() else { return "\(word) needs a value" }
                     if value == Self.interpolation { remaining = .max }

@@ -114,6 +114,13 @@ struct DiagnosisTests {
         #expect(codes == ["captive-portal"])
     }
 
+    @Test("A failed reload is a problem")
+    func reload() throws {
+        var diagnosis = try diagnosis()
+        diagnosis.details?.reloadFailure = "t"
+        #expect(try finding(.reloadFailed, in: diagnosis).level == .problem)
+    }
+
     @Test("A cluster finding keeps its code")
     func clusterCode() throws {
         var diagnosis = try diagnosis()

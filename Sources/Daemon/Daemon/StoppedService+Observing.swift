@@ -9,6 +9,10 @@ extension StoppedService {
         var service = StoppedService(.current)
         guard service.commands != .manual else { return nil }
         service.isChecked = geteuid() == 0
+        if service.isChecked {
+            service.errors = SettingsLoader.checkInstalled()
+            service.hasTokenFile = access(InstalledService.tokenFile, F_OK) == 0
+        }
         if ServiceManager.present == .systemd, let program = ChildCommand.find("systemctl") {
             let query = [program, "show", "--property=\(unitProperties)", InstalledService.name]
             service.unitState = ChildCommand.output(of: query, limit: 4_096) ?? ""

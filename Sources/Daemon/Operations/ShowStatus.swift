@@ -25,6 +25,7 @@ extension RunningNode {
         if !host.isEmpty { model.host = host }
         let warnings = (model.node.warnings ?? []) + host.filter(\.isProblem).map(\.warning)
         if !warnings.isEmpty { model.node.warnings = warnings }
+        if let failure = await settings?.warning { model.node.warnings = warnings + [failure] }
         model.proxy = proxy.map(ProxyModel.init)
         let exposed = exposedPorts(status)
         if !exposed.isEmpty { model.exposed = exposed }

@@ -8,18 +8,24 @@ extension NodeRuntime {
     /// Handles the result of resolving the configured peers.
     ///
     /// - Parameter unresolved: the peers without an address, as `HOST:PORT`.
-    func resolved(_ addresses: [SocketAddress], unresolved: [String], configured: [HostAndPort]) {
-        configuredPeers = configured.map(\.description)
-        addCandidates(addresses)
+    func resolved(_ addresses: [SocketAddress], unresolved: [String]) {
+        step(.candidates(addresses))
+        publish()
         guard unresolved != unresolvedPeers else { return }
         unresolvedPeers = unresolved
         for warning in peerWarnings { logger.warning("\(warning.text)") }
     }
 
+    /// Handles the result of resolving the DHT bootstrap nodes.
+    func resolvedDHTBootstrap(_ addresses: [SocketAddress]) {
+        step(.dhtBootstrap(addresses))
+        publish()
+    }
+
     var peerWarnings: [NodeWarning] {
         unresolvedPeers.map { peer in
             let port = peer.split(separator: ":").last.map(String.init) ?? "PORT"
-            let peers = configuredPeers.filter { $0 != peer } + ["ADDRESS:\(port)"]
+            let peers = options.peers.map(\.description).filter { $0 != peer } + ["ADDRESS:\(port)"]
             return NodeWarning(
                 .unresolvedPeer,
                 "cannot resolve peer \(peer): DNS returned no address; correct the hostname, or "

@@ -67,7 +67,7 @@ extension Diagnosis {
         guard status.node.nat != "none" else { return nil }
         return DoctorFinding(
             .portNotMapped, .note,
-            "no port mapping on the gateway (--port-mapping auto requests one)")
+            "no port mapping on the gateway (\"port-mapping: auto\" requests one)")
     }
 
     /// Checks whether UDP works at all.

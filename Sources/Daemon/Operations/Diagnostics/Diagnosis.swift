@@ -11,6 +11,8 @@ package struct Diagnosis: Sendable {
         package var peers: [String]
         package var acceptedRoutes: [String]
         package var hasInterface: Bool
+        /// Why the node could not reload its configuration.
+        package var reloadFailure: String?
 
         package init(
             warnings: [NodeWarning] = [], peers: [String] = [], acceptedRoutes: [String] = [],
@@ -74,11 +76,14 @@ package struct Diagnosis: Sendable {
             return (status.node.warnings ?? []).filter { !host.contains($0) }
                 .map { DoctorFinding(.nodeWarning, .problem, $0) } + [outdated]
         }
-        return details.warnings.map { warning in
-            DoctorFinding(
-                DoctorCode(warning.kind), .problem, warning.text,
-                fix: warning.kind == .differentMesh ? tokenAdvice : nil)
-        }
+        let reload =
+            details.reloadFailure.map { [DoctorFinding(.reloadFailed, .problem, $0)] } ?? []
+        return reload
+            + details.warnings.map { warning in
+                DoctorFinding(
+                    DoctorCode(warning.kind), .problem, warning.text,
+                    fix: warning.kind == .differentMesh ? tokenAdvice : nil)
+            }
     }
 
     private var outdated: DoctorFinding {

@@ -24,6 +24,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case peerUnresolved = "peer-unresolved"
     case stateNotSaved = "state-not-saved"
     case ledgerQuarantine = "ledger-quarantine"
+    case reloadFailed = "reload-failed"
     case nodeWarning = "node-warning"
 
     case hostChangeFailed = "host-change-failed"
@@ -115,7 +116,8 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         case .nodeUnreachable, .nodeForbidden, .nodeUnresponsive, .nodeRequestFailed, .nodeOutdated,
             .configInvalid, .tokenMissing, .tokenInvalid, .serviceFailed, .nodeRevoked,
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
-            .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .nodeWarning:
+            .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
+            .nodeWarning:
             "node"
         case .hostChangeFailed, .hostUnreadable, .ipv6Disabled, .forwardingBlocked, .hostFinding:
             "interface"

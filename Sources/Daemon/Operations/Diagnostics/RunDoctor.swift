@@ -1,3 +1,4 @@
+import Configuration
 import HTTPAPI
 import MeshNode
 
@@ -16,11 +17,12 @@ package struct RunDoctor: NodeOperation {
     package func perform(on node: RunningNode) async -> DoctorReport {
         await node.doctorRun.value {
             let status = await node.runtime.statusWithFindings()
-            let details = Diagnosis.NodeDetails(
-                warnings: status.problems, peers: await node.runtime.configuredPeers,
-                acceptedRoutes: await node.runtime.read { node in
-                    node.configuration.acceptedNetworks.map { "\($0)" }
-                }, hasInterface: node.runtime.host != nil)
+            let options = node.runtime.options
+            var details = Diagnosis.NodeDetails(
+                warnings: status.problems, peers: options.peers.map(\.description),
+                acceptedRoutes: options.acceptedNetworks.map(\.description),
+                hasInterface: options.interfaceName != nil)
+            details.reloadFailure = await node.settings?.warning
             return await Diagnosis(
                 collectingFrom: node, status: await node.statusModel(status), details: details
             ).report

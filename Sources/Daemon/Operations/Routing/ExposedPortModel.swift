@@ -78,7 +78,7 @@ extension RunningNode {
         guard let exposure = runtime.exposure else {
             throw APIError(
                 .unavailable, "cannot expose ports because this node has no mesh interface",
-                fix: "run `edgevpn-swift set --interface edgevpn0`, then "
+                fix: "remove \"interface: none\" from its configuration, then "
                     + ServiceCommands.current.restartAdvice)
         }
         return exposure
