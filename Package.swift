@@ -169,9 +169,9 @@ let package = Package(
         module(
             "Daemon/Daemon",
             values + cores + [
-                "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "Kairos", "LinuxIO",
-                "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime", "Storage",
-                "YAML",
+                "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "HostNetwork", "Kairos",
+                "LinuxIO", "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime",
+                "Storage", "YAML",
                 logging, lifecycle,
             ]),
 
@@ -294,7 +294,7 @@ let package = Package(
             [
                 "Operations", "HTTPAPI", "Runtime", "Configuration", "Simulator", "Consensus",
                 "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
-                logging,
+                "Daemon", "ProcessSupport", logging,
             ]),
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(

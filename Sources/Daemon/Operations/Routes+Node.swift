@@ -28,6 +28,7 @@ extension Routes {
         RequestLease.self,
         RestoreCluster.self,
         RevokeMembership.self,
+        RunDoctor.self,
         ShowCluster.self,
         ShowConfig.self,
         ShowEtcdClient.self,

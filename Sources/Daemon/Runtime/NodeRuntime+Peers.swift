@@ -1,4 +1,7 @@
+import Configuration
+import MeshNode
 import NetAddress
+import ProcessSupport
 
 /// Static peers from the configuration and the token.
 extension NodeRuntime {
@@ -10,7 +13,7 @@ extension NodeRuntime {
         publish()
         guard unresolved != unresolvedPeers else { return }
         unresolvedPeers = unresolved
-        for warning in peerWarnings { logger.warning("\(warning)") }
+        for warning in peerWarnings { logger.warning("\(warning.text)") }
     }
 
     /// Handles the result of resolving the DHT bootstrap nodes.
@@ -19,12 +22,14 @@ extension NodeRuntime {
         publish()
     }
 
-    var peerWarnings: [String] {
+    var peerWarnings: [NodeWarning] {
         unresolvedPeers.map { peer in
             let port = peer.split(separator: ":").last.map(String.init) ?? "PORT"
-            return
+            let peers = options.peers.map(\.description).filter { $0 != peer } + ["ADDRESS:\(port)"]
+            return NodeWarning(
+                .unresolvedPeer,
                 "cannot resolve peer \(peer): DNS returned no address; correct the hostname, or "
-                + "use an IP address with `edgevpn-swift up --peer ADDRESS:\(port)`"
+                    + "use an IP address with \(setCommand("peer", peers))")
         }
     }
 }

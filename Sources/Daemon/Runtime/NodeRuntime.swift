@@ -13,6 +13,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import PortForwarding
+import ProcessSupport
 import Storage
 import Synchronization
 import WireGuard
@@ -365,16 +366,21 @@ package actor NodeRuntime {
 
     package func status() -> NodeStatus {
         var status = node.status(at: SystemClock.boot())
-        status.warnings += peerWarnings
+        status.problems += peerWarnings
         if let problem = store.problem {
-            status.warnings.append("cannot save the node's state: \(problem); \(problem.fix)")
+            status.problems.append(
+                NodeWarning(
+                    .stateNotSaved, "cannot save the node's state: \(problem); \(problem.fix)"))
         }
         if !store.quarantine.isEmpty {
-            status.warnings.append(
-                "\(store.quarantine.count) ledger entries are quarantined because this node "
-                    + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
-                    + "remove "
-                    + store.directory.path(of: "quarantine"))
+            let count = counted(store.quarantine.count, "ledger entry is", "ledger entries are")
+            status.problems.append(
+                NodeWarning(
+                    .quarantine,
+                    "\(count) quarantined because this node "
+                        + "crashed while processing them; an upgrade may fix the crash: upgrade, then "
+                        + "remove "
+                        + store.directory.path(of: "quarantine")))
         }
         for reason in PacketDropReason.allCases {
             let count = dataPlane.drops(reason)

@@ -47,6 +47,13 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         }
     }
 
+    private static func listenAdvice(_ port: UInt16) -> String {
+        let service = ServiceCommands.current
+        return service == .manual
+            ? "such as `edgevpn-swift up --listen \(port)`"
+            : "such as `edgevpn-swift set --listen \(port)`, and \(service.restartAdvice)"
+    }
+
     /// How to fix it, in one sentence.
     package var fix: String {
         switch self {
@@ -61,7 +68,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         case .interfaceTaken: "choose another name with --interface"
         case .portTaken(let port):
             "stop the process that uses it (see `ss -lunp sport = :\(port)`), or use another port, "
-                + "such as `edgevpn-swift up --listen \(port < .max ? port + 1 : port - 1)`"
+                + Self.listenAdvice(port < .max ? port + 1 : port - 1)
         case .noProxy(_, let fix), .needsRestart(_, let fix): fix
         case .otherMesh(let path):
             "to leave that mesh, run `mv \(path) \(path).old` and start again; or choose another "

@@ -130,7 +130,8 @@ extension OutputOptions {
             ]
             if !change.restartRequired.isEmpty {
                 lines.append(
-                    "restart the node to apply: \(change.restartRequired.joined(separator: ", "))")
+                    "\(ServiceCommands.current.restartAdvice) to apply: "
+                        + change.restartRequired.joined(separator: ", "))
             }
             return lines.joined(separator: "\n")
         }
