@@ -39,14 +39,9 @@ let nio: [Target.Dependency] = [
     .product(name: "NIOPosix", package: "swift-nio"),
     .product(name: "NIOHTTP1", package: "swift-nio"),
 ]
-let x509: [Target.Dependency] = [
-    .product(name: "X509", package: "swift-certificates"),
-    .product(name: "Crypto", package: "swift-crypto"),
-    .product(name: "SwiftASN1", package: "swift-asn1"),
-]
+/// swift-crypto is here for BoringSSL, whose packet ciphers CPacketCipher finds if they are linked.
+let boringSSL = Target.Dependency.product(name: "Crypto", package: "swift-crypto")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
-let lifecycle = Target.Dependency.product(
-    name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let arguments = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser")
 
@@ -58,16 +53,14 @@ let cores: [Target.Dependency] = [
 let package = Package(
     name: "edgevpn-swift",
     products: [
-        .executable(name: "edgevpn-swift", targets: ["edgevpn-swift"])
+        .executable(name: "edgevpn-swift", targets: ["edgevpn-swift"]),
+        .library(name: "EdgeVPN", targets: ["EdgeVPN"]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.1"),
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
-        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
-        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
     ],
     targets: [
@@ -87,11 +80,10 @@ let package = Package(
             providers: [.apt(["libqrcodegen-dev"])]),
         .target(name: "CLinux", path: "Sources/C/CLinux"),
         .target(name: "CProcess", path: "Sources/C/CProcess"),
-        // Debian keeps lwIP's headers in a folder of their own. The library is opened at run time.
-        .target(
-            name: "CLwIP", path: "Sources/C/CLwIP",
-            cSettings: [.unsafeFlags(["-I/usr/include/lwip"])],
-            linkerSettings: [.linkedLibrary("dl")]),
+        .systemLibrary(
+            name: "CLwIPSystem", path: "Sources/C/CLwIPSystem", pkgConfig: "lwip",
+            providers: [.apt(["liblwip-dev"])]),
+        .target(name: "CLwIP", dependencies: ["CLwIPSystem"], path: "Sources/C/CLwIP"),
         .target(name: "CChecksum", path: "Sources/C/CChecksum"),
         .target(
             name: "CPacketCipher", dependencies: ["CSodium"], path: "Sources/C/CPacketCipher",
@@ -150,7 +142,7 @@ let package = Package(
         // Cluster: the datastore drivers
         module(
             "Cluster/ClusterHost",
-            values + ["CProcess", "ClusterPlan", "Configuration", "LinuxIO", "YAML"] + x509),
+            values + ["COpenSSL", "CProcess", "ClusterPlan", "Configuration", "LinuxIO", "YAML"]),
 
         // Daemon: a running node and its API
         module(
@@ -158,20 +150,25 @@ let package = Package(
             values + cores + [
                 "BridgedSockets", "Configuration", "DNSService", "DataPlane", "HostNetwork",
                 "LinuxIO", "MeshNode", "PortForwarding", "ProcessSupport", "Storage", logging,
-                lifecycle,
             ]),
         module(
             "Daemon/Operations",
             values + cores + [
                 "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
-                "PortForwarding", "ProcessSupport", "Runtime", logging, lifecycle,
+                "PortForwarding", "ProcessSupport", "Runtime", logging,
             ]),
         module(
             "Daemon/Daemon",
             values + cores + [
                 "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "Kairos", "LinuxIO",
                 "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime", "Storage",
-                logging, lifecycle,
+                boringSSL, logging,
+            ]),
+        module(
+            "Daemon/EdgeVPN",
+            [
+                "Configuration", "Daemon", "Membership", "MeshBase", "MeshNode", "NetAddress",
+                "PortForwarding", "ProcessSupport", "Proxy", "Runtime", "Storage", logging,
             ]),
 
         // Tools: the command, and what only the command uses
@@ -191,15 +188,17 @@ let package = Package(
 
         .executableTarget(
             name: "packet-benchmarks",
-            // Crypto brings BoringSSL, whose packet ciphers are found where they are linked.
-            dependencies: values + x509 + ["DataPlane", "WireGuard", "LinuxIO"],
+            dependencies: values + ["DataPlane", "WireGuard", "LinuxIO", boringSSL],
             path: "Benchmarks/Micro", swiftSettings: settings),
         .executableTarget(
             name: "benchmark-tools",
-            dependencies: values + x509 + [
-                "DataPlane", "WireGuard", "LinuxIO", "CPacketCipher", "CLinux",
+            dependencies: values + [
+                "DataPlane", "WireGuard", "LinuxIO", "CPacketCipher", "CLinux", boringSSL,
             ],
             path: "Benchmarks/Tools", swiftSettings: settings),
+        .executableTarget(
+            name: "mesh-client", dependencies: ["EdgeVPN"], path: "docs/examples/mesh-client",
+            swiftSettings: settings),
 
         tests("MeshBaseTests", ["MeshBase"]),
         tests("NetAddressTests", ["NetAddress", "MeshBase"]),
@@ -294,6 +293,7 @@ let package = Package(
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
                 "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
             ]),
+        tests("EdgeVPNTests", ["EdgeVPN", "MeshNode"]),
         tests("TunnelTests", ["Cryptography", "MeshBase", "Tunnel"]),
         tests(
             "PortForwardingTests",
@@ -319,7 +319,7 @@ let package = Package(
             values + [
                 "DNS", "Kademlia", "PathDiscovery", "Runtime", "LinuxIO", "MeshNode", "WireGuard",
                 "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
-                logging,
+                "mesh-client", logging,
             ], exclude: ["HostileMember"]),
         tests("LayeringTests", []),
     ]

@@ -8,12 +8,17 @@
 
 #if __has_include(<lwip/tcp.h>)
 
+#include <lwip/init.h>
+#include <lwip/ip.h>
+#include <lwip/netif.h>
+#include <lwip/priv/tcp_priv.h>
+#include <lwip/tcp.h>
+#include <lwip/timeouts.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/uio.h>
 
 #include "eviction.h"
-#include "library.h"
 
 enum { HEADER_LIMIT = 16, PIECES = 8, LARGEST_PACKET = 65535, IDLE_PAUSE = 3600000 };
 
@@ -79,7 +84,7 @@ static err_t send_ipv6(struct netif *netif, struct pbuf *packet, const ip6_addr_
 
 static err_t prepare(struct netif *netif) {
     // The layout of lwIP's structs depends on its version and build options.
-    if (netif != interface || netif->state != interfaces || netif->input != call(ip_input)) {
+    if (netif != interface || netif->state != interfaces || netif->input != ip_input) {
         return ERR_VAL;
     }
     netif->name[0] = 'e';
@@ -91,29 +96,27 @@ static err_t prepare(struct netif *netif) {
 
 // Whether the library's tcp_pcb layout matches the headers that this binary was built with.
 static bool is_known_layout(void) {
-    struct tcp_pcb *control = call(tcp_new_ip_type)(IPADDR_TYPE_V4);
+    struct tcp_pcb *control = tcp_new_ip_type(IPADDR_TYPE_V4);
     if (control == NULL) return false;
-    call(tcp_arg)(control, interfaces);
+    tcp_arg(control, interfaces);
     bool is_known = control->callback_arg == interfaces && control->snd_buf == TCP_SND_BUF
         && control->rcv_wnd == TCPWND_MIN16(TCP_WND);
-    call(tcp_abort)(control);
+    tcp_abort(control);
     return is_known;
 }
 
 static int prepare_library(unsigned seed) {
-    int status = open_library();
-    if (status != 0) return status;
     // lwIP takes its first local port from rand().
     srand(seed);
-    call(lwip_init)();
+    lwip_init();
     ip4_addr_t any = {0};
-    if (call(netif_add)(interface, &any, &any, &any, interfaces, prepare, call(ip_input)) == NULL
+    if (netif_add(interface, &any, &any, &any, interfaces, prepare, ip_input) == NULL
         || !is_known_layout()) {
         return -ELIBBAD;
     }
-    call(netif_set_default)(interface);
-    call(netif_set_link_up)(interface);
-    call(netif_set_up)(interface);
+    netif_set_default(interface);
+    netif_set_link_up(interface);
+    netif_set_up(interface);
     // A mesh has no router advertisements, so send no router solicitations.
     interface->rs_count = 0;
     return 0;
@@ -151,10 +154,10 @@ static bool is_own(const ip_addr_t *address) {
 }
 
 static void end_connections_to(const ip_addr_t *address) {
-    struct tcp_pcb *control = active_connections;
+    struct tcp_pcb *control = tcp_active_pcbs;
     while (control != NULL) {
         struct tcp_pcb *next = control->next;
-        if (ip_addr_cmp_zoneless(&control->remote_ip, address)) call(tcp_abort)(control);
+        if (ip_addr_cmp_zoneless(&control->remote_ip, address)) tcp_abort(control);
         control = next;
     }
 }
@@ -165,23 +168,23 @@ void clwip_set_addresses(const uint8_t *ipv4, const uint8_t *ipv6) {
         ip_addr_t address = address_of(ipv4, 4);
         if (!is_own(&address)) {
             end_connections_to(&address);
-            call(netif_set_addr)(interface, ip_2_ip4(&address), &alone, &none);
+            netif_set_addr(interface, ip_2_ip4(&address), &alone, &none);
         }
     }
     // Index 0 is reserved for the link-local address.
     ip_addr_t address = address_of(ipv6, 16);
     if (!is_own(&address)) {
-        call(netif_ip6_addr_set)(interface, 1, ip_2_ip6(&address));
-        call(netif_ip6_addr_set_state)(interface, 1, IP6_ADDR_PREFERRED);
+        netif_ip6_addr_set(interface, 1, ip_2_ip6(&address));
+        netif_ip6_addr_set_state(interface, 1, IP6_ADDR_PREFERRED);
     }
 }
 
 // A SYN puts its connection first in the list.
 static void limit_half_open(void) {
-    if (active_connections == NULL || active_connections->state != SYN_RCVD) return;
-    struct tcp_pcb *excess = excess_half_open(active_connections, limits);
+    if (tcp_active_pcbs == NULL || tcp_active_pcbs->state != SYN_RCVD) return;
+    struct tcp_pcb *excess = excess_half_open(tcp_active_pcbs, limits);
     if (excess == NULL) return;
-    call(tcp_abandon)(excess, 0);
+    tcp_abandon(excess, 0);
     evictions.half_open++;
 }
 
@@ -189,13 +192,13 @@ static void limit_closing(void) {
     if (!has_released) return;
     has_released = false;
     struct tcp_pcb *excess;
-    while ((excess = excess_closing(active_connections, limits.closing)) != NULL) {
-        call(tcp_abort)(excess);
+    while ((excess = excess_closing(tcp_active_pcbs, limits.closing)) != NULL) {
+        tcp_abort(excess);
         evictions.closing++;
     }
     // These have delivered everything, so their eviction is not reported.
-    while ((excess = excess_closing(time_wait_connections, limits.closing)) != NULL) {
-        call(tcp_abort)(excess);
+    while ((excess = excess_closing(tcp_tw_pcbs, limits.closing)) != NULL) {
+        tcp_abort(excess);
     }
 }
 
@@ -216,26 +219,26 @@ int clwip_receive(int limit) {
         count++;
         if ((size_t)size <= header_size) continue;
         u16_t length = (u16_t)((size_t)size - header_size);
-        struct pbuf *copy = call(pbuf_alloc)(PBUF_RAW, length, PBUF_RAM);
+        struct pbuf *copy = pbuf_alloc(PBUF_RAW, length, PBUF_RAM);
         if (copy == NULL) continue;
-        call(pbuf_take)(copy, packet, length);
-        if (call(ip_input)(copy, interface) != ERR_OK) call(pbuf_free)(copy);
+        pbuf_take(copy, packet, length);
+        if (ip_input(copy, interface) != ERR_OK) pbuf_free(copy);
         limit_half_open();
     }
     return count;
 }
 
 int clwip_work(void) {
-    call(sys_check_timeouts)();
+    sys_check_timeouts();
     limit_closing();
     if (is_held_up) {
         is_held_up = false;
-        call(tcp_txnow)();
+        tcp_txnow();
         if (is_held_up) return 1;
     }
     // Without connections, lwIP's timers only concern neighbors and routers. Its clock has 32 bits.
-    if (active_connections == NULL && time_wait_connections == NULL) return IDLE_PAUSE;
-    u32_t pause = call(sys_timeouts_sleeptime)();
+    if (tcp_active_pcbs == NULL && tcp_tw_pcbs == NULL) return IDLE_PAUSE;
+    u32_t pause = sys_timeouts_sleeptime();
     return pause > IDLE_PAUSE ? IDLE_PAUSE : (int)pause;
 }
 
@@ -247,12 +250,12 @@ static void release(clwip_stream *stream) {
     struct tcp_pcb *control = stream->control;
     stream->control = NULL;
     if (control == NULL) return;
-    call(tcp_arg)(control, NULL);
-    call(tcp_recv)(control, NULL);
-    call(tcp_sent)(control, NULL);
-    call(tcp_err)(control, NULL);
+    tcp_arg(control, NULL);
+    tcp_recv(control, NULL);
+    tcp_sent(control, NULL);
+    tcp_err(control, NULL);
     bool is_complete = stream->is_shut && stream->has_ended;
-    if (!is_complete || call(tcp_close)(control) != ERR_OK) call(tcp_abort)(control);
+    if (!is_complete || tcp_close(control) != ERR_OK) tcp_abort(control);
     else has_released = true;
 }
 
@@ -278,8 +281,8 @@ static err_t receive(void *argument, struct tcp_pcb *control, struct pbuf *packe
         stream->end -= stream->start;
         stream->start = 0;
     }
-    call(pbuf_copy_partial)(packet, stream->received + stream->end, (u16_t)count, 0);
-    call(pbuf_free)(packet);
+    pbuf_copy_partial(packet, stream->received + stream->end, (u16_t)count, 0);
+    pbuf_free(packet);
     stream->end += count;
     changed(stream);
     return ERR_OK;
@@ -314,10 +317,10 @@ static clwip_stream *new_stream(struct tcp_pcb *control) {
     clwip_stream *stream = calloc(1, sizeof *stream);
     if (stream == NULL) return NULL;
     stream->control = control;
-    call(tcp_arg)(control, stream);
-    call(tcp_recv)(control, receive);
-    call(tcp_sent)(control, acknowledge);
-    call(tcp_err)(control, fail);
+    tcp_arg(control, stream);
+    tcp_recv(control, receive);
+    tcp_sent(control, acknowledge);
+    tcp_err(control, fail);
     tcp_nagle_disable(control);
     // Detects a dead peer within two minutes.
     ip_set_option(control, SOF_KEEPALIVE);
@@ -330,13 +333,13 @@ static clwip_stream *new_stream(struct tcp_pcb *control) {
 clwip_stream *clwip_connect(const uint8_t *bytes, size_t count, uint16_t port, uint64_t token) {
     ip_addr_t address = address_of(bytes, count);
     if (is_own(&address)) return NULL;
-    struct tcp_pcb *control = call(tcp_new_ip_type)(address.type);
+    struct tcp_pcb *control = tcp_new_ip_type(address.type);
     if (control == NULL) return NULL;
     clwip_stream *stream = new_stream(control);
-    if (stream == NULL || call(tcp_connect)(control, &address, port, connected) != ERR_OK) {
-        call(tcp_arg)(control, NULL);
-        call(tcp_err)(control, NULL);
-        call(tcp_abort)(control);
+    if (stream == NULL || tcp_connect(control, &address, port, connected) != ERR_OK) {
+        tcp_arg(control, NULL);
+        tcp_err(control, NULL);
+        tcp_abort(control);
         free(stream);
         return NULL;
     }
@@ -356,19 +359,19 @@ static err_t take(void *argument, struct tcp_pcb *control, err_t error) {
 }
 
 int clwip_listen(uint16_t port) {
-    struct tcp_pcb *control = call(tcp_new_ip_type)(IPADDR_TYPE_ANY);
+    struct tcp_pcb *control = tcp_new_ip_type(IPADDR_TYPE_ANY);
     if (control == NULL) return -1;
     ip_addr_t any = {.type = IPADDR_TYPE_ANY};
     struct tcp_pcb *listener = NULL;
-    if (call(tcp_bind)(control, &any, port) == ERR_OK) {
-        listener = call(tcp_listen_with_backlog)(control, 64);
+    if (tcp_bind(control, &any, port) == ERR_OK) {
+        listener = tcp_listen_with_backlog(control, 64);
     }
     if (listener == NULL) {
-        call(tcp_abort)(control);
+        tcp_abort(control);
         return -1;
     }
-    call(tcp_arg)(listener, (void *)(uintptr_t)port);
-    call(tcp_accept)(listener, take);
+    tcp_arg(listener, (void *)(uintptr_t)port);
+    tcp_accept(listener, take);
     return 0;
 }
 
@@ -382,7 +385,7 @@ void clwip_consume(clwip_stream *stream, size_t count) {
     if (stream->start == stream->end) stream->start = stream->end = 0;
     while (stream->control != NULL && count > 0) {
         u16_t part = count < LARGEST_PACKET ? (u16_t)count : LARGEST_PACKET;
-        call(tcp_recved)(stream->control, part);
+        tcp_recved(stream->control, part);
         count -= part;
     }
 }
@@ -402,17 +405,17 @@ bool clwip_is_acknowledged(const clwip_stream *stream) {
 
 bool clwip_write(clwip_stream *stream, const uint8_t *bytes, size_t count) {
     if (count > clwip_room(stream)) return false;
-    return call(tcp_write)(stream->control, bytes, (u16_t)count, TCP_WRITE_FLAG_COPY) == ERR_OK;
+    return tcp_write(stream->control, bytes, (u16_t)count, TCP_WRITE_FLAG_COPY) == ERR_OK;
 }
 
 void clwip_flush(clwip_stream *stream) {
-    if (stream->control != NULL) call(tcp_output)(stream->control);
+    if (stream->control != NULL) tcp_output(stream->control);
 }
 
 void clwip_shut(clwip_stream *stream) {
     if (stream->control == NULL || stream->is_shut) return;
     stream->is_shut = true;
-    call(tcp_shutdown)(stream->control, 0, 1);
+    tcp_shutdown(stream->control, 0, 1);
     if (stream->has_ended) release(stream);
 }
 

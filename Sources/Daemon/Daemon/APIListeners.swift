@@ -2,7 +2,7 @@ import Configuration
 import HTTPAPI
 import Logging
 import ProcessSupport
-import ServiceLifecycle
+import Runtime
 
 /// Where the API of a node listens.
 enum APIListeners {
@@ -36,8 +36,6 @@ struct APIService: Service {
     let routes: Routes
 
     func run() async throws {
-        try await cancelWhenGracefulShutdown {
-            try await server.run(routes)
-        }
+        try await server.run(routes)
     }
 }

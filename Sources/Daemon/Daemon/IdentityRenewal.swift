@@ -1,18 +1,15 @@
 import ClusterHost
 import Cryptography
-import Glibc
-import LinuxIO
 import Logging
 import ProcessSupport
 import Runtime
-import ServiceLifecycle
 import Storage
 import Synchronization
 
 /// Gives a new identity to a machine whose state is a copy of a running machine's.
 ///
 /// 1. The node concedes and marks its state directory; ``Watch`` shuts the services down.
-/// 2. ``restartProcess()`` starts `up` again.
+/// 2. The node's owner starts it again; `up` does so with ``NodeLauncher/restartProcess()``.
 /// 3. ``complete(stateDirectory:hostname:runner:logger:)`` moves datastore and identity aside.
 enum IdentityRenewal {
     /// Ends the service group when the node has given up its identity.
@@ -27,31 +24,9 @@ enum IdentityRenewal {
         var wantsRestart: Bool { conceded.load(ordering: .acquiring) }
 
         func run() async throws {
-            let hasConceded = try await cancelWhenGracefulShutdown { [runtime] in
-                try await runtime.waitForConcession()
-            }
+            let hasConceded = try await runtime.waitForConcession()
             conceded.store(hasConceded, ordering: .releasing)
         }
-    }
-
-    /// Replaces this process with a new run of the same command. The process ID stays, so this
-    /// works with any service manager and without one.
-    static func restartProcess() throws(CommandFailure) -> Never {
-        let input = ProcessInput.current
-        // Executing the link itself would rename the process to "exe".
-        let program = SystemFile.realPath("/proc/self/exe") ?? "/proc/self/exe"
-        let arguments = [CommandLine.arguments.first ?? program] + input.arguments
-        let environment = input.environment.map { "\($0.key)=\($0.value)" }
-        // Threads of the concurrency pool block signals, and the mask survives execve(2).
-        var noSignals = sigset_t()
-        sigemptyset(&noSignals)
-        pthread_sigmask(SIG_SETMASK, &noSignals, nil)
-        for number in [SIGTERM, SIGINT] { signal(number, SIG_DFL) }
-        execve(
-            program, arguments.map { strdup($0) } + [nil], environment.map { strdup($0) } + [nil])
-        throw .operating(
-            "cannot restart \(program): \(String(cString: strerror(errno)))",
-            fix: "start the node again; it then gets a new identity")
     }
 
     /// Moves datastore and identity aside if the state directory is marked as a copy.

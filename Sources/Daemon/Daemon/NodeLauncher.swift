@@ -2,6 +2,7 @@ import ClusterHost
 import ClusterPlan
 import Configuration
 import Cryptography
+import DataPlane
 import Glibc
 import HTTPAPI
 import LinuxIO
@@ -13,12 +14,11 @@ import Operations
 import PortForwarding
 import ProcessSupport
 import Runtime
-import ServiceLifecycle
 import Storage
 import Synchronization
 
-/// Starts the components of `up`, running the steps that can fail first, and shuts them down
-/// together.
+/// Runs a node as the process's only job: sets limits, handles signals, notifies the service
+/// manager and restarts the process.
 package enum NodeLauncher {
     package static func run(_ config: DaemonOptions, token: NetworkToken) async throws {
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
@@ -28,10 +28,58 @@ package enum NodeLauncher {
         // Ignore a closed terminal and a service manager's `reload`; there is nothing to reload.
         signal(SIGHUP, SIG_IGN)
         let ciphers = try choosePacketCiphers(config.cipherLibrary)
+        do {
+            let node = try await AssembledNode(
+                config, token: token, ciphers: ciphers, logger: logger)
+            try await supervise(node)
+        } catch let problem as NodeServiceError {
+            throw CommandFailure(problem)
+        }
+    }
+
+    private static func supervise(_ node: AssembledNode) async throws {
+        var services: [any Service] = [await SignalListener([SIGTERM, SIGINT])]
+        let environment = ProcessInput.current.environment
+        if let notification = ServiceNotification(socket: environment["NOTIFY_SOCKET"]) {
+            services.append(
+                NotificationService(
+                    notification: notification, node: node,
+                    pause: ServiceNotification.watchdogInterval(environment)))
+        }
+        Task {
+            // The first peers have usually connected by then.
+            try await Task.sleep(for: .seconds(10))
+            StartupMemory.release()
+        }
+        try await node.run(alongside: services)
+        if node.needsRestart { try restartProcess() }
+    }
+}
+
+/// A node with its API and its datastore's services. It changes no signal handler or limit, and
+/// never exits the process.
+package struct AssembledNode: Sendable {
+    package let service: NodeService
+    private let renewal: IdentityRenewal.Watch
+    private let services: [any Service]
+
+    /// Whether the node stopped because its state is a copy. It gets a new identity when it is
+    /// assembled again.
+    package var needsRestart: Bool { renewal.wantsRestart }
+
+    /// Creates the components, running the steps that can fail first.
+    ///
+    /// - Parameter isEmbedded: whether the process belongs to an application, which connects to
+    ///   members through the proxy.
+    /// - Throws: ``NodeServiceError``, or ``CommandFailure`` for the API and the datastore.
+    package init(
+        _ config: DaemonOptions, token: NetworkToken, ciphers: [CipherSpeed] = [],
+        isEmbedded: Bool = false, logger: Logger
+    ) async throws {
         let zone = config.dnsZone ?? "\(token.name).internal"
         let datastore = Datastore.of(config.clusterKind)
-        let setup = datastoreSetup(config, zone: zone, token: token)
-        if config.clusterRole != .none { try datastore.map { try check($0, setup) } }
+        let setup = Self.datastoreSetup(config, zone: zone, token: token)
+        if config.clusterRole != .none { try datastore.map { try Self.check($0, setup) } }
         // Report an address conflict before the node changes anything.
         let servers = try await APIListeners.bind(config.api, logger)
         let service: NodeService
@@ -41,9 +89,9 @@ package enum NodeLauncher {
         let k3s = config.interfaceName.flatMap { _ in datastore?.k3s?(setup) }
         do {
             let runner = config.interfaceName.flatMap { _ in datastore?.runner(setup) }
-            service = try await startService(
+            service = try await Self.startService(
                 &config, token, runner ?? .etcd, datastorePaths: k3s?.datastorePaths ?? [],
-                executors, logger)
+                isEmbedded: isEmbedded, executors, logger)
         } catch {
             for server in servers { try? await server.close() }
             throw error
@@ -54,7 +102,7 @@ package enum NodeLauncher {
                 "--cluster \(config.clusterKind.choice) is experimental: it has been tested only against a stand-in"
             )
         }
-        for line in MeshProxy.introduction(config) { logger.notice("\(line)") }
+        for line in MeshProxy.introduction(config) where !isEmbedded { logger.notice("\(line)") }
         for server in servers {
             guard case .tcp = server.address else { continue }
             let location = try StateLocation.find(chosen: config.stateDirectory)
@@ -90,34 +138,23 @@ package enum NodeLauncher {
         }
         let routes = Routes(on: node)
         services += servers.map { APIService(server: $0, routes: routes) }
-        let environment = ProcessInput.current.environment
-        if let notification = ServiceNotification(socket: environment["NOTIFY_SOCKET"]) {
-            services.append(
-                NotificationService(
-                    notification: notification, runtime: service.runtime, renewal: renewal,
-                    pause: ServiceNotification.watchdogInterval(environment)))
-        }
-        let group = ServiceGroup(
-            configuration: ServiceGroupConfiguration(
-                services: services.map {
-                    .init(
-                        service: $0, successTerminationBehavior: .gracefullyShutdownGroup,
-                        failureTerminationBehavior: .gracefullyShutdownGroup)
-                },
-                gracefulShutdownSignals: [.sigterm, .sigint], logger: logger))
-        do {
-            try await group.run()
-        } catch let problem as NodeServiceError {
-            throw CommandFailure(problem)
-        }
-        if renewal.wantsRestart { try IdentityRenewal.restartProcess() }
+        self.service = service
+        self.renewal = renewal
+        self.services = services
+    }
+
+    /// Runs the node until the task is cancelled or a service ends. Call it once.
+    ///
+    /// - Parameter others: the owner's services, which stop before the node's.
+    package func run(alongside others: [any Service] = []) async throws {
+        try await runServices(services + others)
     }
 
     /// Starts the node. Waits for a state directory whose disk is not mounted yet, instead of
     /// creating it.
     private static func startService(
         _ config: inout DaemonOptions, _ token: NetworkToken, _ datastore: DatastoreRunner,
-        datastorePaths: [String], _ executors: ExecutorSlot, _ logger: Logger
+        datastorePaths: [String], isEmbedded: Bool, _ executors: ExecutorSlot, _ logger: Logger
     ) async throws -> NodeService {
         var hasWarned = false
         let hostname = config.hostname
@@ -127,7 +164,8 @@ package enum NodeLauncher {
                     stateDirectory: config.stateDirectory, hostname: hostname, runner: datastore,
                     logger: logger)
                 return try NodeService(
-                    config, token: token, datastorePaths: datastorePaths, logger: logger
+                    config, token: token, datastorePaths: datastorePaths, logger: logger,
+                    isEmbedded: isEmbedded
                 ) { directory, key, report in
                     var host = ClusterExecutor.Settings(
                         directory: "\(directory)/cluster", privateKey: key,
@@ -139,7 +177,7 @@ package enum NodeLauncher {
                     return LocalExecutor(executor)
                 }
             } catch let problem as NodeServiceError {
-                guard problem.isRetryable else { throw CommandFailure(problem) }
+                guard problem.isRetryable else { throw problem }
                 if !hasWarned { logger.warning("\(problem); waiting") }
                 hasWarned = true
             }
@@ -215,25 +253,19 @@ private struct LocalExecutor: HostCommandExecutor {
 /// Sends readiness, watchdog and stopping notifications to the service manager.
 private struct NotificationService: Service {
     let notification: ServiceNotification
-    let runtime: NodeRuntime
-    let renewal: IdentityRenewal.Watch
+    let node: AssembledNode
     /// The watchdog interval; `nil` if the watchdog is off.
     let pause: Duration?
 
     func run() async throws {
         notification.ready()
-        if let pause {
-            await cancelWhenGracefulShutdown {
-                while (try? await Task.sleep(for: pause)) != nil {
-                    // Blocks if the control thread is hung, which trips the watchdog.
-                    _ = await runtime.status()
-                    notification.alive()
-                }
-            }
-        } else {
-            try await gracefulShutdown()
+        while (try? await Task.sleep(for: pause ?? .seconds(86_400))) != nil {
+            guard pause != nil else { continue }
+            // Blocks if the control thread is hung, which trips the watchdog.
+            _ = await node.service.runtime.status()
+            notification.alive()
         }
         // The service manager would kill a process that announces its stop and then restarts.
-        if !renewal.wantsRestart { notification.stopping() }
+        if !node.needsRestart { notification.stopping() }
     }
 }

@@ -11,6 +11,8 @@ package final class ControlThread: SerialExecutor {
     private let jobs = Mutex<[UnownedJob]>([])
     private let doorbell: Doorbell
     private let identity = Mutex<ThreadIdentity?>(nil)
+    private let isRetired: Atomic<Bool> = Atomic(false)
+    private let retiredTurn: Mutex<Void> = Mutex(())
 
     package init() throws(SystemCallError) {
         doorbell = try Doorbell()
@@ -31,6 +33,17 @@ package final class ControlThread: SerialExecutor {
         let job = UnownedJob(job)
         jobs.withLock { $0.append(job) }
         doorbell.ring()
+        if isRetired.load(ordering: .sequentiallyConsistent) { retire() }
+    }
+
+    /// Runs pending and later jobs on short-lived threads, once the control thread has exited or
+    /// will never start. A call to a stopped node would otherwise hang, and keep its files open.
+    func retire() {
+        isRetired.store(true, ordering: .sequentiallyConsistent)
+        guard jobs.withLock({ !$0.isEmpty }) else { return }
+        try? WorkerThread(name: "evpn-control") { [self] in
+            retiredTurn.withLock { _ in runJobs() }
+        }.detach()
     }
 
     package func asUnownedSerialExecutor() -> UnownedSerialExecutor {

@@ -14,7 +14,6 @@ import MeshNode
 import NetAddress
 import PortForwarding
 import ProcessSupport
-import ServiceLifecycle
 import Storage
 import Synchronization
 
@@ -56,10 +55,12 @@ package final class NodeService: Service {
     ///
     /// - Parameter datastorePaths: paths outside the state directory whose existence means that a
     ///   datastore was set up on this machine.
+    /// - Parameter isEmbedded: whether the process belongs to an application, which connects
+    ///   through ``proxy`` and keeps its own crash handlers.
     /// - Throws: ``NodeServiceError``, after cleaning up.
     package init(
         _ config: DaemonOptions, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
-        makeExecutor: ExecutorFactory
+        isEmbedded: Bool = false, makeExecutor: ExecutorFactory
     ) throws {
         self.config = config
         self.token = token
@@ -68,7 +69,7 @@ package final class NodeService: Service {
         let wantedShards = ShardCount.resolve(config.shards)
         let devices = try NodeService.openDevice(config, wantedShards, logger)
         let proxy =
-            config.proxy.isWanted
+            config.proxy.isWanted || isEmbedded
             ? try MeshProxy(config.proxy, mtu: Int(token.mtu), logger) : nil
         self.proxy = proxy
         let queues = proxy.map { [$0.device.device] } ?? devices
@@ -99,7 +100,7 @@ package final class NodeService: Service {
             } ?? FoundingLogFile()
         }
         // If this file cannot be created, the disk is full; continue without it.
-        if let trap = try? CrashRecord.exchange(at: store.directory.path(of: "trap")) {
+        if !isEmbedded, let trap = try? CrashRecord.exchange(at: store.directory.path(of: "trap")) {
             store.quarantineAfterCrash(trap, trustedOwners: [identity.node, token.root])
         }
         for note in store.notes { logger.error("\(note)") }
@@ -203,10 +204,11 @@ package final class NodeService: Service {
         box.runtime = runtime
     }
 
-    /// Runs until graceful shutdown or a fatal error.
+    /// Runs until the task is cancelled or the node fails.
     package func run() async throws {
         let runtime = runtime
         let first = first
+        defer { thread.retire() }
         do throws(NodeServiceError) {
             try startHost()
             try wrapSystem { () throws(SystemCallError) in
@@ -218,14 +220,9 @@ package final class NodeService: Service {
             host?.stop()
             throw error
         }
-        let failure: String? = try await withGracefulShutdownHandler {
+        let failure: String? = try await withTaskCancellationHandler {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { [self] in try await resolvePeers() }
-                group.addTask {
-                    // The first peers have usually connected by then.
-                    try await Task.sleep(for: .seconds(10))
-                    StartupMemory.release()
-                }
                 group.addTask { [self] in try await resolveDHTBootstrap() }
                 let failure: String? = try await withCheckedThrowingContinuation { done in
                     do throws(SystemCallError) {
@@ -239,7 +236,7 @@ package final class NodeService: Service {
                 group.cancelAll()
                 return failure
             }
-        } onGracefulShutdown: { [proxy] in
+        } onCancel: { [proxy] in
             // The proxy's resets can reach members only while the tunnels are up.
             proxy?.stop()
             Task { await runtime.leave() }

@@ -8,7 +8,6 @@ import NetAddress
 /// A process can have only one at a time. The stack and its streams are not thread-safe.
 package final class UserspaceTCPStack {
     package enum Problem: Error, Hashable, Sendable {
-        case noLibrary
         case otherVersion
         /// The binary was built without lwIP.
         case notBuilt
@@ -40,7 +39,6 @@ package final class UserspaceTCPStack {
         switch clwip_start(device, UInt32(headerCount), UInt32(mtu), seed, limits) {
         case 0: break
         case -ENOSYS: throw .notBuilt
-        case -ENOENT: throw .noLibrary
         case -EBUSY: throw .inUse
         default: throw .otherVersion
         }

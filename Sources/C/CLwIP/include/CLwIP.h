@@ -1,7 +1,6 @@
 // A userspace TCP/IP stack: lwIP with one interface, whose packets pass through a file descriptor.
 //
-// The library is loaded when the stack first starts, so it is not needed otherwise. A process has
-// one stack, used by one thread. No call blocks.
+// A process has one stack, used by one thread. No call blocks.
 #ifndef CLWIP_H
 #define CLWIP_H
 
@@ -49,8 +48,8 @@ typedef struct {
 // Starts the stack. `device` is a non-blocking descriptor that carries whole IP packets. Each is
 // preceded by `header` bytes (at most 16), which are zero on output and ignored on input.
 //
-// Returns 0 or a negative errno: -ENOSYS if the binary was built without lwIP, -ENOENT if the
-// library is missing, -ELIBBAD if its version is incompatible.
+// Returns 0 or a negative errno: -ENOSYS if the binary was built without lwIP, -ELIBBAD if the
+// library's version is incompatible.
 int clwip_start(int device, unsigned header, unsigned mtu, unsigned seed, clwip_limits limits);
 // Releases the descriptor, so that the stack can be started again. All streams must be freed first.
 void clwip_stop(void);

@@ -1,150 +1,124 @@
+import COpenSSL
 import ClusterPlan
-import Crypto
-import FoundationEssentials
 import MeshBase
 import NetAddress
-import SwiftASN1
-import X509
 
 /// The datastore's CA. Any holder of its key can admit machines.
 ///
 /// Certificates are valid from 1970 to 9999, so that nothing depends on a machine's clock. A
 /// machine loses access through revocation from the mesh, not through expiry.
-struct CertificateAuthority {
-    let certificate: Certificate
-    private let key: P256.Signing.PrivateKey
+package struct CertificateAuthority {
+    private let certificate: Certificate
+    private let key: P256Key
 
     /// Generates a new CA.
-    init(name: String) throws(HostFailure) {
-        key = P256.Signing.PrivateKey()
-        let issuer = Certificate.PrivateKey(key)
-        certificate = try wrapped("creating the CA") {
-            let subject = try DistinguishedName { CommonName(name) }
-            return try Certificate(
-                version: .v3, serialNumber: Certificate.SerialNumber(),
-                publicKey: issuer.publicKey, notValidBefore: Validity.start,
-                notValidAfter: Validity.end, issuer: subject, subject: subject,
-                signatureAlgorithm: .ecdsaWithSHA256,
-                extensions: try Certificate.Extensions {
-                    Critical(BasicConstraints.isCertificateAuthority(maxPathLength: 0))
-                    Critical(KeyUsage(keyCertSign: true, cRLSign: true))
-                    SubjectKeyIdentifier(hash: issuer.publicKey)
-                },
-                issuerPrivateKey: issuer)
-        }
+    package init(name: String) throws(HostFailure) {
+        let action = "creating the CA"
+        key = try required(P256Key.generate(), action)
+        let template = CertificateTemplate(
+            commonName: name,
+            extensions: [
+                .authority, .signsCertificates, .subjectKeyID(try required(key.id, action)),
+            ])
+        certificate = try required(
+            template.certificate(for: key.object, issuer: nil, key: key), action)
     }
 
     /// Loads a CA from a certificate and its matching 32-byte key.
-    init(certificate der: [UInt8], key raw: [UInt8]) throws(HostFailure) {
-        let parsed = try wrapped("reading the CA") {
-            (try Certificate(derEncoded: der), try P256.Signing.PrivateKey(rawRepresentation: raw))
-        }
-        guard parsed.0.publicKey == Certificate.PublicKey(parsed.1.publicKey) else {
+    package init(certificate der: [UInt8], key raw: [UInt8]) throws(HostFailure) {
+        certificate = try required(Certificate(der: der), "reading the CA certificate")
+        key = try required(P256Key(raw: raw), "reading the CA key")
+        guard certificate.isFor(key) else {
             throw HostFailure("the CA key does not match the CA certificate")
         }
-        (certificate, key) = parsed
     }
 
+    /// The CA certificate.
+    package var der: [UInt8] { certificate.der }
+
     /// Secret: the 32-byte key, for a sealed grant or a file with mode 0600.
-    var rawKey: [UInt8] { Array(key.rawRepresentation) }
+    package var rawKey: [UInt8] {
+        get throws(HostFailure) { try required(key.raw, "encoding the CA key") }
+    }
 
     /// Issues a certificate for `identity` with the key in a CSR. The names come from the machine's
     /// mesh identity, never from the CSR.
-    func issue(
+    package func issue(
         for identity: HostIdentity, request: SigningRequest, role: DatastoreRole
     ) throws(HostFailure) -> [UInt8] {
-        let issuer = Certificate.PrivateKey(key)
-        return try wrapped("signing a certificate") {
-            let usage: [ExtendedKeyUsage.Usage] =
-                role == .server ? [.serverAuth, .clientAuth] : [.clientAuth]
-            let certificate = try Certificate(
-                version: .v3, serialNumber: Certificate.SerialNumber(),
-                publicKey: request.publicKey, notValidBefore: Validity.start,
-                notValidAfter: Validity.end, issuer: self.certificate.subject,
-                subject: try DistinguishedName { CommonName(identity.commonName) },
-                signatureAlgorithm: .ecdsaWithSHA256,
-                extensions: try Certificate.Extensions {
-                    Critical(BasicConstraints.notCertificateAuthority)
-                    Critical(KeyUsage(digitalSignature: true))
-                    try ExtendedKeyUsage(usage)
-                    SubjectAlternativeNames(identity.alternativeNames)
-                    AuthorityKeyIdentifier(
-                        keyIdentifier: SubjectKeyIdentifier(hash: issuer.publicKey).keyIdentifier)
-                },
-                issuerPrivateKey: issuer)
-            return try certificate.derBytes
-        }
+        let action = "signing a certificate"
+        let template = CertificateTemplate(
+            commonName: identity.commonName,
+            extensions: [
+                .endEntity, .digitalSignature, .tls(isServer: role == .server),
+                .alternativeNames(identity.alternativeNames),
+                .authorityKeyID(try required(key.id, action)),
+            ])
+        return try required(
+            template.certificate(for: request.publicKey, issuer: certificate, key: key), action
+        ).der
     }
 }
 
 /// A CSR with a valid P-256 self-signature, which proves possession of the key.
-struct SigningRequest {
-    fileprivate let publicKey: Certificate.PublicKey
+package struct SigningRequest {
+    fileprivate let publicKey: OpenSSLObject
 
     /// Parses untrusted bytes from a peer. Returns `nil` if they are not a valid CSR.
-    init?(der: [UInt8]) {
-        guard let request = try? CertificateSigningRequest(derEncoded: der),
-            P256.Signing.PublicKey(request.publicKey) != nil,
-            request.publicKey.isValidSignature(request.signature, for: request)
+    package init?(der: [UInt8]) {
+        let request = OpenSSLObject.decode(der, free: X509_REQ_free) { d2i_X509_REQ(nil, $0, $1) }
+        guard let request,
+            let key = OpenSSLObject(request.use { X509_REQ_get_pubkey($0) }, free: EVP_PKEY_free),
+            P256Key.isSupported(key),
+            request.use({ request in key.use { X509_REQ_verify(request, $0) } }) == 1
         else { return nil }
-        publicKey = request.publicKey
+        publicKey = key
     }
 }
 
 /// This machine's datastore key. It is generated once and never leaves the machine.
-struct HostKey {
-    private let key: P256.Signing.PrivateKey
+package struct HostKey {
+    private let key: P256Key
+    private static let label: String = "PRIVATE KEY"
 
-    init() {
-        key = P256.Signing.PrivateKey()
+    package init() throws(HostFailure) {
+        key = try required(P256Key.generate(), "creating the datastore key")
     }
 
-    init(pem: String) throws(HostFailure) {
-        key = try wrapped("reading the datastore key") {
-            try P256.Signing.PrivateKey(pemRepresentation: pem)
-        }
+    package init(pem: String) throws(HostFailure) {
+        key = try required(
+            PEM.decode(pem, label: HostKey.label).first.flatMap(P256Key.init(der:)),
+            "reading the datastore key")
     }
 
     /// Secret: store it only in a file with mode 0600.
-    var pem: String { key.pemRepresentation }
-
-    /// Returns a DER-encoded CSR for the machine's mesh addresses.
-    func request(for identity: HostIdentity) throws(HostFailure) -> [UInt8] {
-        try wrapped("creating a certificate request") {
-            let names = try Certificate.Extensions {
-                SubjectAlternativeNames(identity.alternativeNames)
-            }
-            let request = try CertificateSigningRequest(
-                version: .v1, subject: try DistinguishedName { CommonName(identity.commonName) },
-                privateKey: Certificate.PrivateKey(key),
-                attributes: try CertificateSigningRequest.Attributes([
-                    .init(ExtensionRequest(extensions: names))
-                ]),
-                signatureAlgorithm: .ecdsaWithSHA256)
-            var serializer = DER.Serializer()
-            try serializer.serialize(request)
-            return serializer.serializedBytes
+    package var pem: String {
+        get throws(HostFailure) {
+            PEM.encode(try required(key.der, "encoding the datastore key"), label: HostKey.label)
         }
     }
 
+    /// Returns a DER-encoded CSR for the machine's mesh addresses.
+    package func request(for identity: HostIdentity) throws(HostFailure) -> [UInt8] {
+        let template = CertificateTemplate(
+            commonName: identity.commonName,
+            extensions: [.alternativeNames(identity.alternativeNames)])
+        return try required(template.request(key: key), "creating a certificate request")
+    }
+
     /// Checks that `certificate` is for this key and `identity`, and that `authority` signed it.
-    func check(
+    package func check(
         certificate der: [UInt8], authority: [UInt8], identity: HostIdentity
     ) throws(HostFailure) {
-        let pair = try wrapped("reading the issued certificate") {
-            (try Certificate(derEncoded: der), try Certificate(derEncoded: authority))
-        }
-        let names = try wrapped("reading the issued certificate's names") {
-            try pair.0.extensions.subjectAlternativeNames
-        }
-        guard pair.1.publicKey.isValidSignature(pair.0.signature, for: pair.0) else {
+        let certificate = try required(Certificate(der: der), "reading the issued certificate")
+        let issuer = try required(Certificate(der: authority), "reading the CA certificate")
+        guard certificate.isSigned(by: issuer) else {
             throw HostFailure("the issued certificate is not signed by the cluster CA")
         }
-        guard pair.0.publicKey == Certificate.PublicKey(key.publicKey) else {
+        guard certificate.isFor(key) else {
             throw HostFailure("the issued certificate is for a different key")
         }
-        let expected = Set(identity.alternativeNames)
-        guard let names, expected.isSubset(of: names) else {
+        guard identity.alternativeNames.allSatisfy(certificate.includes) else {
             throw HostFailure("the issued certificate does not include this machine's addresses")
         }
     }
@@ -157,59 +131,7 @@ extension HostIdentity {
     /// The mesh addresses and the DNS name. Loopback is included because a datastore checks a
     /// peer's source address against its certificate, and members on one machine connect over
     /// loopback.
-    fileprivate var alternativeNames: [GeneralName] {
-        [
-            .ipAddress(ASN1OctetString(contentBytes: ipv4.bytes[...])),
-            .ipAddress(ASN1OctetString(contentBytes: ipv6.bytes[...])),
-            .dnsName(dnsName),
-            .ipAddress(ASN1OctetString(contentBytes: [127, 0, 0, 1])),
-        ]
-    }
-}
-
-private enum Validity {
-    static let start = Date(timeIntervalSince1970: 0)
-    /// 9999-12-31T23:59:59Z, the value of "no expiry" (RFC 5280 section 4.1.2.5).
-    static let end = Date(timeIntervalSince1970: 253_402_300_799)
-}
-
-extension Certificate {
-    var derBytes: [UInt8] {
-        get throws {
-            var serializer = DER.Serializer()
-            try serializer.serialize(self)
-            return serializer.serializedBytes
-        }
-    }
-}
-
-/// Whether a DER certificate lists `dnsName` among its subject alternative names.
-func isCertificate(_ der: [UInt8], validFor dnsName: String) throws(HostFailure) -> Bool {
-    try wrapped("reading a certificate") {
-        let names = try Certificate(derEncoded: der).extensions.subjectAlternativeNames
-        return names?.contains(.dnsName(dnsName)) ?? false
-    }
-}
-
-/// Encodes a DER certificate as PEM.
-func certificatePEM(_ der: [UInt8]) -> String {
-    PEMDocument(type: "CERTIFICATE", derBytes: der).pemString + "\n"
-}
-
-/// Decodes a PEM certificate to DER.
-func certificateDER(_ pem: String) throws(HostFailure) -> [UInt8] {
-    try wrapped("reading a certificate") { try PEMDocument(pemString: pem).derBytes }
-}
-
-/// Replaces library errors, which may quote their input at length, with a short message.
-private func wrapped<Value>(
-    _ doing: String, _ body: () throws -> Value
-) throws(HostFailure) -> Value {
-    do {
-        return try body()
-    } catch let failure as HostFailure {
-        throw failure
-    } catch {
-        throw HostFailure("\(doing) failed: \(type(of: error))")
+    fileprivate var alternativeNames: [AlternativeName] {
+        [.address(ipv4.bytes), .address(ipv6.bytes), .dns(dnsName), .address([127, 0, 0, 1])]
     }
 }

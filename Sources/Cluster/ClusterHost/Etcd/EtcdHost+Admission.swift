@@ -110,7 +110,7 @@ extension EtcdHost {
             for: admission.joiner, request: request, role: role)
         let endpoints = members.filter { $0.isStarted && !$0.isLearner }.compactMap { $0.ipv4 }
         let grant = JoinGrant(
-            role: role, admission: admission, authority: try derBytes(of: authority),
+            role: role, admission: admission, authority: authority.der,
             certificate: certificate, endpoints: endpoints, server: server)
         guard let sealed = grant.sealed(to: admission.joinerKey) else {
             throw HostFailure("cannot encrypt the join grant for the joining node's key")

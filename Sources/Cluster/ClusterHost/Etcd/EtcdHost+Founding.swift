@@ -41,7 +41,7 @@ extension EtcdHost {
         let authority = try CertificateAuthority(
             name: "\(settings.clusterToken) cluster g\(generation)")
         let certificate = try authority.issue(for: identity, ownKey: key)
-        let caCertificate = try derBytes(of: authority)
+        let caCertificate = authority.der
         let cluster = ClusterIdentity(
             generation: generation, caHash: sha256(caCertificate))
         try storeCA(caCertificate, key: authority.rawKey)
@@ -62,13 +62,6 @@ extension EtcdHost {
         defer { zeroize(&key) }
         try writeFile(paths.caCertificate, Array(certificatePEM(certificate).utf8))
         try writeFile(paths.caKey, key)
-    }
-
-    func derBytes(of authority: CertificateAuthority) throws(HostFailure) -> [UInt8] {
-        guard let bytes = try? authority.certificate.derBytes else {
-            throw HostFailure("cannot write the CA certificate")
-        }
-        return bytes
     }
 
     /// Called once READY is certified. The record is written before the release: if the daemon dies

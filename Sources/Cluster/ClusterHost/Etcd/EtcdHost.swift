@@ -63,8 +63,8 @@ final class EtcdHost: DatastoreHost {
     func hostKey() throws(HostFailure) -> HostKey {
         try makeDirectory(paths.directory)
         if fileExists(paths.key) { return try HostKey(pem: try readText(paths.key)) }
-        let key = HostKey()
-        try writeFile(paths.key, Array(key.pem.utf8))
+        let key = try HostKey()
+        try writeFile(paths.key, Array(try key.pem.utf8))
         return key
     }
 

@@ -1,7 +1,5 @@
 import Cryptography
 import MeshBase
-import SwiftASN1
-import X509
 
 /// K3s' server CA file. It holds one certificate that K3s generated, or several after `k3s
 /// certificate rotate-ca` or with a custom CA chain. The first one is the signing CA.
@@ -15,20 +13,17 @@ struct K3sServerCA {
     init(_ file: [UInt8]) {
         self.file = file
         let text = String(decoding: file, as: UTF8.self)
-        let documents = (try? PEMDocument.parseMultiple(pemString: text)) ?? []
-        certificates = documents.prefix(K3sServerCA.limit).compactMap {
-            try? Certificate(pemDocument: $0)
-        }
+        certificates = PEM.decode(text, label: "CERTIFICATE").prefix(K3sServerCA.limit)
+            .compactMap(Certificate.init(der:))
     }
 
     /// The CA hash in K3s' tokens: the hash of the file if it has one certificate, and otherwise
     /// the hash of the first certificate's root (K3s' pkg/clientaccess/token.go, `hashCA`).
     var tokenHash: Bytes32 {
         var visited: Set<Certificate> = []
-        guard certificates.count > 1, let root = root(of: certificates[0], visited: &visited),
-            let der = try? root.derBytes
+        guard certificates.count > 1, let root = root(of: certificates[0], visited: &visited)
         else { return sha256(file) }
-        return sha256(der)
+        return sha256(root.der)
     }
 
     /// Returns the certified hash if this is the certified CA or was rotated from it, and otherwise
@@ -41,7 +36,7 @@ struct K3sServerCA {
         if [own, sha256(file)].contains(certified) { return certified }
         let former = [certified, record.renewed].compactMap { $0 }
         let isRenewed = ancestors.contains { certificate in
-            guard let der = try? certificate.derBytes else { return false }
+            let der = certificate.der
             // A CA that K3s generated is hashed as a PEM file with only that certificate.
             return former.contains(sha256(der))
                 || former.contains(sha256(Array(certificatePEM(der).utf8)))
@@ -82,15 +77,7 @@ struct K3sServerCA {
 
 extension Certificate {
     /// Uses the same test as K3s to distinguish roots from intermediates.
-    fileprivate var isRoot: Bool {
-        guard let authority = try? extensions.authorityKeyIdentifier?.keyIdentifier else {
-            return true
-        }
-        return authority == (try? extensions.subjectKeyIdentifier?.keyIdentifier)
-    }
+    fileprivate var isRoot: Bool { authorityKeyID == nil || authorityKeyID == subjectKeyID }
 
-    fileprivate func isIssuer(of child: Certificate) -> Bool {
-        guard case .isCertificateAuthority? = try? extensions.basicConstraints else { return false }
-        return subject == child.issuer && publicKey.isValidSignature(child.signature, for: child)
-    }
+    fileprivate func isIssuer(of child: Certificate) -> Bool { isCA && child.isSigned(by: self) }
 }

@@ -2,7 +2,6 @@ import ClusterPlan
 import FoundationEssentials
 import Glibc
 import MeshBase
-import X509
 
 /// Reports datastore conditions that will need maintenance, and takes snapshots of a plain etcd.
 /// Calls block.
@@ -78,11 +77,9 @@ package struct DatastoreMaintenance: Sendable {
 
     /// Returns the expiry of the first certificate in a file. The others are CAs.
     private func end(ofCertificate path: String) -> UInt64? {
-        let mark = "-----END CERTIFICATE-----"
-        guard let text = try? readText(path), let range = text.firstRange(of: mark),
-            let certificate = try? Certificate(pemEncoded: String(text[..<range.upperBound]))
+        guard let der = try? certificateDER(readText(path)), let end = Certificate(der: der)?.expiry
         else { return nil }
-        return UInt64(max(1, certificate.notValidAfter.timeIntervalSince1970))
+        return UInt64(max(1, end))
     }
 
     /// - Parameter program: a path, or a name in the standard directories.

@@ -3,13 +3,23 @@ import MeshBase
 import MeshNode
 import ProcessSupport
 
+extension NetworkToken {
+    /// Parses a token of edgevpn-swift or of edgevpn.
+    package init(anyFormat text: String) throws(TokenProblem) {
+        if let seeded = try EdgevpnToken.token(from: text) {
+            self = seeded
+        } else {
+            self = try NetworkToken(parsing: text)
+        }
+    }
+}
+
 /// Parses a token. `path` identifies its source in error messages.
 package func parseToken(
     _ text: String, path: String, fix: String = "copy the whole line that `token new` printed"
 ) throws(CommandFailure) -> NetworkToken {
     do throws(TokenProblem) {
-        if let seeded = try EdgevpnToken.token(from: text) { return seeded }
-        return try NetworkToken(parsing: text)
+        return try NetworkToken(anyFormat: text)
     } catch {
         throw .usageError(path, "\(error)", fix: fix)
     }

@@ -3,7 +3,6 @@ import ClusterPlan
 import Logging
 import MeshNode
 import Runtime
-import ServiceLifecycle
 
 /// Keeps the machine's current DNS name in its etcd certificate. The name changes with the hostname
 /// and the zone, and at run time when two machines use the same hostname.
@@ -26,11 +25,9 @@ actor EtcdCertificateService: Service {
     }
 
     func run() async throws {
-        await cancelWhenGracefulShutdown {
-            repeat {
-                await self.update()
-            } while (try? await Task.sleep(for: EtcdCertificateService.interval)) != nil
-        }
+        repeat {
+            await update()
+        } while (try? await Task.sleep(for: EtcdCertificateService.interval)) != nil
     }
 
     private func update() async {

@@ -6,7 +6,6 @@ import HostNetwork
 import Logging
 import MeshNode
 import Runtime
-import ServiceLifecycle
 import Synchronization
 
 /// Periodically checks whether the host firewall accepts traffic from the mesh, and reports it if
@@ -43,11 +42,9 @@ package actor FirewallService: Service {
     }
 
     package func run() async throws {
-        await cancelWhenGracefulShutdown {
-            while !Task.isCancelled {
-                let pause = await self.look()
-                try? await Task.sleep(for: pause)
-            }
+        while !Task.isCancelled {
+            let pause = await look()
+            try? await Task.sleep(for: pause)
         }
     }
 

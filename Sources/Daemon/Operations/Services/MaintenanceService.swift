@@ -4,7 +4,6 @@ import LinuxIO
 import Logging
 import MeshBase
 import Runtime
-import ServiceLifecycle
 
 /// Takes snapshots if the datastore does not, and publishes this machine's maintenance report.
 package actor MaintenanceService: Service {
@@ -24,18 +23,16 @@ package actor MaintenanceService: Service {
     }
 
     package func run() async throws {
-        await cancelWhenGracefulShutdown {
-            var isKnown = false
-            while true {
-                do {
-                    try await Task.sleep(
-                        for: isKnown
-                            ? MaintenanceService.interval : MaintenanceService.firstInterval)
-                } catch {
-                    return
-                }
-                isKnown = await self.look() || isKnown
+        var isKnown = false
+        while true {
+            do {
+                try await Task.sleep(
+                    for: isKnown
+                        ? MaintenanceService.interval : MaintenanceService.firstInterval)
+            } catch {
+                return
             }
+            isKnown = await look() || isKnown
         }
     }
 

@@ -6,7 +6,6 @@ import MeshBase
 import MeshNode
 import NetAddress
 import Runtime
-import ServiceLifecycle
 
 /// Executes ``RestoreRun`` and ``RestoreStep`` for any ``DatastoreRestore``. Requests and responses
 /// are ledger entries, so they also reach a server that comes back later.
@@ -40,15 +39,13 @@ package actor RestoreService: Service {
     private var interval: Duration { current?.isOver ?? true ? .seconds(2) : .milliseconds(500) }
 
     package func run() async throws {
-        await cancelWhenGracefulShutdown {
-            await self.recoverAfterCrash()
-            while true {
-                await self.look()
-                do {
-                    try await Task.sleep(for: self.interval)
-                } catch {
-                    return
-                }
+        await recoverAfterCrash()
+        while true {
+            await look()
+            do {
+                try await Task.sleep(for: interval)
+            } catch {
+                return
             }
         }
     }

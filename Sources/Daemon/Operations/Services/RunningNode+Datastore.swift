@@ -1,7 +1,7 @@
 import ClusterHost
 import ClusterPlan
 import Logging
-import ServiceLifecycle
+import Runtime
 
 extension RunningNode {
     /// Enables the operations that `datastore` supports: restores and client configuration.

@@ -7,7 +7,6 @@ import MeshBase
 import MeshNode
 import NetAddress
 import Runtime
-import ServiceLifecycle
 
 /// Executes ``UpgradeRun`` on the machine where `cluster upgrade` was run, and handles its requests
 /// on every machine.
@@ -40,16 +39,14 @@ package actor UpgradeService: Service {
     }
 
     package func run() async throws {
-        await cancelWhenGracefulShutdown {
-            await self.closeInterruptedUpgrade()
-            while true {
-                await self.look()
-                let isBusy = await self.current.map { !$0.isOver } ?? false
-                do {
-                    try await Task.sleep(for: isBusy ? .milliseconds(500) : .seconds(2))
-                } catch {
-                    return
-                }
+        await closeInterruptedUpgrade()
+        while true {
+            await look()
+            let isBusy = current.map { !$0.isOver } ?? false
+            do {
+                try await Task.sleep(for: isBusy ? .milliseconds(500) : .seconds(2))
+            } catch {
+                return
             }
         }
     }

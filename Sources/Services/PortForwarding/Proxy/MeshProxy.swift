@@ -25,6 +25,8 @@ package final class MeshProxy: Sendable {
 
     package let choices: ProxyOptions
     package let device: InProcessDevice
+    /// Connections for code in this process, which need no local port.
+    package let streams: MemberStreams
     let bell: Doorbell
     private let updates = Mutex(Updates())
     private let openConnections = Atomic<Int>(0)
@@ -43,6 +45,7 @@ package final class MeshProxy: Sendable {
             try InProcessDevice(name: "none")
         }
         bell = try wrapSystem { () throws(SystemCallError) in try Doorbell() }
+        streams = MemberStreams(bell: bell)
         let listeners = try MeshProxy.listeners(choices)
         for forward in choices.forwards where !forward.listen.ip.isLoopback {
             logger.warning(
@@ -58,6 +61,9 @@ package final class MeshProxy: Sendable {
             throw .system(error)
         }
     }
+
+    // The thread may never have started.
+    deinit { streams.stop() }
 
     private static func stack(
         _ device: InProcessDevice, mtu: Int
@@ -154,10 +160,6 @@ extension NodeServiceError {
     fileprivate init(_ problem: UserspaceTCPStack.Problem) {
         self =
             switch problem {
-            case .noLibrary:
-                .noProxy(
-                    "the proxy requires the lwIP library, which is not installed",
-                    fix: "install it, for example with `apt install liblwip-dev`")
             case .otherVersion:
                 .noProxy(
                     "the installed lwIP version differs from the one this binary was built with",
@@ -169,8 +171,8 @@ extension NodeServiceError {
                     fix: "rebuild it with Debian's liblwip-dev installed")
             case .inUse:
                 .noProxy(
-                    "this process already runs a proxy",
-                    fix: "start a separate process for each mesh")
+                    "this process already runs a node without an interface",
+                    fix: "stop that node first, or start a separate process for each mesh")
             }
     }
 }

@@ -63,12 +63,16 @@ final class ProxyLoop: @unchecked Sendable {
     deinit { room.deallocate() }
 
     func run(_ proxy: MeshProxy) {
+        let streams = MemberStreamTable(proxy.streams, stack)
+        defer { streams.stop() }
         while true {
             let pause = stack.work()
             while let stream = stack.nextChanged() { handle(stream) }
+            streams.advance(names: names)
             reportEvictions()
             proxy.report(connections: connections.count)
-            let isWaiting = pausedListeners.deadline != nil || !connections.isEmpty
+            let isWaiting =
+                pausedListeners.deadline != nil || !connections.isEmpty || streams.isBusy
             for event in poller.wait(milliseconds: isWaiting ? min(pause, 500) : pause) {
                 switch event.token {
                 case ProxyLoop.deviceToken: break
@@ -155,6 +159,7 @@ final class ProxyLoop: @unchecked Sendable {
     // MARK: - Members
 
     private func handle(_ stream: UserspaceTCPStream) {
+        guard !MemberStreamTable.owns(stream) else { return }
         if stream.token == 0 { return serve(stream) }
         guard let connection = connections[stream.token] else { return stream.end() }
         if connection.phase == .connectingToMember {
