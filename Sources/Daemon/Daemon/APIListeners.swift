@@ -3,7 +3,7 @@ import Glibc
 import HTTPAPI
 import Logging
 import ProcessSupport
-import ServiceLifecycle
+import Runtime
 
 /// Where the API of a node listens.
 enum APIListeners {
@@ -94,8 +94,6 @@ struct APIService: Service {
     let routes: Routes
 
     func run() async throws {
-        try await cancelWhenGracefulShutdown {
-            try await server.run(routes)
-        }
+        try await server.run(routes)
     }
 }

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Logs one line per message to standard error, with the level and the text. Timestamps are left to
 /// the log collector, such as systemd or a container runtime.
-struct LineLogHandler: LogHandler {
+package struct LineLogHandler: LogHandler {
     private final class SharedLevel: Sendable {
         let value: Mutex<Logger.Level> = Mutex(.info)
     }
@@ -12,18 +12,24 @@ struct LineLogHandler: LogHandler {
     private let level: SharedLevel = SharedLevel()
 
     /// Shared by all copies of a logger, so that it can change while the node runs.
-    var logLevel: Logger.Level {
+    package var logLevel: Logger.Level {
         get { level.value.withLock { $0 } }
         set { level.value.withLock { $0 = newValue } }
     }
-    var metadata: Logger.Metadata = [:]
+    package var metadata: Logger.Metadata = [:]
+    private let write: @Sendable (String) -> Void
 
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+    /// - Parameter write: receives the lines in place of standard error.
+    package init(write: @escaping @Sendable (String) -> Void = { printError($0) }) {
+        self.write = write
+    }
+
+    package subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }
         set { metadata[key] = newValue }
     }
 
-    func log(event: LogEvent) {
-        printError("\(event.level): \(event.message)")
+    package func log(event: LogEvent) {
+        write("\(event.level): \(event.message)")
     }
 }

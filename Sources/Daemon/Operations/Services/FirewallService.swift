@@ -7,7 +7,6 @@ import Logging
 import MeshNode
 import ProcessSupport
 import Runtime
-import ServiceLifecycle
 import Synchronization
 
 /// Periodically checks whether the host firewall accepts traffic from the mesh, and reports it if
@@ -44,11 +43,9 @@ package actor FirewallService: Service {
     }
 
     package func run() async throws {
-        await cancelWhenGracefulShutdown {
-            while !Task.isCancelled {
-                let pause = await self.look()
-                try? await Task.sleep(for: pause)
-            }
+        while !Task.isCancelled {
+            let pause = await look()
+            try? await Task.sleep(for: pause)
         }
     }
 

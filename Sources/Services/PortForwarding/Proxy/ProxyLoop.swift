@@ -62,12 +62,16 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     deinit { room.deallocate() }
 
     func advance(to now: BootInstant) -> BootInstant? {
+        let streams = MemberStreamTable(proxy.streams, stack)
+        defer { streams.stop() }
         handleTimeouts(at: now)
         let pause = stack.work()
         while let stream = stack.nextChanged() { handle(stream) }
-        reportEvictions()
+        streams.advance(names: names)
+            reportEvictions()
         connectionCount.store(connections.count, ordering: .relaxed)
-        return now + .milliseconds(connections.isEmpty ? pause : min(pause, 500))
+        return now +
+                .milliseconds(connections.isEmpty || streams.isBusy ? pause : min(pause, 500))
     }
 
     func apply(_ commands: Commands) {
@@ -132,6 +136,7 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     // MARK: - Members
 
     private func handle(_ stream: UserspaceTCPStream) {
+        guard !MemberStreamTable.owns(stream) else { return }
         if stream.token == 0 { return serve(stream) }
         guard let connection = connections[stream.token] else { return stream.end() }
         if connection.phase == .connectingToMember {
