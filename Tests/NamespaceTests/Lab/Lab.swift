@@ -166,21 +166,24 @@ struct LabHost: Sendable {
 
 /// Waits for capacity, runs `body` with a new lab, and always cleans up afterward.
 func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async throws {
-    await LabScheduler.shared.begin(load)
+    let test: [String] = Test.current?.id.nameComponents ?? []
+    let suite: String = test.dropLast().joined(separator: "/")
+    let requested: ContinuousClock.Instant = .now
+    await LabScheduler.shared.begin(load, in: suite)
+    let admitted: ContinuousClock.Instant = .now
+    var failure: (any Error)?
     do {
         let lab = try Lab(serial: LabNumbers.next())
-        do {
-            try await body(lab)
-        } catch {
-            await lab.remove()
-            throw error
-        }
+        do { try await body(lab) } catch { failure = error }
         await lab.remove()
     } catch {
-        await LabScheduler.shared.end(load)
-        throw error
+        failure = error
     }
-    await LabScheduler.shared.end(load)
+    await LabTimes.shared.record(
+        test.joined(separator: "/"), load, requested: requested, admitted: admitted,
+        extra: LabScheduler.shared.extra)
+    await LabScheduler.shared.end(load, in: suite)
+    if let failure { throw failure }
 }
 
 /// The default timeout. It is generous even for a machine running many labs, because these tests
@@ -188,14 +191,19 @@ func withLab(_ load: LabLoad = .usual, _ body: (Lab) async throws -> Void) async
 let waitLimit: Duration = .seconds(60)
 
 /// Polls until `condition` holds. Fails the test with `what` after `limit`.
+///
+/// Most polls start a process, so the default pause grows from 100 to 400 ms during a long wait.
+/// Pass `pause` to catch a state that lasts only briefly.
 func eventually(
     _ what: String, within limit: Duration = waitLimit,
-    every pause: Duration = .milliseconds(100),
+    every pause: Duration? = nil,
     _ condition: () async throws -> Bool
 ) async throws {
-    let end = ContinuousClock.now + limit
+    let start: ContinuousClock.Instant = .now
     while try await !condition() {
-        guard ContinuousClock.now < end else { throw LabFailure("not within \(limit): \(what)") }
-        try await Task.sleep(for: pause)
+        let elapsed: Duration = .now - start
+        guard elapsed < limit else { throw LabFailure("not within \(limit): \(what)") }
+        try await Task.sleep(
+            for: pause ?? min(max(elapsed / 20, .milliseconds(100)), .milliseconds(400)))
     }
 }

@@ -93,13 +93,16 @@ final class LabProcess: Sendable {
     @discardableResult
     func end(within limit: Duration) async throws -> Int32 {
         let end = ContinuousClock.now + limit
+        // A lab's setup runs hundreds of commands that take a few milliseconds each.
+        var pause: Duration = .milliseconds(4)
         while true {
             if let code = exitCode { return code }
             guard ContinuousClock.now < end else {
                 kill(identifier, SIGKILL)
                 throw LabFailure("still running after \(limit): \(command)\n\(output)")
             }
-            try await Task.sleep(for: .milliseconds(20))
+            try await Task.sleep(for: pause)
+            pause = min(pause * 2, .milliseconds(20))
         }
     }
 
