@@ -1,8 +1,7 @@
 import Foundation
 import Testing
 
-/// The numbers in docs/development/protocols/bounds.md are those of the code.
-@Suite struct BoundsTests {
+@Suite("Documented bounds") struct BoundsTests {
     private struct Row: CustomTestStringConvertible {
         let what: String
         let bound: Int
@@ -28,7 +27,8 @@ import Testing
         }
     }
 
-    @Test func theTableSaysWhatTheCodeSays() throws {
+    @Test("The numbers in bounds.md match the constants in the code")
+    func theTableSaysWhatTheCodeSays() throws {
         let rows = try Self.rows
         #expect(rows.count > 30)
         let files = SourceTree.files(in: "Sources", suffixes: [".swift"])
@@ -42,7 +42,7 @@ import Testing
         }
     }
 
-    /// A number of the code, or one shifted or multiplied by another.
+    /// Evaluates an integer literal, or the shift or product of two.
     private static func value(_ text: String) -> Int? {
         let words = text.replacing("_", with: "").split(separator: " ")
         let numbers = words.compactMap { Int($0) }

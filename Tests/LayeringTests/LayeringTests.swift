@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The layers of docs/development/architecture.md. A new target gets its line here and there.
+/// The layers of docs/development/architecture.md. Add a new target in both places.
 private let layers: [String: Int] = [
     "MeshBase": 0, "CSodium": 0, "CLinux": 0, "CNetlink": 0, "CPacketCipher": 0,
     "CFileSystem": 0, "CProcess": 0, "COpenSSL": 0, "CChecksum": 0,
@@ -47,36 +47,37 @@ private let rules = [
     Rule(
         targets: SourceTree.groups.filter { pureGroups.contains($0.value) }.keys.sorted(),
         modules: ["Glibc", "Musl", "Dispatch", "NIOCore", "NIOPosix", "CLinux", "CFileSystem"],
-        reason: "their folder promises that they do no I/O"),
+        reason: "code in these folders must do no I/O"),
     Rule(
         targets: cores,
         modules: [
             "LinuxIO", "Runtime", "NIO", "NIOCore", "NIOPosix", "NIOHTTP1", "Dispatch", "Logging",
             "Foundation", "FoundationEssentials", "Glibc", "Musl", "Crypto", "Observation",
         ],
-        reason: "determinism: a core that can log can block, and one with Foundation can ask "
-            + "the clock"),
+        reason: "cores must be deterministic; logging can block, and Foundation can read the "
+            + "clock"),
     Rule(
         targets: ["DataPlane"], modules: ["MeshNode", "Ledger", "Consensus", "Kademlia"],
-        reason: "the packet path must not be able to ask a question"),
+        reason: "the packet path must not call into the control plane"),
     Rule(
         targets: ["MeshNode"], modules: ["DataPlane", "Storage"],
-        reason: "the simulator would need them"),
+        reason: "the simulator must run MeshNode without them"),
     Rule(
         targets: ["HTTPAPI", "ClusterHost"], modules: ["Runtime"],
-        reason: "the API's machinery and the datastores know no node; Operations joins them"),
+        reason: "only Operations connects the HTTP server and the datastores to a node"),
     Rule(
         targets: ["Simulator"], modules: ["Runtime", "LinuxIO"],
-        reason: "one node, two interpreters"),
+        reason: "the simulator replaces the runtime as the interpreter of a node"),
     Rule(
         targets: layers.keys.sorted(), modules: ["Foundation", "NIOFoundationCompat"],
-        reason: "all of Foundation weighs 45 MB in a static program; FoundationEssentials has "
+        reason: "all of Foundation adds 45 MB to a static binary; FoundationEssentials has "
             + "what the upper layers need"),
 ]
 
-@Suite("Modules import only what is below them")
+@Suite("Module layers")
 struct LayeringTests {
-    @Test func everyTargetHasItsLayer() {
+    @Test("Every target has a layer")
+    func everyTargetHasItsLayer() {
         for target in SourceTree.targets {
             #expect(
                 layers[target] != nil,
@@ -85,7 +86,8 @@ struct LayeringTests {
         }
     }
 
-    @Test func arrowsGoDownOnly() throws {
+    @Test("A module imports only from lower layers")
+    func arrowsGoDownOnly() throws {
         for target in SourceTree.targets {
             guard let layer = layers[target] else { continue }
             for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
@@ -111,7 +113,7 @@ struct LayeringTests {
         }
     }
 
-    @Test(arguments: rules)
+    @Test("No module has a forbidden import", arguments: rules)
     fileprivate func neverMeansNever(_ rule: Rule) throws {
         for target in rule.targets {
             for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
@@ -120,25 +122,29 @@ struct LayeringTests {
         }
     }
 
-    /// The package is there for libyaml, the module CYaml.
-    @Test func yamsIsNotImportedSinceItNeedsAllOfFoundation() throws {
+    /// The Yams package is a dependency only for its CYaml module, which is libyaml.
+    @Test("No module imports Yams, which needs all of Foundation")
+    func yamsIsNotImportedSinceItNeedsAllOfFoundation() throws {
         for target in SourceTree.targets {
             for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target)) {
-                #expect(module != "Yams", "\(place) imports Yams; CYaml has its parser")
+                #expect(module != "Yams", "\(place) imports Yams; import CYaml instead")
             }
         }
     }
 
-    /// Locks that decide nothing. TransportSession is shared with packet threads and holds the
-    /// lock of its replay window; SecretBytes hands out slots of locked memory.
+    /// Locks that do not affect any outcome. TransportSession shares its replay window with packet
+    /// threads, and SecretBytes allocates from a pool of locked memory.
     private static let locks = ["/TransportSession", "/SecretBytes.swift"]
 
-    @Test(arguments: [
-        "Task", "await", "async", "actor", "Mutex", "NSLock", "ContinuousClock",
-        "SuspendingClock", "SystemRandomNumberGenerator", "DispatchQueue", "Date()", "print(",
-        ".randomElement()", ".shuffled()", "UUID()", "getenv", "clock_gettime", "pthread_create",
-        "Hasher()", "hashValue",
-    ])
+    @Test(
+        "Protocol cores use no clocks, tasks, locks or global randomness",
+        arguments: [
+            "Task", "await", "async", "actor", "Mutex", "NSLock", "ContinuousClock",
+            "SuspendingClock", "SystemRandomNumberGenerator", "DispatchQueue", "Date()", "print(",
+            ".randomElement()", ".shuffled()", "UUID()", "getenv", "clock_gettime",
+            "pthread_create",
+            "Hasher()", "hashValue",
+        ])
     func coresDecideFromTheirInputsAlone(_ word: String) throws {
         for target in cores {
             for path in SourceTree.files(in: SourceTree.folder(of: target), suffixes: [".swift"]) {
@@ -150,7 +156,7 @@ struct LayeringTests {
                     #expect(
                         !contains(line, word: word),
                         """
-                        \(path):\(number + 1) says \(word): the simulator replays a seed only \
+                        \(path):\(number + 1) uses \(word): the simulator replays a seed only \
                         if time, keys and randomness are arguments
                         """)
                 }
@@ -158,7 +164,8 @@ struct LayeringTests {
         }
     }
 
-    @Test func randomNumbersInCoresComeFromAGenerator() throws {
+    @Test("Protocol cores draw random numbers from a generator argument")
+    func randomNumbersInCoresComeFromAGenerator() throws {
         for target in cores {
             for path in SourceTree.files(in: SourceTree.folder(of: target), suffixes: [".swift"]) {
                 let code = try SourceTree.code(path).joined(separator: "\n")
@@ -171,13 +178,14 @@ struct LayeringTests {
         }
     }
 
-    /// A dependency in the manifest that no file imports yet is an invitation.
-    @Test func theManifestObeysTheSameRules() throws {
+    /// A dependency that no file imports yet would still allow a forbidden import.
+    @Test("The dependencies in Package.swift follow the import rules")
+    func theManifestObeysTheSameRules() throws {
         for (target, dependencies) in try manifestDependencies() {
             guard let layer = layers[target] else { continue }
             for dependency in dependencies.sorted() {
                 if let other = layers[dependency] {
-                    // A shim may stand on the system library that it wraps.
+                    // A shim may depend on the system library that it wraps.
                     let isShim = layer == 0 && other == 0 && target.hasPrefix("C")
                     #expect(
                         other < layer || isShim,
@@ -192,16 +200,17 @@ struct LayeringTests {
         }
     }
 
-    @Test func theManifestNamesWhatIsImported() throws {
+    @Test("Package.swift declares every imported module")
+    func theManifestNamesWhatIsImported() throws {
         let manifest = try manifestDependencies()
         for target in SourceTree.targets {
             let dependencies = try #require(
-                manifest[target], "Sources/\(target) is no target of Package.swift")
+                manifest[target], "Sources/\(target) is not a target in Package.swift")
             for (module, place) in try SourceTree.imports(in: SourceTree.folder(of: target))
             where layers[module] != nil {
                 #expect(
                     dependencies.contains(module),
-                    "\(place): \(target) imports \(module); Package.swift does not say so")
+                    "\(place): \(target) imports \(module); declare it in Package.swift")
             }
         }
     }
@@ -212,7 +221,7 @@ struct LayeringTests {
             var dependencies: [[String: [Name]]]
         }
 
-        /// A target's dependency is a list of names, conditions and absent things.
+        /// A target's dependency is a list of names, conditions and nulls.
         struct Name: Decodable {
             var text: String?
 
@@ -242,7 +251,7 @@ struct LayeringTests {
     }
 }
 
-/// Whether `line` holds `word` and no longer word around it.
+/// Whether `line` contains `word`, other than as part of a longer word.
 func contains(_ line: String, word: String) -> Bool {
     var rest = line[...]
     while let found = rest.range(of: word) {
@@ -261,7 +270,7 @@ func contains(_ line: String, word: String) -> Bool {
     return false
 }
 
-/// The text up to the parenthesis that closes a call whose opening one came just before.
+/// Returns the text up to the closing parenthesis. `text` starts after the opening one.
 func argumentList(_ text: String) -> String {
     var depth = 1
     var result = ""

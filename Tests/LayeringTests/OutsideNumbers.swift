@@ -1,7 +1,7 @@
 import Foundation
 
-/// Numbers that others choose, known by their names: what is read as 32 or 64 bits, parsed from a text,
-/// or taken from bencode. A copy under another name escapes it; the fuzzers look for those.
+/// The names of untrusted numbers: those read as 32 or 64 bits, parsed from text or taken from
+/// bencode. A copy under another name is not detected; the fuzzers cover those.
 struct OutsideNumbers {
     /// Local constants by their file, and properties by their module.
     private var names: [String: Set<String>] = [:]
@@ -26,7 +26,7 @@ struct OutsideNumbers {
             let lines = try SourceTree.code(path)
             for (line, next) in zip(lines, lines.dropFirst()) {
                 let text = next.drop { $0 == " " }.hasPrefix("else") ? line + " else" : line
-                // Identifiers are compared and looked up, never counted with.
+                // Identifiers are compared and looked up, never used in arithmetic.
                 for found in readings.flatMap({ $0.captures(in: text) }) where found[1] != "id" {
                     let isLocal = !found[0].isEmpty
                     names[isLocal ? path : Self.module(of: path), default: []].insert(found[1])
@@ -36,7 +36,7 @@ struct OutsideNumbers {
         }
     }
 
-    /// Whether one of them is an operand in this line of the file.
+    /// Whether an untrusted number is an operand in this line of the file.
     func areComputedWith(in path: String, line: String) -> Bool {
         operands.flatMap { $0.captures(in: line) }.joined().contains { operand in
             guard let dot = operand.lastIndex(of: ".") else {
@@ -56,8 +56,8 @@ struct OutsideNumbers {
 }
 
 extension NSRegularExpression {
-    /// The groups of each match; empty for one that took no part.
-    fileprivate func captures(in text: String) -> [[String]] {
+    /// Returns the groups of each match. A group that did not match is empty.
+    func captures(in text: String) -> [[String]] {
         matches(in: text, range: NSRange(text.startIndex..., in: text)).map { match in
             (1..<match.numberOfRanges).map { group in
                 Range(match.range(at: group), in: text).map { String(text[$0]) } ?? ""

@@ -1,6 +1,6 @@
 import Foundation
 
-/// The project as files.
+/// Reads the project's files.
 enum SourceTree {
     /// The directory of Package.swift.
     static let root: URL = {
@@ -46,7 +46,7 @@ enum SourceTree {
         return (names ?? []).filter { !$0.hasPrefix(".") }
     }
 
-    /// Every import below `folder`: the module's name and where it stands.
+    /// Every import below `folder`: the module's name and its location.
     static func imports(in folder: String) throws -> [(module: String, place: String)] {
         var result: [(String, String)] = []
         for path in files(in: folder, suffixes: [".swift"]) {
@@ -87,7 +87,7 @@ enum SourceTree {
         }
     }
 
-    /// Runs a program in the root directory: its exit code and everything it said.
+    /// Runs a program in the root directory, and returns its exit code and output.
     static func output(of arguments: [String]) throws -> (code: Int32, text: String) {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
@@ -97,8 +97,8 @@ enum SourceTree {
         process.standardError = pipe
         process.standardOutput = pipe
         try process.run()
-        let said = pipe.fileHandleForReading.readDataToEndOfFile()
+        let output = pipe.fileHandleForReading.readDataToEndOfFile()
         process.waitUntilExit()
-        return (process.terminationStatus, String(decoding: said, as: UTF8.self))
+        return (process.terminationStatus, String(decoding: output, as: UTF8.self))
     }
 }

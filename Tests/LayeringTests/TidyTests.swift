@@ -8,17 +8,20 @@ struct TidyTests {
         + SourceTree.files(in: "Tests", suffixes: [".swift"])
         + SourceTree.files(in: "Benchmarks", suffixes: [".swift"])
 
-    /// Spelled in halves, so that this file does not find itself.
-    @Test(arguments: [
-        ("TO" + "DO", "finish it or leave it out"), ("FIX" + "ME", "fix it or leave it out"),
-        ("HA" + "CK", "say what it is instead"), ("not impl" + "emented", "leave it out"),
-        ("@test" + "able", "tests use what other targets may use"),
-        ("unowned(un" + "safe)", "a dangling reference is undefined behaviour"),
-        ("-Ounch" + "ecked", "checks are part of the product"),
-        ("/wo" + "rk/", "a path of one machine means nothing elsewhere"),
-        ("/tmp" + "/h/", "a path of one machine means nothing elsewhere"),
-        ("/ho" + "me/", "a path of one machine means nothing elsewhere"),
-    ])
+    /// The words are split so that this file does not match them.
+    @Test(
+        "Code and docs contain no banned words",
+        arguments: [
+            ("TO" + "DO", "finish it or leave it out"), ("FIX" + "ME", "fix it or leave it out"),
+            ("HA" + "CK", "describe the workaround instead"),
+            ("not impl" + "emented", "leave it out"),
+            ("@test" + "able", "tests use what other targets may use"),
+            ("unowned(un" + "safe)", "a dangling reference is undefined behavior"),
+            ("-Ounch" + "ecked", "checks are part of the product"),
+            ("/wo" + "rk/", "the path exists only on one machine"),
+            ("/tmp" + "/h/", "the path exists only on one machine"),
+            ("/ho" + "me/", "the path exists only on one machine"),
+        ])
     func someWordsAreNotWritten(_ word: String, _ reason: String) throws {
         let documents =
             SourceTree.files(in: "docs", suffixes: [".md"]) + ["README.md", "Package.swift"]
@@ -28,16 +31,17 @@ struct TidyTests {
             for (number, line) in text.split(
                 separator: "\n", omittingEmptySubsequences: false
             ).enumerated() {
-                #expect(!line.contains(word), "\(path):\(number + 1) says \(word): \(reason)")
+                #expect(!line.contains(word), "\(path):\(number + 1) contains \(word): \(reason)")
             }
         }
     }
 
-    @Test func theTopLevelHoldsWhatItShould() throws {
+    @Test("The top level contains only the expected files")
+    func theTopLevelHoldsWhatItShould() throws {
         let allowed: Set<String> = [
             "Package.swift", "Package.resolved", "Sources", "Tests", "Benchmarks", "docs",
             "README.md", "LICENSE",
-            // What `.scripts/dist` makes; git ignores it.
+            // The output of `.scripts/dist`, which git ignores.
             "dist",
         ]
         let names = try FileManager.default.contentsOfDirectory(atPath: SourceTree.root.path)
@@ -46,10 +50,11 @@ struct TidyTests {
         }
     }
 
-    /// A ratchet, not a wall: a file may be long for a reason that stands here, and may not grow.
+    /// Files that may exceed the limit, each with a reason and its current length.
     private static let longFiles: [String: Int] = [:]
 
-    @Test func filesStayShort() throws {
+    @Test("No file exceeds the line limit")
+    func filesStayShort() throws {
         for path in TidyTests.sources {
             let count = try SourceTree.text(path).utf8.count { $0 == UInt8(ascii: "\n") }
             let usual = path.hasPrefix("Sources/") ? 450 : 800
@@ -60,8 +65,8 @@ struct TidyTests {
         }
     }
 
-    /// A target without tests is a target that nobody dares to change.
-    @Test func everyTargetIsTested() {
+    @Test("Every Swift target has tests")
+    func everyTargetIsTested() {
         let exempt: Set<String> = [
             // Exercised by running the program: Tests/NamespaceTests.
             "edgevpn-swift",
@@ -87,11 +92,12 @@ struct TidyTests {
         #expect(code == 0, "\(output)")
     }
 
-    @Test func theFormatterHasNothingToSay() throws {
-        let (code, said) = try SourceTree.output(of: [
+    @Test("swift format finds no problem")
+    func theFormatterHasNothingToSay() throws {
+        let (code, output) = try SourceTree.output(of: [
             "swift", "format", "lint", "--strict", "--parallel", "--recursive",
             "--configuration", ".swift-format", "Package.swift", "Sources", "Tests",
         ])
-        #expect(code == 0, "swift format lint --strict says:\n\(said)")
+        #expect(code == 0, "swift format lint --strict reports:\n\(output)")
     }
 }

@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// Swift ends the program where C would run on, so no value from outside may reach what can stop it:
-/// a datagram, a frame, an entry of the ledger, a name, a gateway's or resolver's answer, a file, a request.
+/// A trap terminates the node, so no untrusted value may cause one, whether it comes from a
+/// datagram, a frame, a ledger entry, a name, a gateway, a resolver, a file or a request.
 ///
-/// Each expression that can end the program, and that a search finds, stands here with the reason why nothing
-/// from outside decides it. A new one needs its line; better is a guard that refuses the value.
-@Suite("Nothing from outside ends the program")
+/// These tests search for expressions that can trap, and list each with the reason why input cannot
+/// trigger it. Prefer a guard that rejects the value to a new row.
+@Suite("Untrusted input cannot cause a trap")
 struct TrapTests {
     private struct Place {
         let file: String
@@ -27,7 +27,7 @@ struct TrapTests {
         return "\(parts[2])/\(parts[parts.count - 1])"
     }
 
-    /// Compares what stands in the sources with what may.
+    /// Compares the matches in the sources with the allowed ones.
     private func expect(_ pattern: String, only allowed: [Place]) throws {
         let pattern = try Regex(pattern)
         try expect(only: allowed) { _, line in line.contains(pattern) }
@@ -43,21 +43,25 @@ struct TrapTests {
             #expect(
                 lines.count == place?.count ?? 0,
                 """
-                \(path), line \(lines.map { "\($0.offset + 1)" }.joined(separator: ", ")), can end the \
-                program; \(place.map { "known are \($0.count): \($0.reason)" } ?? "guard it, or say why not here")
+                \(path), line \(lines.map { "\($0.offset + 1)" }.joined(separator: ", ")), can \
+                trap; \(place.map { "\($0.count) are listed: \($0.reason)" } ?? "add a guard, or list it here with a reason")
                 """)
         }
-        #expect(places.isEmpty, "no longer there: \(places.keys.sorted())")
+        #expect(
+            places.isEmpty, "remove the rows of files that no longer exist: \(places.keys.sorted())"
+        )
     }
 
-    @Test func nothingIsUnwrappedOrCastByForce() throws {
+    @Test("Product code has no force unwraps, try! or as!")
+    func nothingIsUnwrappedOrCastByForce() throws {
         try expect(#"\b(try|as)!|[\w\)\]]!([\s\.,:\)\]\[\?]|$)"#, only: [])
     }
 
-    @Test func conditionsAreOfOurOwnMaking() throws {
-        let encoded = "writes what was cut or refused when it was read or made"
-        let system = "the machine lacks what no program runs without"
-        let own = "constants and values of this program"
+    @Test("No precondition depends on untrusted input")
+    func conditionsAreOfOurOwnMaking() throws {
+        let encoded = "encodes a value that was bounded when it was read or created"
+        let system = "an essential system resource is unavailable"
+        let own = "constants and locally computed values"
         try expect(
             #"\b(precondition|preconditionFailure|fatalError|assert|assertionFailure)\("#,
             only: [
@@ -66,13 +70,13 @@ struct TrapTests {
                 Place("Consensus/Ballot.swift", encoded),
                 Place(
                     "Consensus/Founding+Invariants.swift",
-                    "a machine that would vote against its own word stops", times: 2),
+                    "a node stops rather than break its own promise", times: 2),
                 Place("Consensus/Founding+Ownership.swift", encoded),
                 Place("Consensus/SplitBrainChoice.swift", own),
                 Place("Consensus/FoundingMessage.swift", encoded, times: 2),
                 Place("Consensus/FoundingReset.swift", own, times: 2),
                 Place("Consensus/GenesisPolicy.swift", encoded),
-                Place("Consensus/LeaseManager+Sessions.swift", "the API refuses such names"),
+                Place("Consensus/LeaseManager+Sessions.swift", "the API rejects such names"),
                 Place(
                     "Consensus/LeaseManager+Voting.swift", "the decoder reads a value by its key"),
                 Place("Consensus/LeaseMessage.swift", encoded),
@@ -80,13 +84,14 @@ struct TrapTests {
                 Place("Cryptography/AuthenticatedEncryption.swift", own, times: 4),
                 Place("Cryptography/BLAKE2s.swift", own),
                 Place("Cryptography/Curve25519.swift", own, times: 3),
-                Place("Cryptography/PacketKey.swift", "a suite is agreed where both ends have it"),
+                Place(
+                    "Cryptography/PacketKey.swift", "a suite is chosen only if both ends have it"),
                 Place("Cryptography/SecretBytes.swift", system, times: 3),
                 Place("DataPlane/EventRing.swift", own),
                 Place("DataPlane/PacketPlane.swift", own, times: 3),
                 Place("DataPlane/PacketWorker.swift", own),
                 Place("Kademlia/MutableItem.swift", own),
-                Place("Ledger/AddressCandidates.swift", "a token with another plan is refused"),
+                Place("Ledger/AddressCandidates.swift", "the token parser rejects other ranges"),
                 Place("Ledger/LedgerTypes.swift", own),
                 Place("LinuxIO/DatagramBatch.swift", own, times: 2),
                 Place("LinuxIO/SystemRandom.swift", system, times: 2),
@@ -106,15 +111,16 @@ struct TrapTests {
     }
 
     /// Sums, products, ranges, subscripts, counts and conversions of ``OutsideNumbers``.
-    @Test func numbersFromOutsideAreBoundedBeforeTheyAreComputedWith() throws {
+    @Test("Untrusted numbers are bounded before they are used in arithmetic")
+    func numbersFromOutsideAreBoundedBeforeTheyAreComputedWith() throws {
         let compared = "the line or a guard before it compares the number"
         let widened = "the result has more bits"
-        let half = "the decoder takes the lower half of the type only"
-        let positive = "the decoder refuses generation 0"
+        let half = "the decoder accepts only the lower half of the type's range"
+        let positive = "the decoder rejects generation 0"
         let chain = "epochs count the links of a chain, which has 1,024 at most"
         let key = "the key of a dictionary"
-        let counted = "this machine has counted it up from 1"
-        let namesake = "a value of this machine that has the same name"
+        let counted = "a local counter that starts at 1"
+        let namesake = "a local value that has the same name"
         let numbers = try OutsideNumbers(in: TrapTests.sources)
         let allowed = [
             Place("ClusterHost/SystemdService.swift", compared),
@@ -125,7 +131,7 @@ struct TrapTests {
             Place("Consensus/Founding+Proposing.swift", compared),
             Place("Consensus/Founding+Takeover.swift", half),
             Place("Consensus/Founding+Voting.swift", widened),
-            Place("Consensus/GenesisPolicy.swift", "minutes beyond a month are refused"),
+            Place("Consensus/GenesisPolicy.swift", "minutes beyond a month are rejected"),
             Place("Consensus/LeaseManager+Limits.swift", compared),
             Place("Consensus/LeaseManager+Rounds.swift", "compared before; " + chain, times: 3),
             Place("Consensus/LeaseManager+Voters.swift", chain, times: 2),
@@ -170,11 +176,12 @@ struct TrapTests {
         try expect(only: allowed, where: numbers.areComputedWith)
     }
 
-    /// `prefix(-1)` ends the program, and so does an array with fewer than no elements.
-    @Test func countsAreNotNegative() throws {
+    /// `prefix(-1)` traps, and so does creating an array with a negative count.
+    @Test("Computed counts cannot be negative")
+    func countsAreNotNegative() throws {
         let lesser = "the line or the guard above compares the two"
         let kernel = "lengths of the kernel's own messages, compared above"
-        let digits = "digits of a number that has fewer"
+        let digits = "pads a number that has fewer digits"
         try expect(
             #"\.(prefix|suffix|drop(First|Last)|remove(First|Last))\(([^()]|\([^()]*\))*(\w|\([^()]*\))\s[-*]\s"#,
             only: [
@@ -187,7 +194,7 @@ struct TrapTests {
                 Place("MeshNode/NetworkToken.swift", "constants"),
                 Place("PathDiscovery/PeerPaths.swift", lesser),
                 Place("Storage/LinuxFileSystem.swift", lesser),
-                Place("edgevpn-swift/DemoProbes.swift", "four bits are no negative number"),
+                Place("edgevpn-swift/DemoProbes.swift", "a four-bit field is never negative"),
             ])
         try expect(
             #"(repeating:\s[^,]+,\s|repeatElement\([^,]+,\s)count:\s[^,()]*(\([^()]*\)[^,()]*)*\s[-*]\s"#,
@@ -201,7 +208,7 @@ struct TrapTests {
                 Place("LinuxIO/Netlink+Addresses.swift", kernel),
                 Place("MeshBase/ByteCoding.swift", lesser),
                 Place("MeshBase/Time.swift", digits),
-                Place("MeshNode/EdgevpnToken.swift", "a split has a part at least"),
+                Place("MeshNode/EdgevpnToken.swift", "a split has at least one part"),
                 Place(
                     "MeshNode/Members+PathMTU.swift",
                     "probes are longer than a frame's header"),

@@ -1,10 +1,10 @@
 import Foundation
 import Testing
 
-/// Declarations that nothing uses, found by their names alone: a name that stands in the sources once
-/// is declared and never used. Overloads and common names escape it.
-@Suite struct UnusedDeclarationTests {
-    /// Called by name from outside, by a protocol of a library or the operating system.
+/// A name that occurs once in the sources is declared and never used. Overloads and common names
+/// are not detected.
+@Suite("Unused declarations") struct UnusedDeclarationTests {
+    /// Names that a library, the Swift runtime or another program uses.
     private static let calledByOthers: Set<String> = [
         "InboundIn", "channelRead", "userInboundEventTriggered", "errorCaught",  // NIO
         "checkIsolated", "unownedExecutor", "debugDescription",  // Swift
@@ -12,17 +12,18 @@ import Testing
         "Program",  // @main
     ]
 
-    /// What only tests use, since they cannot see or do it otherwise.
+    /// Names that only tests use, because they have no other access to that behavior.
     private static let forTests: Set<String> = [
         "knownSources", "knownOwners", "everyMemberSupports", "skipsUnknown", "enterNew", "inject",
         "recordedDatagrams",
     ]
 
-    @Test func everyDeclarationIsUsed() throws {
+    @Test("Every declaration in Sources is used")
+    func everyDeclarationIsUsed() throws {
         // The simulator's users are the simulations in Tests.
         let users = ["Sources", "Benchmarks", "Tests/SimulationTests", "Tests/ScaleTests"]
         let usesOfProduct = try Self.wordCounts(in: users)
-        // So are the fuzz targets, which keep nothing of the product alive.
+        // The fuzz targets count as users of the simulator, but not of the product.
         let usesOfSimulator = try usesOfProduct.merging(
             Self.wordCounts(in: ["Tests/FuzzTests"]), uniquingKeysWith: +)
         let declaration = try Regex(
@@ -30,7 +31,7 @@ import Testing
         for path in SourceTree.files(in: "Sources", suffixes: [".swift"]) {
             let uses = path.hasPrefix("Sources/Node/Simulator/") ? usesOfSimulator : usesOfProduct
             for (number, line) in try Self.lines(path).enumerated() {
-                // Matching is slow; most lines declare nothing that is rare.
+                // Matching is slow, and most lines contain no name that occurs only once.
                 guard Self.words(line).contains(where: { uses[$0] == 1 }) else { continue }
                 for match in line.matches(of: declaration) {
                     guard let name = match[2].substring.map(String.init), uses[name] == 1,
@@ -50,7 +51,7 @@ import Testing
         return counts
     }
 
-    /// Without comments; literals stay, since they use names in interpolations.
+    /// Removes comments. Literals are kept, because their interpolations use names.
     private static func lines(_ path: String) throws -> [Substring] {
         try SourceTree.text(path).split(separator: "\n", omittingEmptySubsequences: false).map {
             line in line.firstRange(of: "//").map { line[..<$0.lowerBound] } ?? line
