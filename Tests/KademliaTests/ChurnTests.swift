@@ -7,7 +7,7 @@ import Testing
 
 /// Nodes leave without notice and new ones join, for hours. For a longer run:
 ///
-///     CHURN_NODES=1000 CHURN_HOURS=24 swift test -c release --filter ChurnTests
+///     CHURN_NODES=1000 CHURN_HOURS=24 .scripts/test --filter ChurnTests
 @Suite("DHT churn")
 struct ChurnTests {
     private static func setting(_ name: String, _ usual: Int) -> Int {

@@ -8,7 +8,7 @@ import Testing
 /// The DHT consists only of edgevpn-swift nodes that have just started, each searching for a
 /// different mesh. Two members behind NATs must find each other under this load. For more seeds:
 ///
-///     STORM_SEEDS=1000 swift test -c release --filter StormTests
+///     STORM_SEEDS=1000 .scripts/test --filter StormTests
 @Suite("Rendezvous during a startup storm")
 struct StormTests {
     private func secret(_ number: Int) -> SecretBytes {

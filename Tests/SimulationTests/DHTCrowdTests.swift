@@ -5,7 +5,7 @@ import Testing
 
 /// Complete nodes that each know only one DHT address. For a larger run:
 ///
-///     DHT_JOINERS=1000 swift test -c release --filter manyJoinWithinHalfAMinute
+///     DHT_JOINERS=1000 .scripts/test --filter manyJoinWithinHalfAMinute
 @Test("Many machines connect through the DHT within 30 seconds")
 func manyJoinWithinHalfAMinute() {
     let count = getenv("DHT_JOINERS").flatMap { Int(String(cString: $0)) } ?? 12

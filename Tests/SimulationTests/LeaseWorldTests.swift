@@ -6,7 +6,7 @@ import Testing
 
 /// Leases under loss, partitions, crashes, clock drift and voter replacement.
 ///
-/// For a longer run: `LEASE_SEEDS=20000 swift test -c release --filter LeaseWorldTests`.
+/// For a longer run: `LEASE_SEEDS=20000 .scripts/test --filter LeaseWorldTests`.
 @Suite("Lease simulation")
 struct LeaseWorldTests {
     static let seeds: UInt64 =

@@ -5,7 +5,7 @@
 //
 // To measure ten rendezvous:
 //
-//     MEETINGS=10 swift test -c release --filter RendezvousTimeTests
+//     MEETINGS=10 .scripts/test --filter RendezvousTimeTests
 
 import Foundation
 import Kademlia
@@ -18,12 +18,19 @@ extension MeshTests {
     struct PublicDHTTests {
         private let quiet = ["--no-mdns", "--interface", "none", "--dns", "off", "--dht", "public"]
 
+        @Test("Our nodes alone form a DHT through which members discover each other")
+        func ourNodesAloneAreADHT() async throws {
+            try await expectRendezvous(lossPercent: 0)
+        }
+
+        @Test("Our nodes alone form a DHT despite 20% packet loss")
+        func ourNodesAloneAreADHTDespiteLoss() async throws {
+            try await expectRendezvous(lossPercent: 20)
+        }
+
         /// All nodes have just started, know only machine 1, and search for their own meshes. Two
         /// members behind NATs must find each other under that load.
-        @Test(
-            "Our nodes alone form a DHT through which members discover each other",
-            arguments: [0, 20]) func ourNodesAloneAreADHT(lossPercent: Int) async throws
-        {
+        private func expectRendezvous(lossPercent: Int) async throws {
             try await withMesh(.busy) { mesh in
                 let nat = try await NATLab(mesh)
                 try await nat.lose(percent: lossPercent)

@@ -11,7 +11,7 @@ fi
 limit=${1:-600}
 work=$(mktemp -d) || exit 1
 trap 'rm -rf "$work"' EXIT
-trap 'exit 1' INT TERM
+trap 'kill $! 2>/dev/null; exit 1' INT TERM
 cd "$work" || exit 1
 failed=0
 
@@ -25,7 +25,8 @@ row() {
         exit 1
     }
     # -E: a process that waits for ever is a crashed one, not a mistake.
-    timeout "$limit" ./pan -E -m400000 -w25 >pan.log 2>&1
+    timeout "$limit" ./pan -E -m400000 -w25 >pan.log 2>&1 &
+    wait $!
     if [ $? -eq 124 ]; then
         verdict=unfinished
     elif grep -q 'errors: 0' pan.log && ! grep -q 'max search depth too small' pan.log; then
