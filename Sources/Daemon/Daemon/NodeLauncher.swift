@@ -32,7 +32,7 @@ package enum NodeLauncher {
         let ciphers = try choosePacketCiphers(config.cipherLibrary)
         do {
             let node = try await AssembledNode(
-                config, token: token, ciphers: ciphers, logger: logger)
+                config, token: token, ciphers: ciphers, settings: settings, logger: logger)
             try await supervise(node)
         } catch let problem as NodeServiceError {
             throw CommandFailure(problem)
@@ -41,6 +41,7 @@ package enum NodeLauncher {
 
     private static func supervise(_ node: AssembledNode) async throws {
         var services: [any Service] = [await SignalListener([SIGTERM, SIGINT])]
+        if let settings = node.settings { services.append(await ReloadOnHangup(settings)) }
         let environment = ProcessInput.current.environment
         if let notification = ServiceNotification(socket: environment["NOTIFY_SOCKET"]) {
             services.append(
@@ -62,6 +63,8 @@ package enum NodeLauncher {
 /// never exits the process.
 package struct AssembledNode: Sendable {
     package let service: NodeService
+    /// `nil` if the options do not come from flags and files.
+    let settings: SettingsController?
     private let renewal: IdentityRenewal.Watch
     private let services: [any Service]
 
@@ -76,7 +79,7 @@ package struct AssembledNode: Sendable {
     /// - Throws: ``NodeServiceError``, or ``CommandFailure`` for the API and the datastore.
     package init(
         _ config: DaemonOptions, token: NetworkToken, ciphers: [CipherSpeed] = [],
-        isEmbedded: Bool = false, logger: Logger
+        settings: StartSettings? = nil, isEmbedded: Bool = false, logger: Logger
     ) async throws {
         let zone = config.dnsZone ?? "\(token.name).internal"
         let datastore = Datastore.of(config.clusterKind)
@@ -138,11 +141,10 @@ package struct AssembledNode: Sendable {
                 datastore, setup, executor: executor, prefixLength: token.ipv4Range.length,
                 logger: logger)
         }
-        if let settings {
-            let controller = SettingsController(settings, service, launched: config, logger: logger)
-            node.settings = controller
-            services.append(ReloadOnHangup(controller))
+        self.settings = settings.map {
+            SettingsController($0, service, launched: config, logger: logger)
         }
+        node.settings = self.settings
         let routes = Routes(on: node)
         services += servers.map { APIService(server: $0, routes: routes) }
         self.service = service

@@ -1,26 +1,18 @@
-import Dispatch
 import Glibc
-import ServiceLifecycle
+import Runtime
 
 /// Reloads the configuration on SIGHUP. The controller logs the result.
 struct ReloadOnHangup: Service {
     private let controller: SettingsController
-    private let signals: AsyncStream<Void>
+    private let listener: SignalListener
 
     /// Catches the signal from now on. Signals that arrive during a reload cause one more.
-    init(_ controller: SettingsController) {
+    init(_ controller: SettingsController) async {
         self.controller = controller
-        signals = AsyncStream(bufferingPolicy: .bufferingNewest(1)) { continuation in
-            nonisolated(unsafe) let source = DispatchSource.makeSignalSource(signal: SIGHUP)
-            source.setEventHandler { continuation.yield() }
-            continuation.onTermination = { _ in source.cancel() }
-            source.activate()
-        }
+        listener = await SignalListener([SIGHUP])
     }
 
     func run() async {
-        await cancelWhenGracefulShutdown {
-            for await _ in signals { _ = try? await controller.reload() }
-        }
+        for await _ in listener.signals { _ = try? await controller.reload() }
     }
 }

@@ -68,10 +68,9 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
         let pause = stack.work()
         while let stream = stack.nextChanged() { handle(stream) }
         streams.advance(names: names)
-            reportEvictions()
+        reportEvictions()
         connectionCount.store(connections.count, ordering: .relaxed)
-        return now +
-                .milliseconds(connections.isEmpty || streams.isBusy ? pause : min(pause, 500))
+        return now + .milliseconds(connections.isEmpty || streams.isBusy ? pause : min(pause, 500))
     }
 
     func apply(_ commands: Commands) {
