@@ -1,4 +1,3 @@
-import LinuxIO
 import Proxy
 import Synchronization
 
@@ -35,13 +34,13 @@ package final class MemberStreams: Sendable {
         case reset(id: UInt64)
     }
 
-    private let bell: Doorbell
+    private let wakeLoop: @Sendable () -> Void
     /// `nil` once the proxy has stopped.
     private let requests: Mutex<[Request]?> = Mutex([])
     private let nextID: Atomic<UInt64> = Atomic(MemberStreamTable.firstID)
 
-    init(bell: Doorbell) {
-        self.bell = bell
+    init(wakeLoop: @escaping @Sendable () -> Void) {
+        self.wakeLoop = wakeLoop
     }
 
     /// Returns the ID for a new connection, whose first operation is `connect`.
@@ -70,7 +69,7 @@ package final class MemberStreams: Sendable {
     package func reset(_ id: UInt64) { _ = post(.reset(id: id)) }
 
     private func post(_ request: Request) -> Bool {
-        defer { bell.ring() }
+        defer { wakeLoop() }
         return requests.withLock { $0?.append(request) != nil }
     }
 

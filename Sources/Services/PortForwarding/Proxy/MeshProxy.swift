@@ -37,7 +37,7 @@ package final class MeshProxy: Sendable {
         mailbox = try wrapSystem { () throws(SystemCallError) in
             try Mailbox(empty: ProxyLoop.Commands())
         }
-        streams = MemberStreams(bell: bell)
+        streams = MemberStreams { [mailbox] in mailbox.post { _ in } }
         let listeners = try MeshProxy.listeners(choices)
         for forward in choices.forwards where !forward.listen.ip.isLoopback {
             logger.warning(
@@ -47,7 +47,8 @@ package final class MeshProxy: Sendable {
         let stack = try MeshProxy.stack(device, mtu: mtu)
         do throws(SystemCallError) {
             service = try ProxyLoop(
-                stack, device: device.otherEnd, mailbox: mailbox, listeners: listeners,
+                stack, device: device.otherEnd, mailbox: mailbox, streams: streams,
+                listeners: listeners,
                 login: login.flatMap { $0 }, servedPorts: choices.servedPorts, logger)
         } catch {
             throw .system(error)

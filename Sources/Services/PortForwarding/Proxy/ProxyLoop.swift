@@ -27,6 +27,7 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     /// Any thread may read it.
     let connectionCount = Atomic<Int>(0)
     private let stack: UserspaceTCPStack
+    private let streams: MemberStreamTable
     private let device: OwnedDescriptor
     private let login: ProxyLogin?
     private let limitLog: LimitLog
@@ -44,10 +45,12 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
 
     init(
         _ stack: UserspaceTCPStack, device: OwnedDescriptor, mailbox: Mailbox<Commands>,
+        streams: MemberStreams,
         listeners: [(StreamListener, PortForward?)], login: ProxyLogin?, servedPorts: [UInt16],
         _ logger: Logger
     ) throws(SystemCallError) {
         self.stack = stack
+        self.streams = MemberStreamTable(streams, stack)
         self.device = device
         self.login = login
         limitLog = LimitLog(logger)
@@ -62,15 +65,14 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     deinit { room.deallocate() }
 
     func advance(to now: BootInstant) -> BootInstant? {
-        let streams = MemberStreamTable(proxy.streams, stack)
-        defer { streams.stop() }
         handleTimeouts(at: now)
         let pause = stack.work()
         while let stream = stack.nextChanged() { handle(stream) }
         streams.advance(names: names)
         reportEvictions()
         connectionCount.store(connections.count, ordering: .relaxed)
-        return now + .milliseconds(connections.isEmpty || streams.isBusy ? pause : min(pause, 500))
+        let isIdle = connections.isEmpty && !streams.isBusy
+        return now + .milliseconds(isIdle ? pause : min(pause, 500))
     }
 
     func apply(_ commands: Commands) {
@@ -231,6 +233,7 @@ final class ProxyLoop: EventLoopService, @unchecked Sendable {
     }
 
     func willStop() {
+        streams.stop()
         for connection in connections.values { close(connection) }
     }
 
