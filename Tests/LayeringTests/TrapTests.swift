@@ -118,7 +118,7 @@ struct TrapTests {
         let numbers = try OutsideNumbers(in: TrapTests.sources)
         let allowed = [
             Place("ClusterHost/SystemdService.swift", compared),
-            Place("ClusterPlan/ClusterCoordinator+Observation.swift", namesake),
+            Place("ClusterPlan/ObservedDatastore.swift", namesake),
             Place("ClusterPlan/MaintenanceReport.swift", widened),
             Place("Consensus/Founding+Certificates.swift", half),
             Place("Consensus/Founding+Invariants.swift", positive),

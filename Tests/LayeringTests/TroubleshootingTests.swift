@@ -20,7 +20,7 @@ struct TroubleshootingTests {
     func findingCodes() throws {
         let cases: String = try capture(
             #"var code: String \{([^}]+)\}"#,
-            inFile: "Protocols/ClusterPlan/ClusterFinding+Words.swift")
+            inFile: "Protocols/ClusterPlan/Findings/ClusterFinding+Words.swift")
         var codes: Set<String> = Set(try captures(#""([^"]+)""#, in: cases))
         for path in SourceTree.files(in: "Sources/Daemon/Operations", suffixes: [".swift"]) {
             for value in try captures(#"\bcode: ([^,\s]+),\s+level:"#, in: SourceTree.text(path)) {
@@ -34,7 +34,7 @@ struct TroubleshootingTests {
     private func code(for expression: String) throws -> String {
         guard expression == "FirewallReport.key" else { return expression.filter { $0 != "\"" } }
         return try capture(
-            #"let key = "([^"]+)""#, inFile: "Protocols/ClusterPlan/ServicePort.swift")
+            #"let key = "([^"]+)""#, inFile: "Protocols/ClusterPlan/Datastores/ServicePort.swift")
     }
 
     private func expectTable(under heading: String, toList names: Set<String>) throws {

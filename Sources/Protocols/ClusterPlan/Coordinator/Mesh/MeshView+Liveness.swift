@@ -2,21 +2,12 @@ import MeshBase
 
 /// Peer liveness as observed since this node started. Stored facts and members that were never seen
 /// describe an earlier time, so they never justify a removal.
-extension ClusterCoordinator {
+extension MeshView {
     /// The latest period during which a machine was alive in the mesh.
     struct LivenessPeriod: Hashable, Sendable {
         var since: BootInstant
         /// `nil` while the machine is alive.
         var until: BootInstant?
-    }
-
-    mutating func updateLivenessPeriods(at now: BootInstant) {
-        livenessPeriods = livenessPeriods.filter { peers[$0.key] != nil }
-        for (id, peer) in peers {
-            let isOpen = livenessPeriods[id].map { $0.until == nil } ?? false
-            if peer.isPresent, !isOpen { livenessPeriods[id] = LivenessPeriod(since: now) }
-            if !peer.isPresent, isOpen { livenessPeriods[id]?.until = now }
-        }
     }
 
     func hasRun(for duration: Duration, at now: BootInstant) -> Bool {

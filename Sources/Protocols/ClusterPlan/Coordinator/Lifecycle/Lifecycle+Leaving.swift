@@ -16,59 +16,50 @@ package enum ClusterLeaveError: Error, Hashable, Sendable {
     }
 }
 
+struct LeaveAttempt: Hashable, Sendable {
+    var cluster: ClusterIdentity
+    var role: DatastoreRole
+    var nonce: [UInt8]
+    var target: NodeID?
+    var tried: [NodeID] = []
+    var sendAt: BootInstant?
+    var giveUpAt: BootInstant?
+    /// A server has removed this machine.
+    var isRemoved = false
+    /// Why the machine joins again after its removal; `nil` if it leaves permanently.
+    var rejoinReason: String?
+}
+
 /// Leaving permanently: another server removes this machine from the datastore. The machine then
 /// stops its datastore, archives the data and records that it has left.
-extension ClusterCoordinator {
-    struct LeaveAttempt: Hashable, Sendable {
-        var cluster: ClusterIdentity
-        var role: DatastoreRole
-        var nonce: [UInt8]
-        var target: NodeID?
-        var tried: [NodeID] = []
-        var sendAt: BootInstant?
-        var giveUpAt: BootInstant?
-        /// A server has removed this machine.
-        var isRemoved = false
-        /// Why the machine joins again after its removal; `nil` if it leaves permanently.
-        var rejoinReason: String?
-    }
-
-    /// A pending request to remove a machine from the datastore.
-    struct RemovalRequest: Hashable, Sendable {
-        var identity: HostIdentity
-        var nonce: [UInt8]
-        /// For the log.
-        var reason: String
-    }
+extension Lifecycle {
 
     /// Starts to leave. `cluster status` shows the progress.
-    package mutating func leave(
-        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    mutating func leave(
+        mesh: MeshView, at now: Now, random: inout SeededGenerator
     ) throws(ClusterLeaveError) {
         guard case .running(let cluster, let role) = stage else { throw .notInside }
         if role == .server {
-            let own = (name: ownName, address: peers[configuration.node]?.ipv4)
+            let own = (name: mesh.ownName, address: mesh.peers[mesh.configuration.node]?.ipv4)
             let others =
                 observed.last?.members.filter { member in
                     !member.isLearner && member.name != own.name && member.ipv4 != own.address
                 } ?? []
             guard !others.isEmpty else { throw .lastServer }
         }
-        publishNotReady(into: &actions)
         enter(
             .leaving(
                 LeaveAttempt(
                     cluster: cluster, role: role, nonce: random.bytes(JoinMessage.nonceCount))),
             at: now)
-        step(at: now, random: &random, into: &actions)
     }
 
     mutating func advanceLeaving(
-        _ current: LeaveAttempt, at now: Now, into actions: inout [ClusterAction]
+        _ current: LeaveAttempt, mesh: MeshView, at now: Now, into actions: inout [ClusterAction]
     ) {
         guard pending == nil, notBefore == nil else { return }
         // After a reset, the old cluster is gone and no removal is needed.
-        if current.isRemoved || founding.generation > current.cluster.generation {
+        if current.isRemoved || mesh.founding.generation > current.cluster.generation {
             let generation = current.cluster.generation
             if let reason = current.rejoinReason {
                 enter(.archivingData(generation: generation, reason: reason), at: now)
@@ -79,10 +70,12 @@ extension ClusterCoordinator {
             return
         }
         let isWaiting = current.giveUpAt.map { now.boot < $0 } ?? false
-        if current.rejoinReason != nil, !isWaiting, !hasOtherReadyServer {
+        if current.rejoinReason != nil, !isWaiting, !members(in: mesh).hasOtherReadyServer {
             // The others lost their quorum before the removal, so they may need this member.
             enter(.restarting(current.cluster, current.role), at: now)
-            order(.restartExisting(servers: serverAddresses), at: now, into: &actions)
+            order(
+                .restartExisting(servers: members(in: mesh).serverAddresses), at: now,
+                into: &actions)
             return
         }
         var departure = current
@@ -92,7 +85,7 @@ extension ClusterCoordinator {
             departure.target = nil
         }
         if departure.target == nil {
-            let servers = contactableServers(in: departure.cluster)
+            let servers = members(in: mesh).contactableServers(in: departure.cluster)
             if !servers.contains(where: { !departure.tried.contains($0) }) { departure.tried = [] }
             departure.target = servers.first { !departure.tried.contains($0) }
             departure.sendAt = now.boot
@@ -108,25 +101,6 @@ extension ClusterCoordinator {
             actions.append(
                 .send(to: target, JoinMessage.leave(nonce: departure.nonce).encoded))
         }
-    }
-
-    /// Handles a leave request. The tunnel has authenticated the sender.
-    mutating func handleLeave(
-        _ nonce: [UInt8], from peer: ClusterPeer, into actions: inout [ClusterAction]
-    ) -> ClusterDropReason? {
-        if admissions.completedRemovals.contains(.init(joiner: peer.id, nonces: [nonce])) {
-            answer(peer.id, .left(nonce: nonce), into: &actions)
-            return nil
-        }
-        guard isReadyServer, let identity = identity(of: peer) else { return .unexpected }
-        guard !isNameContested(of: peer) else { return .contestedName }
-        if case .expel(let current, _, _) = pending?.command, current.node == peer.id { return nil }
-        admissions.pendingRemovals.removeAll { $0.identity.node == peer.id }
-        guard admissions.pendingRemovals.count < AdmissionQueue.queueLimit else { return nil }
-        admissions.pendingRemovals.append(
-            RemovalRequest(
-                identity: identity, nonce: nonce, reason: "that node requested to leave or rejoin"))
-        return nil
     }
 
     mutating func handleLeft(_ nonce: [UInt8], from sender: NodeID) -> ClusterDropReason? {

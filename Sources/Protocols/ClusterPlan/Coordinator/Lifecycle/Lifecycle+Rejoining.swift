@@ -21,17 +21,17 @@ package enum ClusterRejoinError: Error, Hashable, Sendable {
 /// 2. Another server removes this machine, as for `cluster leave`. The removal needs a quorum, so it
 ///    proves that the cluster works without the data on this machine.
 /// 3. Only then is the data renamed, and the machine joins as a new member.
-extension ClusterCoordinator {
+extension Lifecycle {
     /// Starts to rejoin at an operator's request.
-    package mutating func rejoin(
-        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    mutating func rejoin(
+        mesh: MeshView, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
     ) throws(ClusterRejoinError) {
         switch stage {
         case .running(let cluster, let role), .restarting(let cluster, let role):
-            guard othersHaveQuorum else { throw .noQuorum }
+            guard members(in: mesh).othersHaveQuorum else { throw .noQuorum }
             let reason = "an operator ran `cluster rejoin`"
             beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
-            step(at: now, random: &random, into: &actions)
         case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
             .leaving, .retired, .alarmed:
             throw .notInside
@@ -42,8 +42,9 @@ extension ClusterCoordinator {
     ///
     /// That member cannot vote, so any server that is ready has a quorum without it. Counting voters
     /// would fail after a restore with a K3s that still lists the previous servers as voters.
-    func mayReplaceLostData(at now: BootInstant) -> Bool {
-        hasRun(for: ClusterTiming.rejoinDelay, at: now) && hasOtherReadyServer
+    func mayReplaceLostData(mesh: MeshView, at now: BootInstant) -> Bool {
+        mesh.hasRun(for: ClusterTiming.rejoinDelay, at: now)
+            && members(in: mesh).hasOtherReadyServer
     }
 
     mutating func beginRejoin(

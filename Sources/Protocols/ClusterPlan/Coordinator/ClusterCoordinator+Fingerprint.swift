@@ -2,8 +2,36 @@ import MeshBase
 import NetAddress
 
 extension ClusterCoordinator {
-    /// Hashes the entire state, independently of dictionary order.
+    /// Hashes the entire state, independently of dictionary order. Bootstrap logs record this hash.
     package func fingerprint(into print: inout Fingerprint) {
+        mesh.fingerprint(into: &print)
+        for key in publisher.published.keys.sorted() {
+            print.mix(key)
+            print.mix(publisher.published[key] ?? [])
+        }
+        lifecycle.stage.fingerprint(into: &print)
+        print.mix(lifecycle.pending.map { $0.command.ordinal } ?? -1)
+        print.mix(lifecycle.pending?.expires)
+        print.mix(lifecycle.notBefore)
+        print.mix(mesh.startedAt)
+        print.mix(lifecycle.startFailures)
+        print.mix(health.outage?.since)
+        print.mix(health.outage?.failures ?? 0)
+        print.mix(health.outage?.othersHaveQuorum ?? false)
+        print.mix(joinProgress.waitingSince)
+        print.mix(joinProgress.due)
+        print.mix(promotion.candidateSince)
+        print.mix(promotion.isBeingPromoted)
+        print.mix(UInt64(lifecycle.archivedInGeneration))
+        print.mix(lifecycle.lastErrorMessage)
+        lifecycle.admissions.fingerprint(into: &print)
+        lifecycle.observed.fingerprint(into: &print)
+    }
+
+}
+
+extension MeshView {
+    fileprivate func fingerprint(into print: inout Fingerprint) {
         mixFounding(into: &print)
         for id in peers.keys.sorted() {
             guard let peer = peers[id] else { continue }
@@ -18,6 +46,7 @@ extension ClusterCoordinator {
             print.mix(livenessPeriods[id]?.since)
             print.mix(livenessPeriods[id]?.until)
             print.mix(peer.mayServe)
+            // Not `routesPods`: bootstrap logs do not record it, so a replay would differ.
         }
         for owner in roleFacts.keys.sorted() {
             print.mix(owner)
@@ -36,26 +65,6 @@ extension ClusterCoordinator {
             print.mix(owner)
             print.mix(joinStatuses[owner]?.encoded ?? [])
         }
-        for key in published.keys.sorted() {
-            print.mix(key)
-            print.mix(published[key] ?? [])
-        }
-        mixStage(into: &print)
-        print.mix(pending.map { $0.command.ordinal } ?? -1)
-        print.mix(pending?.expires)
-        print.mix(notBefore)
-        print.mix(startedAt)
-        print.mix(startFailures)
-        print.mix(outage?.since)
-        print.mix(outage?.failures ?? 0)
-        print.mix(outage?.othersHaveQuorum ?? false)
-        print.mix(waitingToJoinSince)
-        print.mix(promotionCandidateSince)
-        print.mix(isBeingPromoted)
-        print.mix(UInt64(archivedInGeneration))
-        print.mix(lastErrorMessage)
-        mixAdmissions(into: &print)
-        mixObserved(into: &print)
     }
 
     private func mixFounding(into print: inout Fingerprint) {
@@ -66,11 +75,15 @@ extension ClusterCoordinator {
         print.mix(founding.caHash?.bytes ?? [])
         print.mix(founding.facts.encoded)
         print.mix(founding.isOwner)
+        print.mix(founding.isChosen)
         print.mix(founding.reason)
     }
 
-    private func mixStage(into print: inout Fingerprint) {
-        switch stage {
+}
+
+extension Stage {
+    fileprivate func fingerprint(into print: inout Fingerprint) {
+        switch self {
         case .inspecting: print.mix(1)
         case .empty: print.mix(2)
         case .founding(let run):
@@ -139,43 +152,49 @@ extension ClusterCoordinator {
         print.mix(attempt.answer.text)
     }
 
-    private func mixAdmissions(into print: inout Fingerprint) {
-        for admission in admissions.queue {
+}
+
+extension AdmissionQueue {
+    fileprivate func fingerprint(into print: inout Fingerprint) {
+        for admission in queue {
             print.mix(admission.joiner.node)
             print.mix(admission.nonce)
             print.mix(admission.request)
             print.mix(admission.replaces)
         }
-        for leaver in admissions.pendingRemovals {
+        for leaver in pendingRemovals {
             print.mix(leaver.identity.node)
             print.mix(leaver.nonce)
         }
-        admissions.removals.fingerprint(into: &print)
-        for visit in admissions.requestHistories + admissions.completedRemovals {
+        removals.fingerprint(into: &print)
+        for visit in requestHistories + completedRemovals {
             print.mix(visit.joiner)
             for nonce in visit.nonces { print.mix(nonce) }
         }
-        for grant in admissions.grants {
+        for grant in grants {
             print.mix(grant.joiner)
             print.mix(grant.nonce)
             print.mix(grant.expires)
         }
     }
 
-    private func mixObserved(into print: inout Fingerprint) {
-        print.mix(observed.probeAt)
-        print.mix(observed.changedAt)
-        print.mix(observed.lastResponseAt)
-        print.mix(observed.failures)
-        print.mix(observed.last?.isHealthy ?? false)
-        for member in observed.last?.members ?? [] {
+}
+
+extension ObservedDatastore {
+    fileprivate func fingerprint(into print: inout Fingerprint) {
+        print.mix(probeAt)
+        print.mix(changedAt)
+        print.mix(lastResponseAt)
+        print.mix(failures)
+        print.mix(last?.isHealthy ?? false)
+        for member in last?.members ?? [] {
             print.mix(member.id)
             print.mix(member.name)
             print.mix(member.isStarted)
             print.mix(member.isLearner)
         }
-        for agent in observed.last?.agents ?? [] { print.mix(agent.node) }
-        for member in observed.incomplete {
+        for agent in last?.agents ?? [] { print.mix(agent.node) }
+        for member in incomplete {
             print.mix(member.id)
             print.mix(member.since)
             print.mix(member.isStarted)

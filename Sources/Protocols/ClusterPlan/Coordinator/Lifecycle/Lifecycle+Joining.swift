@@ -1,79 +1,20 @@
 import MeshBase
-import NetAddress
 
-extension ClusterCoordinator {
-    /// The state of a join, which contacts one server at a time.
-    struct JoinAttempt: Hashable, Sendable {
-        var cluster: ClusterIdentity
-        var identity: HostIdentity?
-        var signingRequest: [UInt8]?
-        var target: NodeID?
-        /// Servers that did not admit this node, in the order tried. The list resets after the last
-        /// one.
-        var tried: [NodeID] = []
-        var nonce: [UInt8] = []
-        var replaces: UInt64 = 0
-        var sendAt: BootInstant?
-        var giveUpAt: BootInstant?
-        var role: DatastoreRole?
-        var parts: [[UInt8]?] = []
-        var answer = Answer.none
-
-        init(cluster: ClusterIdentity) {
-            self.cluster = cluster
-        }
-
-        /// The last server's response, or why no request was sent.
-        enum Answer: Hashable, Sendable {
-            case none
-            case noServer
-            case wait(PostponeReason)
-            case refused(JoinRejectionReason)
-            /// This machine's previous member is being removed first.
-            case replaces
-
-            var text: String {
-                switch self {
-                case .none: "requesting to join through a server"
-                case .noServer: "no ready server is reachable"
-                case .wait(let reason): reason.text
-                case .refused(let reason): reason.text
-                case .replaces: "replacing this machine's previous member"
-                }
-            }
-        }
-
-        var sealedGrant: [UInt8]? {
-            let known = parts.compactMap { $0 }
-            guard !known.isEmpty, known.count == parts.count else { return nil }
-            return known.flatMap { $0 }
-        }
-
-        /// Drops the current server. Its nonce, and therefore any grant from it, becomes invalid.
-        mutating func leaveTarget() {
-            if let target { tried.append(target) }
-            target = nil
-            parts = []
-            role = nil
-            replaces = 0
-            sendAt = nil
-            giveUpAt = nil
-        }
-    }
+extension Lifecycle {
 
     mutating func advanceRequest(
-        _ current: JoinAttempt, at now: Now, random: inout SeededGenerator,
+        _ current: JoinAttempt, mesh: MeshView, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
-        guard founding.readyCluster == current.cluster else {
+        guard mesh.founding.readyCluster == current.cluster else {
             enter(.empty, at: now)
-            advance(at: now, random: &random, into: &actions)
+            advance(mesh: mesh, at: now, random: &random, into: &actions)
             return
         }
         guard pending == nil, notBefore == nil else { return }
         var attempt = current
         defer { if case .requesting = stage { stage = .requesting(attempt) } }
-        guard let identity = hostIdentity else {
+        guard let identity = mesh.hostIdentity else {
             attempt.leaveTarget()
             attempt.answer = .wait(.addressUnsettled)
             return
@@ -86,17 +27,20 @@ extension ClusterCoordinator {
             return
         }
         if let sealed = attempt.sealedGrant, let role = attempt.role {
-            start(attempt, sealed: sealed, role: role, identity, at: now, into: &actions)
+            start(
+                attempt, sealed: sealed, role: role, identity, mesh: mesh, at: now, into: &actions)
             return
         }
         if let target = attempt.target {
             let isSilent = attempt.giveUpAt.map { $0 <= now.boot } ?? true
-            if isSilent || !contactableServers(in: attempt.cluster).contains(target) {
+            if isSilent
+                || !members(in: mesh).contactableServers(in: attempt.cluster).contains(target)
+            {
                 attempt.leaveTarget()
             }
         }
         if attempt.target == nil {
-            guard let next = nextServer(for: &attempt) else {
+            guard let next = nextServer(for: &attempt, mesh: mesh) else {
                 attempt.answer = .noServer
                 return
             }
@@ -108,7 +52,7 @@ extension ClusterCoordinator {
         if let target = attempt.target, let sendAt = attempt.sendAt, sendAt <= now.boot {
             attempt.sendAt = now.boot + ClusterTiming.requestInterval
             let request = JoinRequest(
-                nonce: attempt.nonce, cluster: attempt.cluster, preference: configuration.role,
+                nonce: attempt.nonce, cluster: attempt.cluster, preference: mesh.configuration.role,
                 replaces: attempt.replaces, signingRequest: attempt.signingRequest ?? [])
             actions.append(.send(to: target, JoinMessage.request(request).encoded))
         }
@@ -116,54 +60,21 @@ extension ClusterCoordinator {
 
     private mutating func start(
         _ attempt: JoinAttempt, sealed: [UInt8], role: DatastoreRole, _ identity: HostIdentity,
-        at now: Now, into actions: inout [ClusterAction]
+        mesh: MeshView, at now: Now, into actions: inout [ClusterAction]
     ) {
         let delivery = GrantDelivery(
             sealed: sealed, nonce: attempt.nonce, identity: identity, cluster: attempt.cluster,
-            facts: founding.facts)
+            facts: mesh.founding.facts)
         enter(.starting(attempt.cluster, role), at: now)
         let command: HostCommand =
             role == .server ? .startJoined(delivery) : .startAgent(delivery)
         order(command, at: now, into: &actions)
     }
 
-    /// Live servers that report ready, sorted by node ID. Uses local state for this node.
-    private func readyServers(of cluster: ClusterIdentity) -> [NodeID] {
-        let others = roleFacts.filter { node, fact in
-            node != configuration.node && fact.cluster == cluster && fact.role == .server
-                && fact.isReady && peers[node]?.isAlive == true
-        }
-        return trustedServers(among: others.keys + (isReadyServer ? [configuration.node] : []))
-    }
-
-    /// The ready servers of the certified cluster. A server not seen since startup has only a
-    /// stored fact, and is listed only if there is no other.
-    package var readyServers: [NodeID] {
-        let servers = founding.readyCluster.map(readyServers(of:)) ?? []
-        let present = servers.filter { peers[$0]?.isPresent == true }
-        return present.isEmpty ? servers : present
-    }
-
-    /// The other ready servers, plus the founder until it publishes a role, sorted by node ID.
-    func contactableServers(in cluster: ClusterIdentity) -> [NodeID] {
-        var servers = readyServers(of: cluster)
-        if let owner = founding.owner, peers[owner]?.isAlive == true,
-            roleFacts[owner]?.cluster != cluster
-        {
-            servers.append(owner)
-        }
-        return servers.filter { $0 != configuration.node }.sorted()
-    }
-
-    /// The IPv4 addresses of the servers to contact.
-    var serverAddresses: [IPAddress] {
-        (founding.readyCluster.map(contactableServers) ?? []).compactMap { peers[$0]?.ipv4 }
-    }
-
     /// Prefers the founder, since admissions on different servers conflict, then goes by node ID.
-    private func nextServer(for attempt: inout JoinAttempt) -> NodeID? {
-        var servers = contactableServers(in: attempt.cluster)
-        if let owner = founding.owner, let index = servers.firstIndex(of: owner) {
+    private func nextServer(for attempt: inout JoinAttempt, mesh: MeshView) -> NodeID? {
+        var servers = members(in: mesh).contactableServers(in: attempt.cluster)
+        if let owner = mesh.founding.owner, let index = servers.firstIndex(of: owner) {
             servers.remove(at: index)
             servers.insert(owner, at: 0)
         }
@@ -182,10 +93,12 @@ extension ClusterCoordinator {
         return attempt
     }
 
-    mutating func take(_ part: GrantPart, from sender: NodeID) -> ClusterDropReason? {
+    mutating func take(_ part: GrantPart, from sender: NodeID, preference: RolePreference)
+        -> ClusterDropReason?
+    {
         guard var attempt = attempt(part.nonce, sender) else { return .unexpected }
         let matchesRolePreference =
-            switch configuration.role {
+            switch preference {
             case .auto: true
             case .server: part.role == .server
             case .agent: part.role == .agent

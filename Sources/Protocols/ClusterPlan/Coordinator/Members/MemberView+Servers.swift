@@ -1,14 +1,49 @@
 import MeshBase
 import NetAddress
 
-extension ClusterCoordinator {
+extension MemberView {
+    /// Live servers that report ready, sorted by node ID. Uses local state for this node.
+    private func readyServers(of cluster: ClusterIdentity) -> [NodeID] {
+        let others = mesh.roleFacts.filter { node, fact in
+            node != mesh.configuration.node && fact.cluster == cluster && fact.role == .server
+                && fact.isReady && mesh.peers[node]?.isAlive == true
+        }
+        return trustedServers(among: others.keys + (isReadyServer ? [mesh.configuration.node] : []))
+    }
+
+    /// The ready servers of the certified cluster. A server not seen since startup has only a
+    /// stored fact, and is listed only if there is no other.
+    var readyServers: [NodeID] {
+        let servers = mesh.founding.readyCluster.map(readyServers(of:)) ?? []
+        let present = servers.filter { mesh.peers[$0]?.isPresent == true }
+        return present.isEmpty ? servers : present
+    }
+
+    /// The other ready servers, plus the founder until it publishes a role, sorted by node ID.
+    func contactableServers(in cluster: ClusterIdentity) -> [NodeID] {
+        var servers = readyServers(of: cluster)
+        if let owner = mesh.founding.owner, mesh.peers[owner]?.isAlive == true,
+            mesh.roleFacts[owner]?.cluster != cluster
+        {
+            servers.append(owner)
+        }
+        return servers.filter { $0 != mesh.configuration.node }.sorted()
+    }
+
+    /// The IPv4 addresses of the servers to contact.
+    var serverAddresses: [IPAddress] {
+        (mesh.founding.readyCluster.map(contactableServers) ?? []).compactMap {
+            mesh.peers[$0]?.ipv4
+        }
+    }
+
     /// Whether `node` is known to be a datastore member at `address`.
     ///
     /// Uses the local datastore's member list if available. Otherwise it trusts the founder's
     /// published list and, transitively, the lists of the members in it. Other nodes can publish
     /// anything.
-    package func lists(_ node: NodeID, at address: IPAddress) -> Bool {
-        guard node != configuration.node else { return isServer }
+    func lists(_ node: NodeID, at address: IPAddress) -> Bool {
+        guard node != mesh.configuration.node else { return stage.role == .server }
         return listedMembers.contains {
             $0.ipv4 == address && node.matchesDigits(memberName: $0.name)
         }
@@ -17,11 +52,11 @@ extension ClusterCoordinator {
     /// Filters self-declared servers down to the founder and the listed members. If none remains,
     /// as after the founder is revoked, returns all that are allowed to be servers.
     func trustedServers(among claimants: [NodeID]) -> [NodeID] {
-        let allowed = claimants.filter { peers[$0]?.mayServe ?? true }.sorted()
+        let allowed = claimants.filter { mesh.peers[$0]?.mayServe ?? true }.sorted()
         guard allowed.count > 1 else { return allowed }
         let members = listedMembers
         let listed = allowed.filter { node in
-            node == founding.owner || node == configuration.node
+            node == mesh.founding.owner || node == mesh.configuration.node
                 || members.contains { isMachine(node, listedAs: $0) }
         }
         return listed.isEmpty ? allowed : listed
@@ -30,41 +65,32 @@ extension ClusterCoordinator {
     /// Whether the datastore name of `peer` may belong to another machine. Six ID digits can be
     /// brute-forced, so on a collision only the listed address identifies the member.
     func isNameContested(of peer: ClusterPeer) -> Bool {
-        let name = datastoreName(of: peer)
+        let name = mesh.datastoreName(of: peer)
         let listedAddress = observed.last?.members.first { $0.name == name }?.ipv4
         guard listedAddress == nil || listedAddress != peer.ipv4 else { return false }
-        return peers.values.contains { other in
+        return mesh.peers.values.contains { other in
             other.id != peer.id && other.id.matchesDigits(memberName: name)
-                && (datastoreName(of: other) == name
+                && (mesh.datastoreName(of: other) == name
                     || listedAddress != nil && listedAddress == other.ipv4)
         }
     }
 
     /// Also checks the address, because the digits alone can be brute-forced.
     private func isMachine(_ node: NodeID, listedAs member: DatastoreMember) -> Bool {
-        node.matchesDigits(memberName: member.name) && member.ipv4 == peers[node]?.ipv4
-    }
-
-    /// Whether this machine stores server data.
-    private var isServer: Bool {
-        switch stage {
-        case .founding, .halted: true
-        case .starting(_, let role), .restarting(_, let role), .running(_, let role):
-            role == .server
-        case .leaving(let departure): departure.role == .server
-        case .inspecting, .empty, .requesting, .archivingData, .retired, .alarmed: false
-        }
+        node.matchesDigits(memberName: member.name) && member.ipv4 == mesh.peers[node]?.ipv4
     }
 
     private var listedMembers: [DatastoreMember] {
         if case .running(_, .server) = stage, let last = observed.last { return last.members }
-        guard let cluster = founding.readyCluster, let founder = founding.owner else { return [] }
+        guard let cluster = mesh.founding.readyCluster, let founder = mesh.founding.owner else {
+            return []
+        }
         var result: [DatastoreMember] = []
         var seen: Set<NodeID> = [founder]
         var waiting = [founder]
-        let publishers = memberFacts.keys.filter { peers[$0] != nil }.sorted()
+        let publishers = mesh.memberFacts.keys.filter { mesh.peers[$0] != nil }.sorted()
         while let publisher = waiting.popLast(), result.count < EtcdPlan.agentLimit {
-            guard let fact = memberFacts[publisher], fact.cluster == cluster else { continue }
+            guard let fact = mesh.memberFacts[publisher], fact.cluster == cluster else { continue }
             result += fact.members
             for member in fact.members {
                 for peer in publishers where isMachine(peer, listedAs: member) {

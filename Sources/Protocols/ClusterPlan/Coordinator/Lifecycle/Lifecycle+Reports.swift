@@ -1,76 +1,68 @@
 import MeshBase
-import NetAddress
 
-extension ClusterCoordinator {
-    /// Handles the result of a host command, or an unsolicited datastore event.
-    ///
-    /// A report that matches no outstanding command belongs to an interrupted one and is dropped.
-    /// `exited` needs no command.
-    package mutating func hostReported(
-        _ report: HostReport, at now: Now, random: inout SeededGenerator,
-        into actions: inout [ClusterAction]
-    ) {
-        if case .exited(let reason) = report {
-            handleExit(reason, at: now, random: &random, into: &actions)
-        } else if let command = pending?.command, report.answers(command) {
-            pending = nil
-            take(report, for: command, at: now, random: &random, into: &actions)
-        } else {
-            actions.append(.dropped(.unexpected))
-            return
-        }
-        step(at: now, random: &random, into: &actions)
-    }
+extension Lifecycle {
 
-    private mutating func take(
-        _ report: HostReport, for command: HostCommand, at now: Now,
+    /// Handles the result of the pending command. Returns whether a probe's result must be published.
+    mutating func finishCommand(
+        with report: HostReport, mesh: MeshView, at now: Now,
         random: inout SeededGenerator, into actions: inout [ClusterAction]
-    ) {
+    ) -> Bool {
+        pending = nil
         switch report {
         case .inspected(let local):
-            if case .leaving = stage { return }
-            if startedAt == nil { startedAt = now.boot }
+            if case .leaving = stage { break }
             handleInspection(local, into: &actions)
         case .founded(let cluster, let facts):
-            guard case .founding(var run) = stage else { return }
+            guard case .founding(var run) = stage else { break }
             run.cluster = cluster
             run.facts = facts
             stage = .founding(run)
             actions.append(.foundingReady(caHash: cluster.caHash, facts: facts))
         case .foundingFailed(_, let reason):
-            guard case .founding = stage else { return }
+            guard case .founding = stage else { break }
             lastErrorMessage = reason
             stage = .inspecting
             notBefore = now.boot + ClusterTiming.foundingRetry
             actions.append(.foundingFailed(reason: reason))
         case .asideSet:
-            archivedInGeneration = founding.generation
+            archivedInGeneration = mesh.founding.generation
             enter(.empty, at: now)
         case .requestMade(let bytes):
-            guard case .requesting(var attempt) = stage else { return }
+            guard case .requesting(var attempt) = stage else { break }
             guard !bytes.isEmpty, bytes.count <= JoinMessage.requestLimit else {
                 lastErrorMessage = "the certificate request is too large for a message"
                 notBefore = now.boot + random.duration(in: ClusterTiming.fullRetryRange)
-                return
+                break
             }
             attempt.signingRequest = bytes
             stage = .requesting(attempt)
         case .admitted, .postponed, .refused, .mustConfirm, .expelled:
-            finishAdmission(report, at: now, into: &actions)
+            if admissions.finish(report, at: now, into: &actions) {
+                observed.noteChange(at: now.boot)
+            }
         case .running(let cluster, let role):
             lastErrorMessage = ""
             startFailures = 0
             enter(.running(cluster, role), at: now)
         case .startFailed(let failure, let reason):
-            handleStartFailure(failure, reason, at: now, random: &random, into: &actions)
-        case .observed(let observation): handleObservation(observation, at: now, into: &actions)
-        case .unobservable(let reason): handleProbeFailure(reason, at: now, into: &actions)
+            handleStartFailure(
+                failure, reason, mesh: mesh, at: now, random: &random, into: &actions)
+        case .observed(let observation):
+            guard case .running = stage else { break }
+            observed.record(observation, mesh: mesh, at: now.boot)
+            if observation.isHealthy { lastErrorMessage = "" }
+            return true
+        case .unobservable(let reason):
+            guard case .running = stage else { break }
+            lastErrorMessage = reason
+            return observed.recordFailure(at: now.boot)
         case .evicted: observed.noteChange(at: now.boot)
         case .retired: enter(.retired, at: now)
         case .failed(let reason):
             handleFailure(reason, at: now, random: &random)
         case .exited: break
         }
+        return false
     }
 
     private mutating func handleInspection(
@@ -83,25 +75,22 @@ extension ClusterCoordinator {
                 + "stop it, move its data elsewhere, and restart the node"
             actions.append(.alarm(reason))
             stage = .alarmed(reason)
-            publishConflict(caHash, into: &actions)
-            return
         case .none: stage = .empty
         case .retired: stage = .retired
         case .founding(let cluster): stage = .halted(cluster)
         case .server(let cluster): stage = .restarting(cluster, .server)
         case .agent(let cluster): stage = .restarting(cluster, .agent)
         }
-        clearConflict(into: &actions)
     }
 
     private mutating func handleStartFailure(
-        _ failure: StartFailure, _ reason: String, at now: Now, random: inout SeededGenerator,
+        _ failure: StartFailure, _ reason: String, mesh: MeshView, at now: Now,
+        random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
         lastErrorMessage = reason
-        if failure == .inProgress { outage = nil } else { outage?.noteFailure() }
         if failure == .dataLost, case .restarting(let cluster, let role) = stage,
-            mayReplaceLostData(at: now.boot)
+            mayReplaceLostData(mesh: mesh, at: now.boot)
         {
             beginRejoin(cluster, role, reason: reason, at: now, random: &random, into: &actions)
             return
@@ -144,7 +133,7 @@ extension ClusterCoordinator {
         notBefore = now.boot + random.duration(in: ClusterTiming.retryRange)
     }
 
-    private mutating func handleExit(
+    mutating func handleExit(
         _ reason: String, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
@@ -158,9 +147,6 @@ extension ClusterCoordinator {
         case .running(let cluster, let role):
             enter(.restarting(cluster, role), at: now)
             notBefore = now.boot + random.duration(in: ClusterTiming.restartRange)
-            publishNotReady(into: &actions)
-            updateReadiness(at: now.boot, into: &actions)
-            outage?.noteFailure()
         case .inspecting, .empty, .halted, .requesting, .starting, .restarting, .archivingData,
             .leaving, .retired, .alarmed:
             break

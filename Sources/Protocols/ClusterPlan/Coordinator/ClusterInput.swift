@@ -100,10 +100,10 @@ extension JoinMessage {
 
 extension ClusterCoordinator {
     package var withoutSecrets: ClusterCoordinator {
-        guard case .requesting(var attempt) = stage else { return self }
+        guard case .requesting(var attempt) = lifecycle.stage else { return self }
         attempt.parts = attempt.parts.map { part in part.map { zeros(like: $0) } }
         var plain = self
-        plain.stage = .requesting(attempt)
+        plain.lifecycle.stage = .requesting(attempt)
         return plain
     }
 }

@@ -61,9 +61,3 @@ extension DatastoreKind {
         return ports.map { .tcp($0) } + (isKubernetes && usesVXLAN ? [.udp(8472)] : [])
     }
 }
-
-extension ClusterCoordinator {
-    func datastoreName(of peer: ClusterPeer) -> String {
-        configuration.kind.name(ofMachine: peer.hostname, node: peer.id)
-    }
-}

@@ -1,0 +1,195 @@
+import MeshBase
+
+/// Join requests pending at this server, which are served one at a time.
+struct AdmissionQueue: Hashable, Sendable {
+    /// One entry per joiner, in FIFO order.
+    var queue: [Admission] = []
+    /// Issued grants, cached so that a retransmitted request gets the same response.
+    var grants: [IssuedGrant] = []
+    /// Pending removals, with the same limit as `queue`. Dropped requests are retransmitted.
+    var pendingRemovals: [RemovalRequest] = []
+    /// The latest finished removals. A late copy of such a request must not remove a machine
+    /// that has rejoined since.
+    var completedRemovals: [RequestHistory] = []
+    /// Rate-limits removals: each spawns processes and writes to the datastore, and any member
+    /// can request one.
+    var removals = RateLimit()
+
+    /// The nonces of each joiner in the order of their first arrival, least recent joiner first.
+    var requestHistories: [RequestHistory] = []
+
+    struct RequestHistory: Hashable, Sendable {
+        var joiner: NodeID
+        var nonces: [[UInt8]]
+    }
+
+    /// Only a few machines join at once. The others retry after a few seconds.
+    static let queueLimit = 8
+    /// Enough to decommission a rack at once; after that, one removal per interval.
+    static let removalBurst = 64
+    static let removalInterval = Duration.seconds(5)
+    /// 16 grants of at most 9 KB, for two minutes each.
+    static let grantLimit = 16
+    /// Up to 64 machines may join while a delayed frame is in flight, but not 1,000.
+    static let requestHistoryLimit = 64
+    /// A joiner generates a new nonce each time it returns to a server.
+    static let nonceLimit = 8
+
+    var expiry: BootInstant? { grants.map { $0.expires }.min() }
+
+    /// Dequeues the next removal if the rate limit allows. Retransmissions trigger the next
+    /// check.
+    mutating func dequeueRemoval(at now: BootInstant) -> RemovalRequest? {
+        guard !pendingRemovals.isEmpty,
+            removals.allows(at: now, interval: Self.removalInterval, burst: Self.removalBurst)
+        else { return nil }
+        removals.charge(at: now, interval: Self.removalInterval)
+        return pendingRemovals.removeFirst()
+    }
+
+    /// Whether the joiner has since sent a newer nonce. A delayed request must not be served,
+    /// because the joiner would reject the response.
+    func isStale(_ nonce: [UInt8], of joiner: NodeID) -> Bool {
+        guard let visit = requestHistories.first(where: { $0.joiner == joiner }) else {
+            return false
+        }
+        return visit.nonces.contains(nonce) && visit.nonces.last != nonce
+    }
+
+    mutating func recordJoinRequest(_ nonce: [UInt8], of joiner: NodeID) {
+        let known = requestHistories.firstIndex { $0.joiner == joiner }
+        var visit =
+            known.map { requestHistories.remove(at: $0) }
+            ?? RequestHistory(joiner: joiner, nonces: [])
+        if visit.nonces.last != nonce { visit.nonces.append(nonce) }
+        if visit.nonces.count > AdmissionQueue.nonceLimit { visit.nonces.removeFirst() }
+        requestHistories.append(visit)
+        if requestHistories.count > AdmissionQueue.requestHistoryLimit {
+            requestHistories.removeFirst()
+        }
+    }
+
+    mutating func expire(at instant: BootInstant) {
+        grants.removeAll { $0.expires <= instant }
+    }
+}
+
+struct IssuedGrant: Hashable, Sendable {
+    var joiner: NodeID
+    var nonce: [UInt8]
+    var parts: [GrantPart]
+    var expires: BootInstant
+}
+
+extension AdmissionQueue {
+    /// Queues a request, or responds immediately.
+    mutating func take(
+        _ request: JoinRequest, from peer: ClusterPeer, members: MemberView, pending: HostCommand?,
+        at now: Now,
+        into actions: inout [ClusterAction]
+    ) -> ClusterDropReason? {
+        let nonce = request.nonce
+        guard case .running(let cluster, .server) = members.stage, members.isReadyServer else {
+            answer(peer.id, .wait(nonce: nonce, .notServing), into: &actions)
+            return nil
+        }
+        guard request.cluster == cluster else {
+            answer(peer.id, .refusal(nonce: nonce, .wrongCluster), into: &actions)
+            return nil
+        }
+        guard !isStale(nonce, of: peer.id) else { return .unexpected }
+        guard !members.isNameContested(of: peer) else { return .contestedName }
+        recordJoinRequest(nonce, of: peer.id)
+        if let grant = grants.first(where: { $0.joiner == peer.id && $0.nonce == nonce }) {
+            sendGrant(grant, into: &actions)
+            return nil
+        }
+        guard let joiner = members.mesh.identity(of: peer) else {
+            answer(peer.id, .wait(nonce: nonce, .addressUnsettled), into: &actions)
+            return nil
+        }
+        if case .admit(let current) = pending, current.joiner.node == peer.id {
+            return nil
+        }
+        guard peer.mayServe || request.preference != .server else {
+            answer(peer.id, .refusal(nonce: nonce, .notNamed), into: &actions)
+            return nil
+        }
+        var admission = Admission(
+            nonce: nonce, joiner: joiner, joinerKey: peer.staticKey,
+            request: request.signingRequest,
+            preference: peer.mayServe ? request.preference : .agent,
+            serverLimit: members.mesh.wantedServers, replaces: request.replaces,
+            cluster: cluster)
+        let sameHostnameMachines = members.mesh.peers.values.filter {
+            $0.id != peer.id && $0.hostname == peer.hostname
+        }
+        admission.liveSameHostnameMembers = Set(
+            sameHostnameMachines.filter {
+                members.mesh.mayBeAlive($0, gracePeriod: ClusterTiming.detectionLimit, at: now.boot)
+            }
+            .map { members.mesh.datastoreName(of: $0) })
+        admission.renamedMachines = Set(members.renamedMachines.keys)
+        admission.isHostnameShared = sameHostnameMachines.contains {
+            members.mesh.ranTogether($0.id, peer.id, at: now.boot)
+        }
+        if let index = queue.firstIndex(where: { $0.joiner.node == peer.id }) {
+            queue[index] = admission
+        } else if queue.count < AdmissionQueue.queueLimit {
+            queue.append(admission)
+        } else {
+            answer(peer.id, .wait(nonce: nonce, .busy), into: &actions)
+        }
+        return nil
+    }
+
+    /// Handles the host's result for one admission or removal.
+    /// - Returns: whether the datastore's membership changed.
+    mutating func finish(
+        _ report: HostReport, at now: Now, into actions: inout [ClusterAction]
+    ) -> Bool {
+        switch report {
+        case .admitted(let joiner, let nonce, let role, let sealed):
+            guard let parts = grantParts(sealed, nonce: nonce, role: role) else {
+                answer(joiner, .refusal(nonce: nonce, .badRequest), into: &actions)
+                return false
+            }
+            let grant = IssuedGrant(
+                joiner: joiner, nonce: nonce, parts: parts,
+                expires: now.boot + ClusterTiming.grantLifetime)
+            grants.removeAll { $0.joiner == joiner }
+            if grants.count == AdmissionQueue.grantLimit {
+                grants.removeFirst()
+            }
+            grants.append(grant)
+            sendGrant(grant, into: &actions)
+            return true
+        case .postponed(let joiner, let nonce, let reason):
+            answer(joiner, .wait(nonce: nonce, reason), into: &actions)
+        case .refused(let joiner, let nonce, let reason):
+            // Releases without pod routes reject a response with an unknown reason code.
+            let code = reason == .withoutPodRoutes ? .badRequest : reason
+            answer(joiner, .refusal(nonce: nonce, code), into: &actions)
+        case .mustConfirm(let joiner, let nonce, let memberID):
+            answer(joiner, .confirm(nonce: nonce, memberID: memberID), into: &actions)
+        case .expelled(let leaver, let nonce):
+            completedRemovals.append(.init(joiner: leaver, nonces: [nonce]))
+            completedRemovals = completedRemovals.suffix(
+                AdmissionQueue.requestHistoryLimit)
+            answer(leaver, .left(nonce: nonce), into: &actions)
+            return true
+        default: break
+        }
+        return false
+    }
+
+    private func sendGrant(_ grant: IssuedGrant, into actions: inout [ClusterAction]) {
+        for part in grant.parts { answer(grant.joiner, .part(part), into: &actions) }
+    }
+
+    func answer(
+        _ node: NodeID, _ message: JoinMessage, into actions: inout [ClusterAction]
+    ) {
+        actions.append(.send(to: node, message.encoded))
+    }
+}

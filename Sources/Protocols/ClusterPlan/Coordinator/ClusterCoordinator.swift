@@ -1,0 +1,311 @@
+import MeshBase
+import NetAddress
+
+/// A state machine without I/O that bootstraps, joins and monitors one node's datastore.
+///
+/// Inputs come from bootstrap consensus (`foundingChanged`), the mesh (`membershipChanged`,
+/// `factChanged`), other coordinators (`receive`) and the host (`hostReported`). Each input updates
+/// the state; the lifecycle then reconciles the desired and actual state and issues
+/// at most one command. The design is level-triggered, so a lost event only causes a delay.
+///
+///     inspecting -> empty -> founding -> running (founder)
+///                        \-> requesting -> starting -> running (joined) <-> restarting
+///     any -> archivingData -> empty
+///     running -> leaving -> retired
+///     running, restarting -> leaving -> archivingData (to rejoin)
+///
+/// The coordinator only connects its parts, each of which owns its state: ``MeshView``, ``Lifecycle``
+/// with its ``AdmissionQueue`` and ``ObservedDatastore``, ``HealthMonitor``, ``JoinProgress``,
+/// ``PromotionTimer`` and ``FactPublisher``.
+///
+/// The founder discloses nothing that lets another machine join (CA, address, grant) before `ready`
+/// is certified: only `running` servers of the certified cluster serve requests and publish facts.
+package struct ClusterCoordinator: Sendable {
+    private(set) var mesh: MeshView
+    var lifecycle = Lifecycle()
+    private(set) var health = HealthMonitor()
+    private(set) var promotion = PromotionTimer()
+    private(set) var joinProgress = JoinProgress()
+    private(set) var publisher = FactPublisher()
+
+    package init(configuration: ClusterConfiguration) {
+        mesh = MeshView(configuration: configuration)
+    }
+
+    // MARK: - Inputs
+
+    /// Handles a change in bootstrap consensus. May be called with an unchanged summary.
+    package mutating func foundingChanged(
+        _ summary: FoundingSummary, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        if summary.generation > mesh.founding.generation { lifecycle.resetBackoff() }
+        mesh.founding = summary
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Replaces the list of known nodes, which includes this one.
+    package mutating func membershipChanged(
+        _ list: [ClusterPeer], at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        mesh.replacePeers(with: list, at: now.boot)
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Handles a change in the ledger bucket `cluster`. `value` is `nil` for a deleted entry.
+    package mutating func factChanged(
+        owner: NodeID, key: String, value: [UInt8]?, at now: Now,
+        random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) {
+        let ownConflict = mesh.conflicts[configuration.node]
+        do throws(DecodingFailure) {
+            guard
+                try mesh.storeFact(
+                    owner: owner, key: key, value: value, at: now.boot, into: &actions)
+            else { return }
+        } catch {
+            actions.append(.dropped(.malformed))
+            return
+        }
+        // An earlier run may have published a conflict that has been resolved since.
+        if mesh.conflicts[configuration.node] != ownConflict, lifecycle.stage != .inspecting,
+            !lifecycle.stage.isAlarmed
+        {
+            publisher.clearConflict(mesh: mesh, into: &actions)
+        }
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Handles a join protocol message. The tunnel has authenticated `sender`.
+    package mutating func receive(
+        _ message: [UInt8], from sender: NodeID, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        guard let message = try? JoinMessage(decoding: message) else {
+            actions.append(.dropped(.malformed))
+            return
+        }
+        guard isParticipating else {
+            actions.append(.dropped(.notTakingPart))
+            return
+        }
+        guard sender != configuration.node, let peer = mesh.peers[sender] else {
+            actions.append(.dropped(.unknownSender))
+            return
+        }
+        let pending = lifecycle.pending?.command
+        let refusal: ClusterDropReason? =
+            switch message {
+            case .request(let request):
+                lifecycle.admissions.take(
+                    request, from: peer, members: members, pending: pending, at: now, into: &actions
+                )
+            case .part(let part): lifecycle.take(part, from: sender, preference: configuration.role)
+            case .wait(let nonce, let reason):
+                lifecycle.handleWait(nonce, reason, from: sender, at: now, random: &random)
+            case .refusal(let nonce, let reason):
+                lifecycle.handleRejection(nonce, reason, from: sender, at: now, random: &random)
+            case .confirm(let nonce, let memberID):
+                lifecycle.handleConfirm(nonce, memberID, from: sender, at: now, random: &random)
+            case .leave(let nonce):
+                lifecycle.admissions.handleLeave(
+                    nonce, from: peer, members: members, pending: pending, into: &actions)
+            case .left(let nonce): lifecycle.handleLeft(nonce, from: sender)
+            }
+        if let refusal {
+            actions.append(.dropped(refusal))
+            return
+        }
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Handles expired timers.
+    package mutating func timeout(
+        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) {
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Handles the result of a host command, or an unsolicited datastore event.
+    ///
+    /// A report that matches no outstanding command belongs to an interrupted one and is dropped.
+    /// `exited` needs no command.
+    package mutating func hostReported(
+        _ report: HostReport, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        if case .exited(let reason) = report {
+            handleExit(reason, at: now, random: &random, into: &actions)
+        } else if let command = lifecycle.pending?.command, report.answers(command) {
+            finishCommand(with: report, at: now, random: &random, into: &actions)
+        } else {
+            actions.append(.dropped(.unexpected))
+            return
+        }
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Starts to leave. `cluster status` shows the progress.
+    package mutating func leave(
+        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) throws(ClusterLeaveError) {
+        try lifecycle.leave(mesh: mesh, at: now, random: &random)
+        publisher.publishNotReady(mesh: mesh, into: &actions)
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Starts to replace this machine's data with a copy from the other servers.
+    package mutating func rejoin(
+        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) throws(ClusterRejoinError) {
+        try lifecycle.rejoin(mesh: mesh, at: now, random: &random, into: &actions)
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Starts to remove a dead member or agent from the datastore.
+    ///
+    /// - Parameter text: its datastore name, or its hostname if that is unique.
+    /// - Returns: its datastore name.
+    package mutating func remove(
+        machine text: String, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) throws(ClusterRemoveError) -> String {
+        let removal = try lifecycle.admissions.remove(
+            machine: text, members: members, pending: lifecycle.pending?.command, at: now,
+            random: &random)
+        if removal.isQueued { step(at: now, random: &random, into: &actions) }
+        return removal.name
+    }
+
+    // MARK: - Connecting the parts
+
+    private mutating func finishCommand(
+        with report: HostReport, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        if case .startFailed(let failure, _) = report { health.noteStartFailure(failure) }
+        if lifecycle.finishCommand(
+            with: report, mesh: mesh, at: now, random: &random, into: &actions)
+        {
+            publisher.publishProbeResult(members, into: &actions)
+        }
+        guard case .inspected(let local) = report else { return }
+        if case .leaving = lifecycle.stage { return }
+        mesh.startedAt = mesh.startedAt ?? now.boot
+        if case .foreign(let caHash) = local {
+            publisher.publishConflict(caHash, into: &actions)
+        } else {
+            publisher.clearConflict(mesh: mesh, into: &actions)
+        }
+    }
+
+    private mutating func handleExit(
+        _ reason: String, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        let stage = lifecycle.stage
+        lifecycle.handleExit(reason, at: now, random: &random, into: &actions)
+        guard case .running = stage else { return }
+        publisher.publishNotReady(mesh: mesh, into: &actions)
+        health.update(members, at: now.boot)
+        health.noteExit()
+    }
+
+    /// Runs after every input.
+    private mutating func step(
+        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) {
+        let wasAlarmed = lifecycle.stage.isAlarmed
+        lifecycle.advance(mesh: mesh, at: now, random: &random, into: &actions)
+        if lifecycle.stage.isAlarmed, !wasAlarmed {
+            publisher.publishNotReady(mesh: mesh, into: &actions)
+        }
+        promoteIfDue(at: now, random: &random, into: &actions)
+        // Retract a "ready" fact that this run has not confirmed.
+        if mesh.roleFacts[configuration.node]?.isReady == true, !members.isServing {
+            publisher.publishNotReady(mesh: mesh, into: &actions)
+        }
+        health.update(members, at: now.boot)
+        let role = lifecycle.stage.joinedRole
+        let isBeingPromoted = promotion.isBeingPromoted && role == nil
+        if let status = joinProgress.update(
+            lifecycle, mesh: mesh, isBeingPromoted: isBeingPromoted, at: now.boot)
+        {
+            if role != nil { promotion.finish() }
+            publisher.publish(status, role: role, mesh: mesh, into: &actions)
+        }
+    }
+
+    private mutating func promoteIfDue(
+        at now: Now, random: inout SeededGenerator, into actions: inout [ClusterAction]
+    ) {
+        guard
+            promotion.update(
+                isCandidate: isPromotionCandidate(at: now.boot), isIdle: lifecycle.pending == nil,
+                at: now.boot)
+        else { return }
+        publisher.publishNotReady(mesh: mesh, into: &actions)
+        let reason = "this agent is being promoted to server"
+        lifecycle.enter(
+            .archivingData(generation: mesh.founding.generation, reason: reason), at: now)
+        lifecycle.advance(mesh: mesh, at: now, random: &random, into: &actions)
+    }
+
+    private func isPromotionCandidate(at now: BootInstant) -> Bool {
+        guard case .running(let cluster, .agent) = lifecycle.stage, configuration.role == .auto,
+            mesh.founding.readyCluster == cluster, lifecycle.observed.last != nil,
+            // Cheap check first: this runs on every input, and the evidence scans all machines.
+            members.knownMembers.count < wantedServers
+        else { return false }
+        return evidence(at: now).agentPromotion == .promotionCandidate(configuration.node)
+    }
+
+    private var members: MemberView { lifecycle.members(in: mesh) }
+
+    // MARK: - Outputs
+
+    package var configuration: ClusterConfiguration { mesh.configuration }
+
+    /// Whether this node participates in the cluster.
+    package var isParticipating: Bool { mesh.isParticipating }
+
+    /// The target number of servers.
+    package var wantedServers: Int { mesh.wantedServers }
+
+    /// The ready servers of the certified cluster.
+    package var readyServers: [NodeID] { members.readyServers }
+
+    /// This node's view of the cluster, for status output.
+    package var view: ClusterView { lifecycle.view(mesh: mesh) }
+
+    /// Whether `node` is known to be a datastore member at `address`.
+    package func lists(_ node: NodeID, at address: IPAddress) -> Bool {
+        members.lists(node, at: address)
+    }
+
+    /// Collects this node's inputs for evaluating cluster health.
+    ///
+    /// - Parameters:
+    ///   - presence: detailed liveness; defaults to ``ClusterPeer/isAlive``.
+    ///   - revoked: nodes that were revoked with the admin key.
+    package func evidence(
+        presence: [NodeID: MachinePresence] = [:], revoked: Set<NodeID> = [], at now: BootInstant
+    ) -> ClusterHealthState {
+        let status = joinProgress.status(
+            lifecycle, mesh: mesh, isBeingPromoted: promotion.isBeingPromoted, at: now)
+        return health.evidence(
+            lifecycle: lifecycle, mesh: mesh, joinStatus: status.now,
+            hasPublishedMembers: publisher.hasPublishedMembers, presence: presence,
+            revoked: revoked, at: now)
+    }
+
+    /// When to call `timeout` next; `nil` if no timer is pending. Read it once after `init`.
+    package var deadline: BootInstant? {
+        guard isParticipating else { return nil }
+        if case .inspecting = lifecycle.stage, lifecycle.pending == nil {
+            return lifecycle.notBefore ?? .zero
+        }
+        return earlier(lifecycle.deadline(mesh: mesh), joinProgress.due)
+    }
+}

@@ -1,0 +1,62 @@
+import MeshBase
+
+/// The coordinator's timeouts and intervals.
+enum ClusterTiming {
+    /// Longer than any command: bootstrap and join time out by themselves after two minutes.
+    static let commandLimit = Duration.seconds(180)
+    /// The retransmission interval: a few round trips on a slow path.
+    static let requestInterval = Duration.seconds(2)
+    /// How long to wait for a server's response before trying the next server.
+    static let joinResponseTimeout = Duration.seconds(10)
+    /// The datastore rejects a second membership change for about five seconds after the first.
+    static let retryRange = Duration.seconds(1)...Duration.seconds(5)
+    /// Waiting for a server slot is not urgent.
+    static let fullRetryRange = Duration.seconds(20)...Duration.seconds(40)
+    /// Applies while the membership is changing.
+    static let busyProbeInterval = Duration.seconds(2)
+    /// A probe spawns two short processes, which is negligible at this rate.
+    static let idleProbeInterval = Duration.seconds(10)
+    /// How long after the last change the short interval applies.
+    static let idleProbeDelay = Duration.seconds(60)
+    /// Tolerates an occasional lost probe.
+    static let probeFailureLimit = 3
+    /// One idle probe interval plus a healthy datastore's response time. Peers learn of a failure
+    /// within 15 s.
+    static let silenceLimit = Duration.seconds(12)
+    /// Matches the time after which K3s evicts a stalled learner.
+    static let stalledMemberLimit = Duration.seconds(300)
+    /// Matches the joiner's own timeout, after which the member is abandoned.
+    static let unstartedMemberLimit = Duration.seconds(120)
+    /// A removal may have to wait for a leader election.
+    static let leaveResponseTimeout = Duration.seconds(40)
+    /// Enough time to discover a ready server, if one exists.
+    static let serverSearchLimit = Duration.seconds(15)
+    /// Servers are admitted one at a time, and each takes about a minute.
+    static let postponementLimit = Duration.seconds(180)
+    /// Enough time for a joiner to start and catch up, even on a slow disk.
+    static let slowMemberLimit = Duration.seconds(60)
+    /// Lets a reinstalled or replaced server reclaim its slot before an agent is promoted.
+    static let promotionDelay = Duration.seconds(120)
+    static let restartRange = Duration.seconds(1)...Duration.seconds(5)
+    /// The fourth consecutive failure backs off for longer than an unstarted member may hold the
+    /// join slot, so other joiners get a turn.
+    static let startBackoffFactor = 4
+    static let startBackoffLimit = Duration.seconds(300)
+    /// An agent holds no slot, so it can retry sooner.
+    static let agentBackoffLimit = Duration.seconds(20)
+    /// 5 s * 4^4 is past the limit.
+    static let startFailureLimit = 5
+    static let foundingRetry = Duration.seconds(5)
+    /// Enough time for reachable peers to discover each other and sync their ledgers.
+    static let discoveryPeriod = Duration.seconds(10)
+    /// Enough time for machines powered on together to boot and start their datastores.
+    static let bootLimit = Duration.seconds(180)
+    /// Enough time for the mesh to detect a dead node, even on a busy machine.
+    static let detectionLimit = Duration.seconds(60)
+    /// One exit may be a `kill`, and a second may follow from the first.
+    static let crashLoopCount = 3
+    /// Enough time after startup to refresh stored facts and detect a cloned identity.
+    static let rejoinDelay = Duration.seconds(15)
+    /// Grants can be short-lived because a joiner retransmits every two seconds.
+    static let grantLifetime = Duration.seconds(120)
+}

@@ -1,0 +1,72 @@
+import MeshBase
+
+/// Publishes this node's facts to the ledger, each only when it changes.
+struct FactPublisher: Sendable {
+    /// What this run published last.
+    private(set) var published: [String: [UInt8]] = [:]
+
+    var hasPublishedMembers: Bool { published[ClusterFactKey.members] != nil }
+
+    /// Publishes the role and readiness of a running datastore, and a healthy server's member list.
+    mutating func publishProbeResult(_ members: MemberView, into actions: inout [ClusterAction]) {
+        guard case .running(let cluster, let role) = members.stage else { return }
+        let mesh = members.mesh
+        let fact = RoleFact(
+            cluster: cluster, role: role, isReady: members.isServing, name: mesh.ownName)
+        // The ledger can return an entry that another run of this identity wrote.
+        if let stored = mesh.roleFacts[mesh.configuration.node], stored != fact {
+            published[ClusterFactKey.role] = nil
+        }
+        publish(ClusterFactKey.role, fact.encoded, into: &actions)
+        if role == .server, let last = members.observed.last, last.isHealthy {
+            let list = MemberListFact(cluster: cluster, members: last.members)
+            publish(ClusterFactKey.members, list.encoded, into: &actions)
+        }
+    }
+
+    /// Publishes state that peers cannot observe. A node with no obstacle and no relevant role
+    /// preference publishes nothing, because a mesh may have a thousand agents.
+    mutating func publish(
+        _ status: ClusterJoinStatus, role: DatastoreRole?, mesh: MeshView,
+        into actions: inout [ClusterAction]
+    ) {
+        let isPromotable = role == .agent && mesh.configuration.role == .auto
+        let previous =
+            published[ClusterFactKey.standing]
+            ?? mesh.joinStatuses[mesh.configuration.node]?.encoded
+        guard status.obstacle != .none || isPromotable || previous != nil,
+            previous != status.encoded
+        else { return }
+        publish(ClusterFactKey.standing, status.encoded, into: &actions)
+    }
+
+    /// Publishes that this machine has a datastore that the mesh did not bootstrap.
+    mutating func publishConflict(_ caHash: Bytes32, into actions: inout [ClusterAction]) {
+        publish(ClusterFactKey.conflict, caHash.bytes, into: &actions)
+    }
+
+    /// Clears this machine's conflict entry.
+    mutating func clearConflict(mesh: MeshView, into actions: inout [ClusterAction]) {
+        guard mesh.conflicts[mesh.configuration.node] != nil else { return }
+        publish(ClusterFactKey.conflict, [], into: &actions)
+    }
+
+    /// Publishes that this node is no longer ready.
+    mutating func publishNotReady(mesh: MeshView, into actions: inout [ClusterAction]) {
+        // A fact from a previous run stays in effect until it is overwritten.
+        let known =
+            published[ClusterFactKey.role].flatMap { try? RoleFact(decoding: $0) }
+            ?? mesh.roleFacts[mesh.configuration.node]
+        guard var fact = known else { return }
+        fact.isReady = false
+        publish(ClusterFactKey.role, fact.encoded, into: &actions)
+    }
+
+    private mutating func publish(
+        _ key: String, _ value: [UInt8], into actions: inout [ClusterAction]
+    ) {
+        guard published[key] != value else { return }
+        published[key] = value
+        actions.append(.publish(key: key, value: value))
+    }
+}

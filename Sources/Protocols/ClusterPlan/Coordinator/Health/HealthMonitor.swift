@@ -1,0 +1,148 @@
+import MeshBase
+
+/// The state of the datastore on this machine.
+package enum LocalCondition: Hashable, Sendable {
+    /// The datastore responded since it last started, with this machine as a member. A machine
+    /// without a datastore also has this condition.
+    case working
+    /// The datastore has neither responded nor failed yet.
+    case starting
+    case failing
+    /// The datastore responds, but this server is not one of its voting members.
+    case unlisted
+    case leaving
+}
+
+/// Tracks outages of the datastore on this machine, and collects the evidence for cluster health.
+struct HealthMonitor: Sendable {
+    /// A period during which the datastore on this machine should work and does not.
+    struct Outage: Hashable, Sendable {
+        var since: BootInstant
+        /// Exits and failed starts, counted up to ``ClusterTiming/crashLoopCount``.
+        var failures = 0
+        var othersHaveQuorum: Bool
+
+        var isCrashLoop: Bool { failures == ClusterTiming.crashLoopCount }
+
+        mutating func noteFailure() { failures = min(failures + 1, ClusterTiming.crashLoopCount) }
+
+        func isLong(at now: BootInstant) -> Bool { now - since >= ClusterTiming.bootLimit }
+    }
+
+    private(set) var outage: Outage?
+
+    /// Starts or ends the outage.
+    mutating func update(_ members: MemberView, at now: BootInstant) {
+        guard !members.isServing, members.stage.joinedRole != nil else {
+            outage = nil
+            return
+        }
+        // No datastore works without a quorum, so failures count afresh when the quorum returns.
+        let hasQuorum = members.othersHaveQuorum
+        if outage?.othersHaveQuorum != hasQuorum {
+            outage = Outage(since: now, othersHaveQuorum: hasQuorum)
+        }
+    }
+
+    mutating func noteExit() { outage?.noteFailure() }
+
+    mutating func noteStartFailure(_ failure: StartFailure) {
+        if failure == .inProgress { outage = nil } else { outage?.noteFailure() }
+    }
+
+    private func condition(_ lifecycle: Lifecycle, _ members: MemberView, at now: BootInstant)
+        -> LocalCondition
+    {
+        switch lifecycle.stage {
+        case .running, .restarting:
+            guard let last = lifecycle.observed.last else {
+                let hasFailed = outage.map { $0.failures > 0 || $0.isLong(at: now) } ?? false
+                return hasFailed ? .failing : .starting
+            }
+            guard last.isHealthy, lifecycle.isResponsive(at: now) else { return .failing }
+            return members.isServing ? .working : .unlisted
+        case .leaving: return .leaving
+        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
+            .retired, .alarmed:
+            return .working
+        }
+    }
+
+    /// Collects this node's inputs for evaluating cluster health.
+    ///
+    /// - Parameters:
+    ///   - presence: detailed liveness; defaults to ``ClusterPeer/isAlive``.
+    ///   - revoked: nodes that were revoked with the admin key.
+    func evidence(
+        lifecycle: Lifecycle, mesh: MeshView, joinStatus: ClusterJoinStatus,
+        hasPublishedMembers: Bool,
+        presence: [NodeID: MachinePresence], revoked: Set<NodeID>, at now: BootInstant
+    ) -> ClusterHealthState {
+        let (view, observed) = (lifecycle.members(in: mesh), lifecycle.observed)
+        let cluster = mesh.founding.readyCluster
+        var machines: [NodeID: ClusterHealthState.Machine] = [:]
+        machines.reserveCapacity(mesh.peers.count)
+        for (id, peer) in mesh.peers {
+            let fact = mesh.roleFacts[id].flatMap { $0.cluster == cluster ? $0 : nil }
+            let presence = presence[id] ?? (peer.isAlive ? .here : .silent)
+            machines[id] = ClusterHealthState.Machine(
+                name: peer.dnsLabel, presence: presence, role: fact?.role,
+                isReady: fact?.isReady ?? true, standing: mesh.joinStatuses[id],
+                mayServe: peer.mayServe,
+                mayBeBooting: mesh.mayBeBooting(id, presence, at: now))
+        }
+        let condition = condition(lifecycle, view, at: now)
+        if mesh.isParticipating {
+            machines[mesh.configuration.node]?.role = lifecycle.stage.joinedRole
+            machines[mesh.configuration.node]?.isReady = condition == .working
+            machines[mesh.configuration.node]?.standing = joinStatus
+        }
+        // Right after startup, some peers have not been discovered yet.
+        let isDiscoveryComplete =
+            mesh.startedAt.map { now >= $0 + ClusterTiming.discoveryPeriod } ?? true
+        let list = view.memberList
+        let members = list.members.map { member in
+            ClusterHealthState.Member(
+                name: member.name, node: view.machine(behind: member), isVoter: !member.isLearner,
+                isStarted: member.isStarted, isStalled: observed.isStalled(member, at: now))
+        }
+        var evidence = ClusterHealthState(
+            node: mesh.configuration.node, founding: mesh.founding.phase, machines: machines,
+            members: members.filter { isDiscoveryComplete || $0.node != nil },
+            agents: view.knownAgents.filter { isDiscoveryComplete || machines[$0.node] != nil },
+            serverLimit: mesh.wantedServers, revoked: revoked, detail: lifecycle.lastErrorMessage,
+            isRestorable: mesh.configuration.kind.isRestorable)
+        evidence.isFounderStartFailing =
+            cluster == nil && mesh.isParticipating && !lifecycle.lastErrorMessage.isEmpty
+        // A K3s without the EtcdIsVoter condition still lists the previous servers after a restore.
+        // They cannot be voters if the datastore has responded without them.
+        if view.isReadyServer, observed.failures == 0, evidence.isMajorityUnreachable,
+            let lastResponseAt = observed.lastResponseAt
+        {
+            let gone = evidence.unreachableServers.filter { id in
+                mesh.livenessPeriods[id].map { $0.until.map { $0 < lastResponseAt } ?? false }
+                    ?? true
+            }
+            if gone == evidence.unreachableServers {
+                for (index, member) in evidence.members.enumerated()
+                where gone.contains(where: { $0 == member.node }) {
+                    evidence.members[index].isVoter = false
+                }
+            }
+        }
+        evidence.condition = condition
+        evidence.isCrashLooping = outage?.isCrashLoop ?? false
+        evidence.isOutageLong = outage?.isLong(at: now) ?? false
+        evidence.othersHaveQuorum = outage?.othersHaveQuorum ?? false
+        evidence.hasJustStarted = !mesh.hasRun(for: ClusterTiming.bootLimit, at: now)
+        evidence.isMemberListReliable =
+            switch list.source {
+            case .current, .thisRun: true
+            case .ownFact: hasPublishedMembers || !evidence.hasJustStarted
+            case .earlierRun: !evidence.hasJustStarted
+            case .absentServers: false
+            }
+        return evidence
+    }
+
+}

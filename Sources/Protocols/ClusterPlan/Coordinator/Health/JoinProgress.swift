@@ -1,0 +1,71 @@
+import MeshBase
+
+/// Tracks how long this machine has waited to join, and decides when to report an obstacle.
+struct JoinProgress: Sendable {
+    /// When this machine began waiting to join the certified cluster.
+    private(set) var waitingSince: BootInstant?
+    /// When the status next changes without any input.
+    private(set) var due: BootInstant?
+
+    /// Returns the status to publish; `nil` while there is no cluster to join.
+    mutating func update(
+        _ lifecycle: Lifecycle, mesh: MeshView, isBeingPromoted: Bool, at now: BootInstant
+    ) -> ClusterJoinStatus? {
+        guard mesh.isParticipating, mesh.founding.phase == .ready || mesh.founding.phase == .alarm
+        else {
+            self = JoinProgress()
+            return nil
+        }
+        switch lifecycle.stage {
+        case .inspecting, .empty, .requesting, .starting: waitingSince = waitingSince ?? now
+        case .founding, .halted, .restarting, .running, .archivingData, .leaving, .retired,
+            .alarmed:
+            waitingSince = nil
+        }
+        let result = status(lifecycle, mesh: mesh, isBeingPromoted: isBeingPromoted, at: now)
+        due = result.until
+        return result.now
+    }
+
+    /// Returns the current status, and when it will next change without any input.
+    func status(_ lifecycle: Lifecycle, mesh: MeshView, isBeingPromoted: Bool, at now: BootInstant)
+        -> (now: ClusterJoinStatus, until: BootInstant?)
+    {
+        let (obstacle, due) = obstacle(lifecycle, mesh: mesh)
+        let preference = mesh.configuration.role
+        if obstacle == .none, isBeingPromoted {
+            return (ClusterJoinStatus(preference: preference, obstacle: .becomesServer), nil)
+        }
+        let isDue = due.map { $0 <= now } ?? true
+        return (
+            ClusterJoinStatus(preference: preference, obstacle: isDue ? obstacle : .none),
+            isDue ? nil : due
+        )
+    }
+
+    /// What blocks this machine from joining, and when to start reporting it.
+    private func obstacle(_ lifecycle: Lifecycle, mesh: MeshView) -> (
+        JoinObstacle, due: BootInstant?
+    ) {
+        if mesh.founding.phase == .alarm { return (.alarm, nil) }
+        switch lifecycle.stage {
+        case .alarmed: return (.foreignDatastore, nil)
+        case .requesting(let attempt) where lifecycle.startFailures == 0:
+            switch attempt.answer {
+            case .none, .replaces: return (.none, nil)
+            case .noServer:
+                return (.noServer, waitingSince.map { $0 + ClusterTiming.serverSearchLimit })
+            case .wait(.full): return (.noPlace, nil)
+            case .wait:
+                return (.postponed, waitingSince.map { $0 + ClusterTiming.postponementLimit })
+            case .refused(.notNamed): return (.notNamed, nil)
+            case .refused(.addressInUse): return (.addressInUse, nil)
+            case .refused: return (.refused, nil)
+            }
+        case .requesting, .starting, .inspecting, .empty:
+            return (lifecycle.startFailures > 0 ? .startFails : .none, nil)
+        case .founding, .halted, .restarting, .running, .archivingData, .leaving, .retired:
+            return (.none, nil)
+        }
+    }
+}

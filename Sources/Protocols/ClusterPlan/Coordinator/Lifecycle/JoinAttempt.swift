@@ -1,0 +1,60 @@
+import MeshBase
+
+/// The state of a join, which contacts one server at a time.
+struct JoinAttempt: Hashable, Sendable {
+    var cluster: ClusterIdentity
+    var identity: HostIdentity?
+    var signingRequest: [UInt8]?
+    var target: NodeID?
+    /// Servers that did not admit this node, in the order tried. The list resets after the last
+    /// one.
+    var tried: [NodeID] = []
+    var nonce: [UInt8] = []
+    var replaces: UInt64 = 0
+    var sendAt: BootInstant?
+    var giveUpAt: BootInstant?
+    var role: DatastoreRole?
+    var parts: [[UInt8]?] = []
+    var answer = Answer.none
+
+    init(cluster: ClusterIdentity) {
+        self.cluster = cluster
+    }
+
+    /// The last server's response, or why no request was sent.
+    enum Answer: Hashable, Sendable {
+        case none
+        case noServer
+        case wait(PostponeReason)
+        case refused(JoinRejectionReason)
+        /// This machine's previous member is being removed first.
+        case replaces
+
+        var text: String {
+            switch self {
+            case .none: "requesting to join through a server"
+            case .noServer: "no ready server is reachable"
+            case .wait(let reason): reason.text
+            case .refused(let reason): reason.text
+            case .replaces: "replacing this machine's previous member"
+            }
+        }
+    }
+
+    var sealedGrant: [UInt8]? {
+        let known = parts.compactMap { $0 }
+        guard !known.isEmpty, known.count == parts.count else { return nil }
+        return known.flatMap { $0 }
+    }
+
+    /// Drops the current server. Its nonce, and therefore any grant from it, becomes invalid.
+    mutating func leaveTarget() {
+        if let target { tried.append(target) }
+        target = nil
+        parts = []
+        role = nil
+        replaces = 0
+        sendAt = nil
+        giveUpAt = nil
+    }
+}

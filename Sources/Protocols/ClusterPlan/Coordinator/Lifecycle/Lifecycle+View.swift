@@ -1,0 +1,90 @@
+import MeshBase
+import NetAddress
+
+extension Lifecycle {
+    /// This node's view of the cluster, for status output.
+    func view(mesh: MeshView) -> ClusterView {
+        let members = members(in: mesh)
+        return ClusterView(
+            phase: viewPhase(mesh), role: stage.role, isServing: members.isServing,
+            members: viewMembers(members),
+            agents: members.knownAgents,
+            reason: viewReason(mesh), isAddressFixed: stage.isAddressFixed)
+    }
+
+    private func foundingPhase(_ mesh: MeshView) -> ClusterView.Phase {
+        switch mesh.founding.phase {
+        case .none: .none
+        case .refused: .refused
+        case .waiting: .waiting
+        case .claiming: .claiming
+        case .starting: .starting
+        case .ready: mesh.isParticipating ? .joining : .ready
+        case .fenced: .fenced
+        case .alarm: .alarm
+        }
+    }
+
+    private func viewPhase(_ mesh: MeshView) -> ClusterView.Phase {
+        guard mesh.isParticipating else { return .none }
+        switch stage {
+        case .inspecting, .empty, .halted: return foundingPhase(mesh)
+        case .founding: return .starting
+        case .requesting, .starting: return .joining
+        case .restarting, .running: return mesh.founding.isOwner ? .ready : .joined
+        case .archivingData: return .fenced
+        case .leaving(let departure): return departure.rejoinReason == nil ? .joined : .joining
+        case .retired: return .none
+        case .alarmed: return .alarm
+        }
+    }
+
+    private func viewReason(_ mesh: MeshView) -> String {
+        guard mesh.isParticipating else { return "this machine does not participate in a cluster" }
+        let words =
+            switch stage {
+            case .inspecting: "checking for an existing datastore on this machine"
+            case .empty, .halted: mesh.founding.reason
+            case .founding(let run):
+                run.cluster == nil
+                    ? "starting the datastore" : "waiting for the voters to certify the bootstrap"
+            case .requesting(let attempt): attempt.answer.text
+            case .starting: "starting as a member of the datastore"
+            case .restarting: "starting the datastore with its existing data"
+            case .running: runningReason(mesh)
+            case .archivingData(_, let reason): reason
+            case .leaving(let departure) where departure.rejoinReason != nil:
+                "rejoining: waiting for a server to remove the previous member"
+            case .leaving(let departure):
+                departure.isRemoved
+                    ? "stopping after removal from the cluster"
+                    : "leaving: waiting for a server to remove this machine"
+            case .retired: "this machine has left the cluster"
+            case .alarmed(let reason): reason
+            }
+        let parts = [words, lastErrorMessage == words ? "" : lastErrorMessage, mesh.conflictText]
+            .filter {
+                !$0.isEmpty
+            }
+        guard let first = parts.first, parts.count > 1 else { return parts.first ?? "" }
+        return first + " (" + parts.dropFirst().joined(separator: "; ") + ")"
+    }
+
+    private func runningReason(_ mesh: MeshView) -> String {
+        guard let last = observed.last else { return "waiting for the datastore to respond" }
+        guard last.isHealthy else { return "the datastore is not responding" }
+        return members(in: mesh).isServing
+            ? "" : "this machine is not a voting member of the datastore"
+    }
+
+    private func viewMembers(_ members: MemberView) -> [ClusterMember] {
+        let list = members.knownMembers
+        let byAddress = members.mesh.nodesByAddress
+        return list.map { member in
+            ClusterMember(
+                name: member.name, node: member.ipv4.flatMap { byAddress[$0] },
+                ipv4: member.ipv4, isVoter: !member.isLearner, isStarted: member.isStarted)
+        }
+    }
+
+}

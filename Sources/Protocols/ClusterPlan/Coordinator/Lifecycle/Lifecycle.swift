@@ -1,0 +1,228 @@
+import MeshBase
+
+/// Drives the datastore on this machine through its stages, one host command at a time.
+struct Lifecycle: Sendable {
+    var stage = Stage.inspecting
+    var pending: PendingCommand?
+    /// The end of the backoff before the next command.
+    var notBefore: BootInstant?
+    /// Consecutive failures to start as a new member.
+    var startFailures = 0
+    /// The generation in which older data was last archived.
+    var archivedInGeneration: UInt32 = 0
+    var lastErrorMessage = ""
+    // These two last for one stage.
+    var observed = ObservedDatastore()
+    var admissions = AdmissionQueue()
+
+    struct PendingCommand: Hashable, Sendable {
+        var command: HostCommand
+        /// Keeps a hung executor from blocking the node forever.
+        var expires: BootInstant
+    }
+
+    func members(in mesh: MeshView) -> MemberView {
+        MemberView(mesh: mesh, stage: stage, observed: observed)
+    }
+
+    /// Whether the local datastore responded recently.
+    func isResponsive(at now: BootInstant) -> Bool {
+        observed.isResponsive(isProbing: pending?.command == .probe, at: now)
+    }
+
+    /// Call when a new generation begins, because this node may be its founder.
+    mutating func resetBackoff() {
+        startFailures = 0
+        notBefore = nil
+    }
+
+    /// The next timer, except for an inspection that is due.
+    func deadline(mesh: MeshView) -> BootInstant? {
+        var next = earlier(notBefore, pending?.expires)
+        if case .founding(let run) = stage, mesh.founding.readyCluster == nil {
+            next = earlier(next, run.deadline)
+        }
+        if case .requesting(let attempt) = stage {
+            next = earlier(next, attempt.sendAt)
+            if attempt.target != nil { next = earlier(next, attempt.giveUpAt) }
+        }
+        if case .leaving(let departure) = stage, pending == nil {
+            next = earlier(next, departure.sendAt)
+            if departure.target != nil { next = earlier(next, departure.giveUpAt) }
+        }
+        if case .running = stage, pending == nil { next = earlier(next, observed.probeAt) }
+        if case .halted(let cluster) = stage, pending == nil, notBefore == nil,
+            mesh.founding.readyCluster == cluster
+        {
+            next = earlier(next, mesh.startedAt.map { $0 + ClusterTiming.discoveryPeriod })
+        }
+        return earlier(next, admissions.expiry)
+    }
+
+    /// Reconciles the desired state with the actual state and issues the next command.
+    mutating func advance(
+        mesh: MeshView, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        guard mesh.isParticipating else { return }
+        if let pending, pending.expires <= now.boot {
+            lastErrorMessage = "an operation on this machine timed out"
+            self.pending = nil
+            if case .starting = stage { stage = .inspecting }
+        }
+        if let wait = notBefore, wait <= now.boot { notBefore = nil }
+        admissions.expire(at: now.boot)
+        switch stage {
+        case .inspecting:
+            if pending == nil, notBefore == nil { order(.inspect, at: now, into: &actions) }
+        case .empty: advanceEmpty(mesh: mesh, at: now, random: &random, into: &actions)
+        case .founding(let run): advanceFounding(run, mesh: mesh, at: now, into: &actions)
+        case .halted(let cluster): advanceHalted(cluster, mesh: mesh, at: now, into: &actions)
+        case .requesting(let attempt):
+            advanceRequest(attempt, mesh: mesh, at: now, random: &random, into: &actions)
+        case .starting(let cluster, _):
+            // A join can take minutes, so abort it if the cluster has been superseded.
+            _ = supersede(cluster, mesh: mesh, at: now, into: &actions)
+        case .restarting(let cluster, _):
+            guard !supersede(cluster, mesh: mesh, at: now, into: &actions) else { return }
+            if pending == nil, notBefore == nil {
+                order(
+                    .restartExisting(servers: members(in: mesh).serverAddresses), at: now,
+                    into: &actions)
+            }
+        case .running(let cluster, let role):
+            guard !supersede(cluster, mesh: mesh, at: now, into: &actions) else { return }
+            advanceRunning(cluster, role, mesh: mesh, at: now, into: &actions)
+        case .archivingData(let generation, let reason):
+            if pending == nil, notBefore == nil {
+                order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
+            }
+        case .leaving(let departure): advanceLeaving(departure, mesh: mesh, at: now, into: &actions)
+        case .alarmed, .retired: break
+        }
+    }
+
+    /// Issues a command that expects a report. At most one is outstanding.
+    mutating func order(
+        _ command: HostCommand, at now: Now, into actions: inout [ClusterAction]
+    ) {
+        var expires = now.boot + ClusterTiming.commandLimit
+        // A bootstrap may run until its own deadline.
+        if case .found(_, _, let deadline) = command { expires = max(expires, deadline) }
+        pending = PendingCommand(command: command, expires: expires)
+        actions.append(.host(command))
+    }
+
+    private mutating func advanceEmpty(
+        mesh: MeshView, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        guard pending == nil, notBefore == nil else { return }
+        if let cluster = mesh.founding.readyCluster {
+            stage = .requesting(JoinAttempt(cluster: cluster))
+            advance(mesh: mesh, at: now, random: &random, into: &actions)
+            return
+        }
+        // Consensus waits for an abandoned start's data to be archived, even if the start created
+        // none.
+        if mesh.founding.phase == .fenced, !mesh.founding.isOwner,
+            archivedInGeneration != mesh.founding.generation
+        {
+            let reason = "the bootstrap on this machine was abandoned"
+            order(
+                .setAside(generation: mesh.founding.generation &- 1, reason: reason), at: now,
+                into: &actions)
+            return
+        }
+        guard mesh.founding.phase == .starting, mesh.founding.isOwner,
+            let deadline = mesh.founding.startDeadline, now.boot < deadline,
+            let identity = mesh.founderIdentity
+        else { return }
+        let generation = mesh.founding.generation
+        stage = .founding(FoundingRun(generation: generation, deadline: deadline))
+        order(
+            .found(identity, generation: generation, deadline: deadline), at: now, into: &actions)
+    }
+
+    mutating func advanceRunning(
+        _ cluster: ClusterIdentity, _ role: DatastoreRole, mesh: MeshView, at now: Now,
+        into actions: inout [ClusterAction]
+    ) {
+        guard pending == nil else { return }
+        let isProbeDue = observed.probeAt.map { $0 <= now.boot } ?? false
+        // A steady stream of requests must not starve the health probe.
+        if isProbeDue, let last = observed.lastResponseAt,
+            now.boot - last > ClusterTiming.silenceLimit
+        {
+            order(.probe, at: now, into: &actions)
+            return
+        }
+        if role == .server, let leaver = admissions.dequeueRemoval(at: now.boot) {
+            order(
+                .expel(leaver.identity, nonce: leaver.nonce, reason: leaver.reason), at: now,
+                into: &actions)
+            return
+        }
+        if role == .server, !admissions.queue.isEmpty {
+            order(.admit(admissions.queue.removeFirst()), at: now, into: &actions)
+            return
+        }
+        if members(in: mesh).isReadyServer,
+            let stalled = observed.incomplete.first(where: { now.boot - $0.since >= $0.limit })
+        {
+            observed.incomplete.removeAll { $0.id == stalled.id }
+            order(.evict(memberID: stalled.id), at: now, into: &actions)
+            return
+        }
+        if isProbeDue { order(.probe, at: now, into: &actions) }
+    }
+
+    /// Stops the datastore and moves its data to a backup directory.
+    mutating func abandon(
+        _ generation: UInt32, _ reason: String, at now: Now,
+        into actions: inout [ClusterAction]
+    ) {
+        actions.append(.host(.stop(reason: reason)))
+        lastErrorMessage = reason
+        enter(.archivingData(generation: generation, reason: reason), at: now)
+        order(.setAside(generation: generation, reason: reason), at: now, into: &actions)
+    }
+
+    /// Yields to a certified cluster of a later generation, and raises an alarm on any other
+    /// mismatch. Returns whether the stage changed.
+    private mutating func supersede(
+        _ cluster: ClusterIdentity, mesh: MeshView, at now: Now, into actions: inout [ClusterAction]
+    ) -> Bool {
+        // Only a reset ends a ready generation, and it discards that generation's cluster.
+        if mesh.founding.generation > cluster.generation, mesh.founding.readyCluster == nil {
+            abandon(cluster.generation, "the bootstrap was reset", at: now, into: &actions)
+            return true
+        }
+        guard let ready = mesh.founding.readyCluster, ready != cluster else { return false }
+        if ready.generation > cluster.generation || mesh.founding.isChosen {
+            abandon(
+                cluster.generation,
+                mesh.founding.isChosen
+                    ? "an operator chose to keep another cluster"
+                    : "a later bootstrap was certified",
+                at: now, into: &actions)
+            return true
+        }
+        let reason =
+            "the datastore on this machine does not belong to the certified cluster; move its "
+            + "state directory elsewhere to join, or use another token"
+        actions.append(.host(.stop(reason: reason)))
+        actions.append(.alarm(reason))
+        enter(.alarmed(reason), at: now)
+        return true
+    }
+
+    /// Changes the stage and clears the previous stage's state.
+    mutating func enter(_ next: Stage, at now: Now) {
+        stage = next
+        pending = nil
+        notBefore = nil
+        observed = ObservedDatastore(probeAt: now.boot)
+        admissions = AdmissionQueue()
+    }
+}

@@ -1,0 +1,62 @@
+import MeshBase
+
+/// Where this machine is in its datastore's lifecycle.
+enum Stage: Hashable, Sendable {
+    /// The local disk has not been inspected yet.
+    case inspecting
+    /// No datastore is on this machine.
+    case empty
+    /// This node owns the claim, and its datastore is starting or awaiting the certificate.
+    case founding(FoundingRun)
+    /// Uncertified bootstrap data is on disk, and the datastore is stopped.
+    case halted(ClusterIdentity)
+    case requesting(JoinAttempt)
+    /// The host is starting the datastore from the grant.
+    case starting(ClusterIdentity, DatastoreRole)
+    case restarting(ClusterIdentity, DatastoreRole)
+    case running(ClusterIdentity, DatastoreRole)
+    case archivingData(generation: UInt32, reason: String)
+    case leaving(LeaveAttempt)
+    case retired
+    case alarmed(String)
+
+    var isAlarmed: Bool { if case .alarmed = self { true } else { false } }
+
+    /// The role of the data on this machine, including data that is not part of the cluster yet.
+    var role: DatastoreRole? {
+        switch self {
+        case .founding, .halted: .server
+        case .starting(_, let role), .restarting(_, let role), .running(_, let role): role
+        case .leaving(let departure): departure.role
+        case .inspecting, .empty, .requesting, .archivingData, .retired, .alarmed: nil
+        }
+    }
+
+    /// This machine's role in the datastore, once it has joined.
+    var joinedRole: DatastoreRole? {
+        switch self {
+        case .running(_, let role), .restarting(_, let role): role
+        case .leaving(let departure): departure.role
+        case .inspecting, .empty, .founding, .halted, .requesting, .starting, .archivingData,
+            .retired, .alarmed:
+            nil
+        }
+    }
+
+    var isAddressFixed: Bool {
+        switch self {
+        case .inspecting, .empty, .retired, .alarmed: false
+        case .requesting(let attempt): attempt.target != nil
+        case .founding, .halted, .starting, .restarting, .running, .archivingData, .leaving: true
+        }
+    }
+}
+
+struct FoundingRun: Hashable, Sendable {
+    var generation: UInt32
+    /// The datastore must not run past it without a certificate.
+    var deadline: BootInstant
+    /// Present once the datastore is healthy.
+    var cluster: ClusterIdentity?
+    var facts = GenesisFacts()
+}

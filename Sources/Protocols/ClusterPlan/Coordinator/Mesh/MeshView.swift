@@ -1,0 +1,113 @@
+import MeshBase
+
+/// What this node knows about the other nodes: the bootstrap's outcome, the peers and their facts.
+struct MeshView: Sendable {
+    let configuration: ClusterConfiguration
+    var founding = FoundingSummary(phase: .none)
+    /// All nodes of the mesh. The caller bounds the count.
+    private(set) var peers: [NodeID: ClusterPeer] = [:]
+    /// At most one per peer.
+    private(set) var livenessPeriods: [NodeID: LivenessPeriod] = [:]
+    /// One small fact per owner; the ledger bounds the owners.
+    private(set) var roleFacts: [NodeID: RoleFact] = [:]
+    private(set) var memberFacts: [NodeID: MemberListFact] = [:]
+    /// The role preference and join obstacle that each node published.
+    private(set) var joinStatuses: [NodeID: ClusterJoinStatus] = [:]
+    private(set) var conflictAlarms = RateLimit()
+    /// The CA hash of each node's datastore that this mesh did not bootstrap.
+    private(set) var conflicts: [NodeID: Bytes32] = [:]
+    /// When this run started. Peers may be undiscovered shortly afterward.
+    var startedAt: BootInstant?
+
+    init(configuration: ClusterConfiguration) {
+        self.configuration = configuration
+    }
+
+    mutating func replacePeers(with list: [ClusterPeer], at now: BootInstant) {
+        peers = Dictionary(list.map { ($0.id, $0) }, uniquingKeysWith: { _, last in last })
+        updateLivenessPeriods(at: now)
+    }
+
+    private mutating func updateLivenessPeriods(at now: BootInstant) {
+        livenessPeriods = livenessPeriods.filter { peers[$0.key] != nil }
+        for (id, peer) in peers {
+            let isOpen = livenessPeriods[id].map { $0.until == nil } ?? false
+            if peer.isPresent, !isOpen { livenessPeriods[id] = LivenessPeriod(since: now) }
+            if !peer.isPresent, isOpen { livenessPeriods[id]?.until = now }
+        }
+    }
+
+    /// Stores a fact, or deletes it if `value` is `nil`. Returns `false` for an unknown key.
+    mutating func storeFact(
+        owner: NodeID, key: String, value: [UInt8]?, at now: BootInstant,
+        into actions: inout [ClusterAction]
+    ) throws(DecodingFailure) -> Bool {
+        switch key {
+        case ClusterFactKey.role:
+            roleFacts[owner] = try value.map { bytes throws(DecodingFailure) in
+                try RoleFact(decoding: bytes)
+            }
+        case ClusterFactKey.members:
+            memberFacts[owner] = try value.map { bytes throws(DecodingFailure) in
+                try MemberListFact(decoding: bytes)
+            }
+        case ClusterFactKey.standing:
+            joinStatuses[owner] = try value.map { bytes throws(DecodingFailure) in
+                try ClusterJoinStatus(decoding: bytes)
+            }
+        case ClusterFactKey.conflict:
+            try storeConflict(owner, value, at: now, into: &actions)
+        default:
+            return false
+        }
+        return true
+    }
+
+    /// - Parameter value: the 32-byte CA hash, or empty when the conflict is resolved.
+    private mutating func storeConflict(
+        _ owner: NodeID, _ value: [UInt8]?, at now: BootInstant, into actions: inout [ClusterAction]
+    ) throws(DecodingFailure) {
+        guard let value, !value.isEmpty else {
+            conflicts[owner] = nil
+            return
+        }
+        guard let caHash = Bytes32(value) else { throw .field("authority") }
+        guard conflicts.updateValue(caHash, forKey: owner) != caHash, owner != configuration.node
+        else { return }
+        // Any member can publish conflicts at any rate. `status` still shows suppressed alarms.
+        let interval = Duration.seconds(60)
+        guard conflictAlarms.allows(at: now, interval: interval, burst: 16) else { return }
+        conflictAlarms.charge(at: now, interval: interval)
+        actions.append(.alarm(conflictText(owner, caHash)))
+    }
+
+    /// Describes the conflict on the node with the lowest ID; empty if there is none.
+    var conflictText: String {
+        let certified = founding.readyCluster?.caHash
+        let owners = conflicts.keys.sorted()
+        guard let owner = owners.first(where: { conflicts[$0] != certified }),
+            let caHash = conflicts[owner]
+        else { return "" }
+        return conflictText(owner, caHash)
+    }
+
+    private func conflictText(_ owner: NodeID, _ caHash: Bytes32) -> String {
+        let name = peers[owner].map { "\($0.hostname) (\(owner.short))" } ?? owner.short
+        return "\(name) runs a datastore that this mesh did not bootstrap (CA \(caHash))"
+    }
+
+    /// Whether this node participates in the cluster.
+    var isParticipating: Bool {
+        configuration.kind != .none && configuration.role != .none
+    }
+
+    /// The target number of servers: the value certified with READY, or else the policy's.
+    var wantedServers: Int { founding.facts.servers ?? configuration.serverLimit }
+
+    /// Whether another machine has already joined the certified cluster. If so, the founder has
+    /// released it, and uncertified local data means that the disk was rolled back. Starting that
+    /// data would create a second, single-server cluster.
+    func hasOtherMembers(_ cluster: ClusterIdentity) -> Bool {
+        roleFacts.contains { $0.key != configuration.node && $0.value.cluster == cluster }
+    }
+}
