@@ -61,6 +61,8 @@ final class CrashingDisk: FileSystem, @unchecked Sendable {
     private var open: [Int32: Int] = [:]
     private var nextHandle: Int32 = 3
     private var locked: Set<Int> = []
+    /// The descriptor of every call to `close`.
+    private(set) var closed: [Int32] = []
     private(set) var steps = 0
     private(set) var isOff = false
     var stopAt: Int?
@@ -287,6 +289,7 @@ extension CrashingDisk {
     }
 
     func close(_ handle: FileHandle) {
+        closed.append(handle.rawValue)
         locked.remove(inode(handle))
         open[handle.rawValue] = nil
     }

@@ -202,6 +202,18 @@ struct LinuxFileSystemTests {
         }
     }
 
+    @Test("A directory that fails to open closes its lock exactly once")
+    func failedOpenClosesLockOnce() throws {
+        let location = StateLocation(path: "/s")
+        let healthy = CrashingDisk()
+        _ = try StateDirectory(location, fileSystem: healthy)
+        let failing = CrashingDisk()
+        // The last step syncs the directory, after the lock is taken.
+        failing.failAt = healthy.steps - 1
+        #expect(throws: StorageError.self) { try StateDirectory(location, fileSystem: failing) }
+        #expect(failing.closed.count == 1)
+    }
+
     @Test("The state directory and its files are accessible only to their owner")
     func everythingIsForTheOwnerOnly() throws {
         try inTemporaryDirectory { root in

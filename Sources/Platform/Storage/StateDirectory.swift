@@ -26,12 +26,8 @@ package final class StateDirectory: Sendable {
             try fileSystem.isDurable(at: path)
         }
         lock = try StateDirectory.takeLock(in: path, fileSystem)
-        do {
-            try settle()
-        } catch {
-            fileSystem.close(lock)
-            throw error
-        }
+        // Every property is set, so `deinit` closes the lock if this throws.
+        try settle()
     }
 
     deinit {
