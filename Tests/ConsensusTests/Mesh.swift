@@ -104,7 +104,7 @@ struct Mesh {
             case .reset(let reset): member.resets.append(reset)
             case .becomeVoter: member.becameVoter = true
             case .voterUnknown, .choice: break
-            case .alarm(let text): member.alarms.append(text)
+            case .alarm(_, let text): member.alarms.append(text)
             case .dropped(let reason): member.drops.append(reason)
             }
         }

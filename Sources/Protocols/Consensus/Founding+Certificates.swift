@@ -174,7 +174,7 @@ extension Founding {
         record.hasContradiction = true
         save(into: &actions)
         abortEverything(reason: text, into: &actions)
-        actions.append(.alarm(text))
+        actions.append(.alarm(.conflictingCertificates, text))
     }
 
     /// Sends what a peer in `generation` lacks, oldest first.

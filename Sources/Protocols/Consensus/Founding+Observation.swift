@@ -23,7 +23,7 @@ extension Founding {
         save(into: &actions)
         if hasTooManyVoters, let problem = votingProblem {
             abortEverything(reason: problem, into: &actions)
-            actions.append(.alarm(problem))
+            actions.append(.alarm(.tooManyVoters, problem))
         }
         scheduleEarlyProbe(at: now)
         advance(at: now, random: &random, into: &actions)

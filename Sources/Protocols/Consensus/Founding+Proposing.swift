@@ -153,7 +153,7 @@ extension Founding {
         let round = max(promised, highestRound)
         guard round < Ballot.roundLimit else {
             backoffUntil = .distantFuture
-            actions.append(.alarm("the bootstrap ran out of ballot numbers"))
+            actions.append(.alarm(.ballotsExhausted, "the bootstrap ran out of ballot numbers"))
             return
         }
         let ballot = Ballot(round: round + 1, node: node)
@@ -222,6 +222,7 @@ extension Founding {
         backoffUntil = max(backoffUntil, now + timing.backoffLimit)
         actions.append(
             .alarm(
+                .conflictingValues,
                 "two values were accepted under one ballot for \(proposer.register) of generation "
                     + "\(proposer.generation): a machine was cloned, or its disk was rolled back; "
                     + "if the bootstrap does not continue, reset it with the admin key"))

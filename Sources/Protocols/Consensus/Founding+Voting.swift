@@ -44,7 +44,9 @@ extension Founding {
         guard !policyMismatchVoters.contains(peer), policyMismatchVoters.count < 16 else { return }
         policyMismatchVoters.append(peer)
         actions.append(
-            .alarm("node \(peer.short) uses a different bootstrap policy; its votes are rejected"))
+            .alarm(
+                .foreignPolicy,
+                "node \(peer.short) uses a different bootstrap policy; its votes are rejected"))
     }
 
     private mutating func handle(
@@ -188,6 +190,7 @@ extension Founding {
             actions.append(.dropped(.forbidden))
             actions.append(
                 .alarm(
+                    .conflictingProposals,
                     "node \(ballot.node.short) proposed two values in one ballot; it may have "
                         + "been cloned"))
             return

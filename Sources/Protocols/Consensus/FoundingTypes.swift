@@ -132,8 +132,20 @@ package enum FoundingAction: Hashable, Sendable {
     /// ``Founding/voterSeen(_:at:random:into:)``.
     case voterUnknown(NodeID)
     /// A safety assumption is violated and needs an operator.
-    case alarm(String)
+    case alarm(FoundingAlarmCause, String)
     case dropped(FoundingDropReason)
+}
+
+/// Which safety assumption is violated.
+package enum FoundingAlarmCause: Hashable, Sendable {
+    case ballotsExhausted
+    /// Voters accepted two values under one ballot. Only a reset is sure to resolve this.
+    case conflictingValues
+    /// A proposer sent this voter two values in one ballot.
+    case conflictingProposals
+    case conflictingCertificates
+    case tooManyVoters
+    case foreignPolicy
 }
 
 /// Why a message had no effect.

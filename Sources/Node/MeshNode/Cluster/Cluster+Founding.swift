@@ -43,7 +43,7 @@ extension Cluster {
             context.emit(.voterRoleGained)
         case .voterUnknown(let node):
             context.emit(.memberMissing(node))
-        case .alarm(let text):
+        case .alarm(_, let text):
             context.log(.error, "alarm: \(text)")
         case .dropped(let reason):
             context.drop("founding \(reason)")

@@ -50,7 +50,8 @@ final class FoundingMachine {
     var ledger = SimulatedLedger()
     /// The peers that were last reported to the node as reachable.
     var reachable: [Int] = []
-    var alarm: String?
+    /// Whether the machine's last alarm recommends a reset.
+    var advisesReset = false
 
     init(index: Int, part: Part, number: Int, isClone: Bool, seed: UInt64, servers: Int) {
         self.index = index
@@ -68,10 +69,6 @@ final class FoundingMachine {
     private static let snapshotLimit = 64
 
     var identity: NodeID { FoundingSimulation.node(number) }
-    /// Whether the machine's last alarm recommends a reset.
-    var advisesReset: Bool {
-        alarm.map { $0.contains("under one ballot") || $0.contains("contradict") } ?? false
-    }
 
     var name: String { isClone ? "n\(index)(clone)" : "n\(index)" }
 

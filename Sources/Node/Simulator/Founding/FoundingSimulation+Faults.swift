@@ -107,7 +107,7 @@ extension FoundingSimulation {
                 rate: Double(clock.rate) / 1_000_000, wallError: clock.wallError)
         }
         machine.life += 1
-        machine.alarm = nil
+        machine.advisesReset = false
         var configuration = FoundingConfiguration(
             meshID: FoundingSimulation.meshID, policy: scenario.policy, node: machine.identity,
             isVoter: checker.voters.contains(machine.number), isDurable: true, mayFound: true,
@@ -255,7 +255,7 @@ extension FoundingSimulation {
         let able = machines.filter { $0.isUp && canVote($0) }
             .sorted { ($1.summary.generation, $0.index) < ($0.summary.generation, $1.index) }
         if let confused = machines.first(where: \.advisesReset) {
-            confused.alarm = nil
+            confused.advisesReset = false
             say(.reset, on: able.first ?? confused)
             return
         }

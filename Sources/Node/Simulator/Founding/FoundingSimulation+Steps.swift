@@ -13,7 +13,7 @@ enum FoundingEffect {
     case reset(FoundingReset)
     case search(NodeID)
     case becomeVoter
-    case alarm(String)
+    case alarm(String, advisesReset: Bool)
 }
 
 /// One step of a machine: an input produces a list of effects from both state machines, which run
@@ -94,7 +94,8 @@ extension FoundingSimulation {
                 effects.append(.publish("reset/\(reset.generation)", reset.encoded))
             case .voterUnknown(let voter): effects.append(.search(voter))
             case .becomeVoter: effects.append(.becomeVoter)
-            case .alarm(let text): effects.append(.alarm(text))
+            case .alarm(let cause, let text):
+                effects.append(.alarm(text, advisesReset: cause == .conflictingValues))
             // The planner issues the host commands, based on the summary below.
             case .startDatastore, .stopDatastore, .fenceDatastore, .choice, .dropped: break
             }
@@ -131,7 +132,7 @@ extension FoundingSimulation {
                 apply(
                     { $0.datastoreFailed(reason: reason, at: $1, random: &$2, into: &$3) },
                     to: machine, into: &effects)
-            case .alarm(let text): effects.append(.alarm(text))
+            case .alarm(let text): effects.append(.alarm(text, advisesReset: false))
             case .dropped: break
             }
         }
@@ -169,8 +170,8 @@ extension FoundingSimulation {
                 tell("\(machine.name) becomes a voter")
                 checker.voters.insert(machine.number)
                 publish(FoundingSimulation.certificateKey, [], by: machine)
-            case .alarm(let text):
-                machine.alarm = text
+            case .alarm(let text, let advisesReset):
+                machine.advisesReset = advisesReset
                 tell("\(machine.name) ALARM: \(text)")
             }
             if checker.violation != nil { return }

@@ -245,7 +245,7 @@ extension NodeLogReplay {
         case .reset(let reset): tell("a reset begins generation \(reset.generation)")
         case .becomeVoter: tell("the node becomes a voter")
         case .choice(let choice): tell("the cluster of \(name(choice.founder)) is kept")
-        case .alarm(let text): tell("ALARM: \(text)")
+        case .alarm(_, let text): tell("ALARM: \(text)")
         case .persist, .send, .voterUnknown, .dropped: break
         }
     }

@@ -17,7 +17,7 @@ extension FoundingAction {
         case .becomeVoter: "become-voter"
         case .choice(let choice): "choice \(digest(choice.encoded))"
         case .voterUnknown(let voter): "voter-unknown \(voter)"
-        case .alarm(let text): "alarm \(quoted(text))"
+        case .alarm(_, let text): "alarm \(quoted(text))"
         case .dropped(let reason): "dropped \(quoted("\(reason)"))"
         }
     }
