@@ -269,6 +269,12 @@ let package = Package(
                 "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
                 logging,
             ]),
+        tests(
+            "SettingsTests",
+            [
+                "Configuration", "Daemon", "HTTPAPI", "Operations", "ProcessSupport", "Storage",
+                logging,
+            ]),
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(
             "KairosTests",

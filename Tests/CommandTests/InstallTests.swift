@@ -154,6 +154,8 @@ struct InstallTests {
             #expect(try Program.run(["install", "--as-package", "--root", root]).code == 0)
             let lines = try text("\(root)/etc/edgevpn/config.yaml").split(separator: "\n")
             #expect(lines.allSatisfy { $0.hasPrefix("#") })
+            #expect(try Program.mode(of: "\(root)/etc/edgevpn/config.d") == 0o755)
+            #expect(lines.contains { $0.contains("subnet") && $0.contains("without a restart") })
             let explained = Set(
                 lines.filter { !$0.hasPrefix("# ") }.compactMap { line in
                     line.dropFirst().split(separator: ":").first.map(String.init)

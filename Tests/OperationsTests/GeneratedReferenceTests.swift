@@ -51,19 +51,21 @@ struct GeneratedReferenceTests {
 
             # Configuration reference
 
-            You can set each option of `edgevpn-swift up` in three ways. In order of precedence, they are:
+            You can set each option of `edgevpn-swift up` in several ways. In order of precedence, they are:
 
-            1. A flag, for example `--log-level debug`.
-            2. An environment variable, for example `EDGEVPN_LOG_LEVEL=debug`.
-            3. A key in the configuration file, for example `log-level: debug`.
+            1. A value saved with `edgevpn-swift set`, for example `set --log-level debug`.
+            2. A flag, for example `--log-level debug`.
+            3. An environment variable, for example `EDGEVPN_LOG_LEVEL=debug`.
+            4. A key in a drop-in file, for example `log-level: debug`. A later file name wins.
+            5. A key in the configuration file.
 
-            The service reads `/etc/edgevpn/config.yaml`. After you edit it, run `systemctl restart edgevpn-swift`.
-            To use a file with `up`, pass `--config FILE` or set `EDGEVPN_CONFIG`. For examples, see
+            The service reads `/etc/edgevpn/config.yaml` and `/etc/edgevpn/config.d/*.yaml`. After you edit them, run
+            `edgevpn-swift reload`. To use a file with `up`, pass `--config FILE` or set `EDGEVPN_CONFIG`. For examples, see
             [Configure a node](../guides/configure-a-node.md).
 
             ## Syntax
 
-            - The file is a flat YAML mapping of at most 64 KiB. Nested keys, anchors, tags and block scalars are not supported.
+            - The file is a flat YAML mapping of at most 64 KiB. Nested keys and aliases are not supported.
             - For a list, repeat the flag, separate the values with commas or spaces in the variable, or use a YAML list.
               The source with the highest precedence replaces the whole list.
             - Enumerated values, such as `k3s` or `block`, are case-insensitive.
@@ -84,9 +86,10 @@ struct GeneratedReferenceTests {
                 "Environment: \(variables)",
             ]
             if let name = option.formerName { facts.append("Alias: `\(name)`") }
+            if !option.isSettable { facts.append("Cannot be changed with `set`") }
             if option.isShared { facts.append("Copied to a new machine by pairing") }
             let list = facts.map { "- \($0)\n" }.joined()
-            return "\n### `\(option.rawValue)`\n\n\(option.help)\n\n\(list)"
+            return "\n### `\(option.rawValue)`\n\n\(option.description())\n\n\(list)"
         }
         return introduction + sections.joined()
     }

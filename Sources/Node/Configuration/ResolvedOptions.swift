@@ -51,8 +51,12 @@ package struct ResolvedOptions: Sendable {
     ///
     /// A live value that is valid only together with a value that needs a restart also waits for
     /// the restart.
-    package func following(_ desired: ResolvedOptions) -> ResolvedOptions {
-        let changed = differences(from: desired).filter(\.isLive)
+    ///
+    /// - Parameter held: a live option that this node cannot change now.
+    package func following(_ desired: ResolvedOptions, except held: NodeOption? = nil)
+        -> ResolvedOptions
+    {
+        let changed = differences(from: desired).filter { $0.isLive && $0 != held }
         if let all = taking(changed, from: desired) { return all }
         // A second pass takes the values that depend on a later one.
         return (changed + changed).reduce(self) { $0.taking([$1], from: desired) ?? $0 }

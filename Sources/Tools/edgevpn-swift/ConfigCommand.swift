@@ -50,7 +50,7 @@ struct ConfigCommand: ParsableCommand {
             try output.show(config) {
                 table(["OPTION", "SOURCE", "VALUE"], config.options.map(Self.row))
             }
-            let stopped = "the node is not running; these values apply at its next start"
+            let stopped = "no node responded; these values apply at its next start"
             output.warn(config.notes + (config.running ? [] : [stopped]))
         }
 
@@ -85,7 +85,8 @@ struct ReloadCommand: AsyncParsableCommand {
     func run() async throws {
         var node = node
         if let servicePid, servicePid > 0 {
-            guard let address = SettingsLoader.installed.apiAddress else {
+            let service = SettingsLoader(flags: [:], configFile: InstalledService.configFile)
+            guard let address = service.apiAddress else {
                 return try signal(servicePid)
             }
             node.api = "\(address)"

@@ -97,10 +97,15 @@ struct ConfiguredNodeOptions: ParsableArguments {
         let isExplicit = running.api != nil || getenv("EDGEVPN_API").map { $0.pointee != 0 } == true
         var api = running
         if !isExplicit { api.api = configured.map { "\($0)" } }
-        // The default socket may belong to another node.
-        if namesFiles, !isExplicit, loader.isStopped { return nil }
+        let client = try api.client(timeout: Self.timeout)
         do {
-            return try await api.client(timeout: Self.timeout).ask(operation)
+            // The default socket may belong to another node.
+            if namesFiles, !isExplicit,
+                !loader.sharesStateDirectory(with: try await client.ask(ShowConfig()))
+            {
+                return nil
+            }
+            return try await client.ask(operation)
         } catch APIClientError.unreachable(let address) {
             let isOwn = address == configured ?? DefaultAPIAddress.forCommands
             guard namesFiles || isOwn else { throw APIClientError.unreachable(address) }

@@ -100,6 +100,30 @@ extension MeshTests {
             }
         }
 
+        @Test("Pairing leaves a package's configuration file unedited")
+        func dropInFile() async throws {
+            try await withPairing { pairing in
+                let machine = """
+                    mount -t tmpfs none /run && mkdir /run/new /run/work &&
+                    mount -t overlay none -o lowerdir=/etc,upperdir=/run/new,workdir=/run/work /etc &&
+                    rm -rf /etc/edgevpn && mkdir /etc/edgevpn && cd /etc/edgevpn &&
+                    echo '# packaged' >config.yaml && "$1" pair && "$1" config check &&
+                    echo "file: $(cat config.yaml)." && cat config.d/10-pairing.yaml
+                    """
+                let new = try pairing.new.start([
+                    "unshare", "-m", "sh", "-c", machine, "sh", try Lab.binary(),
+                ])
+                try await new.waitForOutput("The code is valid for 10 minutes")
+                let code = try #require(
+                    new.output.split(whereSeparator: \.isWhitespace).first { $0.count == 60 })
+                try await pairing.anna.run(
+                    try pairing.acceptCommand(String(code)), within: waitLimit)
+                #expect(try await new.end(within: waitLimit) == 0, "\(new.output)")
+                #expect(new.output.contains("file: # packaged."), "\(new.output)")
+                #expect(new.output.contains("\ncluster: \"etcd\"\n"), "\(new.output)")
+            }
+        }
+
         @Test("The new machine's firewall is open only while the code is shown")
         func firewall() async throws {
             try await withPairing { pairing in

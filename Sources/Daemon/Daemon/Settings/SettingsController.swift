@@ -17,7 +17,7 @@ package actor SettingsController: SettingsManager {
     package typealias Apply = @Sendable (DaemonOptions) async throws(NodeServiceError) -> Void
 
     private let start: StartSettings
-    /// The options at launch, with the actual hostname and UDP port.
+    /// The options at launch, with the actual UDP port.
     private let launched: DaemonOptions
     private let directory: StateDirectory
     private let apply: Apply
@@ -172,23 +172,23 @@ package actor SettingsController: SettingsManager {
     private func adopt(
         _ next: SettingsLoader.Inputs, _ resolved: ResolvedOptions, saving: Bool
     ) async throws(CommandFailure) -> ConfigChangeModel {
-        let following = active.following(resolved)
-        let changed = active.differences(from: following)
         let file = saving ? OptionsFile.file(in: directory) : nil
+        let following: ResolvedOptions
         do throws(NodeServiceError) {
             try wrapStorage { () throws(StorageError) in
                 try file?.stage(OptionsFile.payload(next.sources.stored.values))
             }
-            if !changed.isEmpty { try await apply(nodeOptions(following)) }
+            following = try await follow(resolved)
         } catch {
             file?.discard()
             throw CommandFailure(error)
         }
+        let changed = active.differences(from: following)
         do throws(StorageError) {
             try file?.commit()
         } catch {
             try? file?.store(OptionsFile.payload(inputs.sources.stored.values))
-            if !changed.isEmpty { try? await apply(nodeOptions(active)) }
+            if !changed.isEmpty { try? await apply(active.options) }
             throw CommandFailure(NodeServiceError.storage(error))
         }
         (inputs, desired, active) = (next, resolved, following)
@@ -203,13 +203,20 @@ package actor SettingsController: SettingsManager {
         return result
     }
 
-    private func nodeOptions(_ resolved: ResolvedOptions) -> DaemonOptions {
-        var options = resolved.options
-        // A copied machine runs under another hostname than the one that it is configured with.
-        if options.hostname == start.resolved.options.hostname {
-            options.hostname = launched.hostname
+    /// Applies what the node can follow, and returns the options that it then runs with.
+    private func follow(
+        _ resolved: ResolvedOptions, except held: NodeOption? = nil
+    ) async throws(NodeServiceError) -> ResolvedOptions {
+        let following = active.following(resolved, except: held)
+        let changed = active.differences(from: following)
+        do throws(NodeServiceError) {
+            if !changed.isEmpty { try await apply(following.options) }
+            return following
+        } catch {
+            // A machine in a cluster keeps its hostname until it restarts.
+            guard case .needsRestart = error, changed.contains(.hostname) else { throw error }
+            return try await follow(resolved, except: .hostname)
         }
-        return options
     }
 }
 

@@ -8,7 +8,7 @@ import Storage
 /// What `config`, `set` and `unset` do without a running node.
 extension SettingsLoader {
     /// The loader of the installed service, which does not inherit the caller's environment.
-    package static var installed: SettingsLoader {
+    private static var installed: SettingsLoader {
         SettingsLoader(flags: [:], configFile: InstalledService.configFile, environment: [:])
     }
 
@@ -105,19 +105,21 @@ extension SettingsLoader {
         guard let text = inputs.sources.settings[.api]?.values.last else {
             return DefaultAPIAddress.forCommands
         }
+        // A node that listens on TCP also has the default socket, which needs no bearer token.
+        if case .tcp = APIAddress(text) { return DefaultAPIAddress.forCommands }
         return APIAddress(text)
     }
 
-    /// Whether no process has locked the state directory.
-    package var isStopped: Bool {
-        guard let location = try? stateLocation(readFiles()) else { return true }
-        do throws(StorageError) {
-            if try location.exists() { _ = try StateDirectory(location) }
-            return true
-        } catch {
-            // The directory of another user's node cannot be opened.
-            return false
-        }
+    /// Whether a running node with this configuration uses this loader's state directory.
+    package func sharesStateDirectory(with config: ConfigModel) -> Bool {
+        guard
+            let option = config.options.first(where: {
+                $0.name == NodeOption.stateDirectory.rawValue
+            }),
+            let own = try? stateLocation(readFiles())
+        else { return false }
+        let chosen = (option.restartPending ? option.runningValues : option.values)?.last
+        return (try? StateLocation.find(chosen: chosen))?.path == own.path
     }
 
     /// Changes the stored values of a stopped node.
