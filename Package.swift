@@ -295,6 +295,12 @@ let package = Package(
                 "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
                 "Daemon", "ProcessSupport", logging,
             ]),
+        tests(
+            "SettingsTests",
+            [
+                "Configuration", "Daemon", "HTTPAPI", "Operations", "ProcessSupport", "Storage",
+                logging,
+            ]),
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(
             "KairosTests",
