@@ -56,8 +56,8 @@ extension NodeRuntime {
             throw .needsRestart(
                 "cannot change the hostname to \(requested.hostname) while this machine is in the "
                     + "cluster, because the datastore's certificates contain it",
-                fix: "set `hostname: \(requested.hostname)` in the configuration file and restart "
-                    + "the node")
+                fix: "stop the node, run `edgevpn-swift set --hostname \(requested.hostname)`, and "
+                    + "start the node again")
         }
         let isRouting =
             new.offersExit || new.exitNode != nil || !new.offeredNetworks.isEmpty

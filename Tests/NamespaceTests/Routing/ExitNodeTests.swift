@@ -9,7 +9,7 @@ import Testing
 
 extension MeshTests {
     @Suite("Exit nodes") struct ExitNodeTests {
-        private static let world = ["198.51.100.7", "2001:db8:7::7"]
+        static let world = ["198.51.100.7", "2001:db8:7::7"]
         private static let printers = ["192.168.60.9", "fd60::9"]
 
         /// `leaked` counts packets forwarded from the LAN to any host but rita, on any port.
@@ -35,7 +35,7 @@ extension MeshTests {
             }
             """
 
-        private struct Scene {
+        struct Scene {
             let anna: MeshMachine
             let rita: MeshMachine
             let router: LabHost
