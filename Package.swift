@@ -296,7 +296,7 @@ let package = Package(
                 "Daemon", "ProcessSupport", logging,
             ]),
         tests(
-            "SettingsTests",
+            "DaemonTests",
             [
                 "Configuration", "Daemon", "HTTPAPI", "Operations", "ProcessSupport", "Storage",
                 logging,
@@ -340,7 +340,7 @@ let package = Package(
             "HostNetworkTests",
             ["HostNetwork", "LinuxIO", "MeshNode", "NetAddress", "Configuration"]),
         tests("DemoTests", ["Demo", "ProcessSupport"]),
-        tests("InstallerTests", ["Configuration", "Installer", "MeshNode", "ProcessSupport"]),
+        tests("InstallerTests", ["Configuration", "Installer", "MeshNode", "ProcessSupport", "YAML"]),
         tests(
             "EnrollmentTests",
             [

@@ -4,6 +4,7 @@ import Installer
 import MeshNode
 import ProcessSupport
 import Testing
+import YAML
 
 @Suite(.serialized) final class InstallationTests {
     private let root: String = NSTemporaryDirectory() + "installation-\(UUID())"
@@ -48,10 +49,9 @@ import Testing
     @Test("The generated configuration file sets the given options and comments out the others")
     func configFile() throws {
         let text = ServiceConfigFile.text([.peer: ["a.example:1", "b.example:2"]])
-        #expect(
-            try ConfigSources.options(inFile: text, path: "file") == [
-                .peer: ["a.example:1", "b.example:2"]
-            ])
+        let file = ConfigFile(parsing: text, path: "file")
+        #expect(file.problems.isEmpty)
+        #expect(file.settings.mapValues(\.values) == [.peer: ["a.example:1", "b.example:2"]])
         #expect(text.contains("\n#mdns: true\n"))
         #expect(!text.contains("#token"))
     }

@@ -110,7 +110,7 @@ struct TrapTests {
             ])
     }
 
-    /// Sums, products, ranges, subscripts, counts and conversions of ``OutsideNumbers``.
+    /// Sums, products, ranges, subscripts, counts and conversions of ``UntrustedNumbers``.
     @Test("Untrusted numbers are bounded before they are used in arithmetic")
     func numbersFromOutsideAreBoundedBeforeTheyAreComputedWith() throws {
         let compared = "the line or a guard before it compares the number"
@@ -121,7 +121,7 @@ struct TrapTests {
         let key = "the key of a dictionary"
         let counted = "a local counter that starts at 1"
         let namesake = "a local value that has the same name"
-        let numbers = try OutsideNumbers(in: TrapTests.sources)
+        let numbers = try UntrustedNumbers(in: TrapTests.sources)
         let allowed = [
             Place("ClusterHost/SystemdService.swift", compared),
             Place("ClusterPlan/ObservedDatastore.swift", namesake),

@@ -28,7 +28,7 @@ struct TroubleshootingTests {
     func findingCodes() throws {
         let cases: String = try capture(
             #"var code: String \{([^}]+)\}"#,
-            inFile: "Protocols/ClusterPlan/Findings/ClusterFinding+Words.swift")
+            inFile: "Protocols/ClusterPlan/Findings/ClusterFinding+Messages.swift")
         var codes: Set<String> = Set(try captures(#""([^"]+)""#, in: cases))
         for path in SourceTree.files(in: "Sources/Daemon/Operations", suffixes: [".swift"]) {
             for value in try captures(#"\bcode: ([^,\s]+),\s+level:"#, in: SourceTree.text(path)) {

@@ -65,7 +65,7 @@ struct LiveOptionsTests {
             }
             #expect(error?.fix.contains(fix) == true)
             #expect(service.runtime.options == options)
-            #expect(await service.runtime.read(\.configuration.choices) == options.choices)
+            #expect(await service.runtime.read(\.configuration.settings) == options.settings)
         }
     }
 }

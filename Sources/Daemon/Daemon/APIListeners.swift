@@ -17,7 +17,7 @@ enum APIListeners {
         do throws(ConfigError) {
             permissions = try self.permissions(config)
         } catch {
-            throw CommandFailure.mistakes([error])
+            throw CommandFailure.invalid([error])
         }
         let servers = try await bind(address, permissions, logger)
         for case .unix(let path) in servers.map(\.address) {

@@ -124,7 +124,7 @@ extension NodeRuntime {
         }
         // The node announces itself on sockets that are open, and sends its goodbye before they close.
         if new.usesLocalDiscovery { updateMulticast() }
-        step(.settings(new.choices))
+        step(.settings(new.settings))
         if !new.usesLocalDiscovery { updateMulticast() }
         if new.dns != former.dns {
             // The next listeners may conflict with the current ones.
@@ -179,7 +179,7 @@ extension DaemonOptions {
     /// Returns `requested`, except for the options that need a restart.
     fileprivate func updated(to requested: DaemonOptions) -> DaemonOptions {
         var options = self
-        options.choices = choices.updated(to: requested.choices)
+        options.settings = settings.updated(to: requested.settings)
         options.peers = requested.peers
         options.dhtBootstrap = requested.dhtBootstrap
         options.masqueradesRoutes = requested.masqueradesRoutes

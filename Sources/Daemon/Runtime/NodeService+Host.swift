@@ -86,16 +86,16 @@ extension HostIntent {
 
 extension DaemonOptions {
     /// SO_MARK of the mesh's own datagrams; 0 for none.
-    var firewallMark: UInt32 { choices.exitNode == nil ? 0 : ExitIntent.mark }
+    var firewallMark: UInt32 { settings.exitNode == nil ? 0 : ExitIntent.mark }
 
     /// Without a kill switch, the routes to an exit node must not outlive a crash.
-    var cleansUpAfterCrash: Bool { choices.exitNode != nil && choices.exitFallback == .direct }
+    var cleansUpAfterCrash: Bool { settings.exitNode != nil && settings.exitFallback == .direct }
 
-    fileprivate var listensTLS: Bool { choices.relay != .off && relaysOverTLS }
+    fileprivate var listensTLS: Bool { settings.relay != .off && relaysOverTLS }
 
     func bridgeSettings(port: UInt16) -> SocketBridgeSettings {
         SocketBridgeSettings(
-            port: port, listens: choices.relay != .off, listensTLS: listensTLS,
+            port: port, listens: settings.relay != .off, listensTLS: listensTLS,
             firewallMark: firewallMark)
     }
 }

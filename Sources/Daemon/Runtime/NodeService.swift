@@ -122,7 +122,7 @@ package final class NodeService: Service {
         var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate,
             hostname: config.hostname, listenPort: port)
-        configuration.choices = config.choices
+        configuration.settings = config.settings
         configuration.identityOrigin = NodeService.identityOrigin(
             isStored: hadIdentity, in: store.directory, logger)
         configuration.outsideNetworks =

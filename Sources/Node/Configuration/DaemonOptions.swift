@@ -8,7 +8,7 @@ import NetAddress
 @dynamicMemberLookup
 package struct DaemonOptions: Hashable, Sendable {
     /// The settings that are passed to the node unchanged.
-    package var choices: NodeSettings
+    package var settings: NodeSettings
     /// The unparsed token.
     package var token: RedactedText?
     /// Read by the caller, so that the token never appears in an argument list.
@@ -67,12 +67,12 @@ package struct DaemonOptions: Hashable, Sendable {
     package static let defaultAPI = APIAddress.unix(path: "/run/edgevpn/api.sock")
 
     package init(hostname: String) {
-        choices = NodeSettings(hostname: hostname)
+        settings = NodeSettings(hostname: hostname)
     }
 
-    package subscript<Value>(dynamicMember choice: WritableKeyPath<NodeSettings, Value>) -> Value {
-        get { choices[keyPath: choice] }
-        set { choices[keyPath: choice] = newValue }
+    package subscript<Value>(dynamicMember setting: WritableKeyPath<NodeSettings, Value>) -> Value {
+        get { settings[keyPath: setting] }
+        set { settings[keyPath: setting] = newValue }
     }
 }
 

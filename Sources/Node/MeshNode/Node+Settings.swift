@@ -3,7 +3,7 @@ extension Node {
     /// Stores the new settings, and drops the state that was derived from the previous ones.
     mutating func changeSettings(to requested: NodeSettings) {
         let former = settings
-        configuration.choices = former.updated(to: requested)
+        configuration.settings = former.updated(to: requested)
         guard settings != former else { return }
         routes.settingsChanged(from: former, to: settings, at: context.now.boot)
         // After a rename, the exit node's name may belong to another machine than this one.

@@ -53,7 +53,7 @@ package struct Node {
     }
 
     var id: NodeID { configuration.identity.node }
-    var settings: NodeSettings { configuration.choices }
+    var settings: NodeSettings { configuration.settings }
 
     // MARK: - Input
 

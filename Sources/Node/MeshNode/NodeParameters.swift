@@ -87,7 +87,7 @@ package struct NodeSettings: Hashable, Sendable {
 /// A node's configuration. Only ``choices`` and ``certificate`` change while the node runs.
 @dynamicMemberLookup
 package struct NodeParameters: Sendable {
-    package var choices: NodeSettings
+    package var settings: NodeSettings
     package var token: NetworkToken
     package var identity: NodeIdentity
     package var certificate: MembershipCertificate
@@ -126,9 +126,9 @@ package struct NodeParameters: Sendable {
         token: NetworkToken, identity: NodeIdentity, certificate: MembershipCertificate,
         hostname: String, listenPort: UInt16
     ) {
-        choices = NodeSettings(hostname: hostname)
-        choices.dhtMode = .off
-        choices.mapsPorts = false
+        settings = NodeSettings(hostname: hostname)
+        settings.dhtMode = .off
+        settings.mapsPorts = false
         self.token = token
         self.identity = identity
         self.certificate = certificate
@@ -139,18 +139,18 @@ package struct NodeParameters: Sendable {
         hasLostVotes = false
     }
 
-    package subscript<Value>(dynamicMember choice: WritableKeyPath<NodeSettings, Value>) -> Value {
-        get { choices[keyPath: choice] }
-        set { choices[keyPath: choice] = newValue }
+    package subscript<Value>(dynamicMember setting: WritableKeyPath<NodeSettings, Value>) -> Value {
+        get { settings[keyPath: setting] }
+        set { settings[keyPath: setting] = newValue }
     }
 
     package var dht: DHTSettings {
         DHTSettings(
-            mode: choices.dhtMode ?? token.dht, isPlain: choices.isDHTPlain,
-            announces: choices.announcesOnDHT)
+            mode: settings.dhtMode ?? token.dht, isPlain: settings.isDHTPlain,
+            announces: settings.announcesOnDHT)
     }
 
-    package var zone: String { choices.dnsZone ?? "\(token.name).internal" }
+    package var zone: String { settings.dnsZone ?? "\(token.name).internal" }
 }
 
 /// How much a machine relays for others.

@@ -117,7 +117,7 @@ final class SimulatedMachine {
         var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate, hostname: name,
             listenPort: address.port)
-        configuration.choices = settings
+        configuration.settings = settings
         configuration.canOpenSockets = canOpenSockets
         configuration.outsideNetworks = outsideNetworks
         configuration.hasClusterData = disk.datastore != .none

@@ -35,13 +35,13 @@ package struct CommandFailure: Error, CustomStringConvertible {
     }
 
     /// Invalid user input. All errors are reported together.
-    package static func mistakes(_ problems: [ConfigError]) -> CommandFailure {
+    package static func invalid(_ problems: [ConfigError]) -> CommandFailure {
         CommandFailure(.invalidUsage, "error", problems)
     }
 
     package static func usageError(_ path: String, _ message: String, fix: String) -> CommandFailure
     {
-        mistakes([ConfigError(path: path, message: message, fix: fix)])
+        invalid([ConfigError(path: path, message: message, fix: fix)])
     }
 
     /// A rejected operation that is possible but unsafe.

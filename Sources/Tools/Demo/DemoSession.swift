@@ -24,7 +24,7 @@ package struct DemoSession {
                     fix: "use etcd or none"))
         }
         guard let cluster = shown, problems.isEmpty else {
-            throw CommandFailure.mistakes(problems)
+            throw CommandFailure.invalid(problems)
         }
         self.nodes = nodes
         self.cluster = cluster

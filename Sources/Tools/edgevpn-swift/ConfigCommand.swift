@@ -119,7 +119,7 @@ extension OutputOptions {
         }
         warn(check.notes)
         guard !check.valid else { return }
-        throw CommandFailure.mistakes(
+        throw CommandFailure.invalid(
             check.problems.map {
                 ConfigError(path: $0.path, line: $0.line, message: $0.error, fix: $0.fix)
             })

@@ -66,7 +66,7 @@ struct TunnelCommand: ParsableCommand {
         do throws(ConfigErrors) {
             configuration = try TunnelConfiguration(parsing: bytes, path: config)
         } catch {
-            throw CommandFailure.mistakes(error.problems)
+            throw CommandFailure.invalid(error.problems)
         }
         try choosePacketCiphers(library)
         let manager = ServiceNotification(

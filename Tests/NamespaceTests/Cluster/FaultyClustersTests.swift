@@ -3,7 +3,7 @@ import Glibc
 import Testing
 
 /// Datastore and machine faults, each fixed by following the printed advice.
-extension FaultyWorldsTests {
+extension TroubleshootingAdviceTests {
     /// DNS is not under test here, and the labs have no upstream server.
     private static let options = ["--dns", "off"]
 

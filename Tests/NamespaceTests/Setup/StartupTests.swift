@@ -6,7 +6,7 @@ import Testing
 
 extension MeshTests {
     @Suite("Startup errors")
-    struct RefusalTests {
+    struct RejectedRequestTests {
         @Test("up rejects a corrupt token without printing it")
         func garbledTokens() async throws {
             try await withMesh { mesh in

@@ -26,7 +26,7 @@ package struct CloudConfigInput: Sendable {
             if boot != .installed { settings.withholdVotes() }
             self.settings = settings
         } catch {
-            throw .mistakes(error.problems)
+            throw .invalid(error.problems)
         }
     }
 
@@ -43,7 +43,7 @@ package struct CloudConfigInput: Sendable {
             }
         }
         guard !files.isEmpty else {
-            throw .mistakes([
+            throw .invalid([
                 places.problem(
                     "no cloud-config found in \(places.values.joined(separator: ", "))",
                     fix: "specify a directory with *.yaml files that begin with #cloud-config")
@@ -59,12 +59,12 @@ package struct CloudConfigInput: Sendable {
             let file = try read(path)
             guard !file.isMarked else { return file }
         } catch {
-            throw .mistakes([
+            throw .invalid([
                 places.problem(
                     "cannot read \(path): \(error.reason)", fix: "specify a readable file")
             ])
         }
-        throw .mistakes([
+        throw .invalid([
             ConfigError(
                 path: path, line: 1, message: "the cloud-config header is missing",
                 fix: "begin the file with the line #cloud-config")

@@ -150,7 +150,7 @@ package actor SettingsController: SettingsManager {
             let known = startProblems(old)
             problems.removeAll(where: known.contains)
         }
-        guard problems.isEmpty else { throw .mistakes(problems) }
+        guard problems.isEmpty else { throw .invalid(problems) }
         return resolved
     }
 

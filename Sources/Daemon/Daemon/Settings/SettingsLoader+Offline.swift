@@ -89,7 +89,7 @@ extension SettingsLoader {
             environment: [:])
         var inputs = try loader.readFiles()
         let problems = inputs.sources.files.flatMap(\.problems)
-        guard problems.isEmpty else { throw .mistakes(problems) }
+        guard problems.isEmpty else { throw .invalid(problems) }
         // A user who was given the token may not be able to read the state directory.
         if let stored = try? StoredOptions(inDirectory: loader.stateLocation(inputs).path) {
             inputs.sources.stored = stored
@@ -146,7 +146,7 @@ extension SettingsLoader {
         inputs.sources.stored = try inputs.sources.stored.changed(by: change)
         let problems = startProblems(inputs.sources)
         let caused = problems.filter { !known.contains($0) }
-        guard caused.isEmpty else { throw .mistakes(caused) }
+        guard caused.isEmpty else { throw .invalid(caused) }
         do throws(StorageError) {
             let opened = if let directory { directory } else { try StateDirectory(location) }
             try OptionsFile.file(in: opened)
@@ -178,7 +178,7 @@ extension StoredOptions {
         do throws(ConfigErrors) {
             return try applying(change)
         } catch {
-            throw .mistakes(error.problems)
+            throw .invalid(error.problems)
         }
     }
 }

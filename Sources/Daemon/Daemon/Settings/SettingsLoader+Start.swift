@@ -43,7 +43,7 @@ extension SettingsLoader {
             try cloud.storeSettings(for: config)
         }
         if let problem = StartCheck(resolved).addressProblem(token) {
-            throw CommandFailure.mistakes([problem])
+            throw CommandFailure.invalid([problem])
         }
         if config.interfaceName != nil, geteuid() != 0 {
             throw CommandFailure.operating(

@@ -45,7 +45,7 @@ package struct SettingsLoader: Sendable {
             return try ResolvedOptions(
                 sources, machineHostname: hostname, datastores: Datastore.kinds)
         } catch {
-            throw .mistakes(error.problems)
+            throw .invalid(error.problems)
         }
     }
 

@@ -15,13 +15,13 @@ package struct ProxyModel: Codable, Hashable, Sendable {
     package var connections: Int
 
     init(_ proxy: MeshProxy) {
-        let choices = proxy.choices
-        address = choices.address.map { "\($0)" }
-        hasLogin = choices.loginFile != nil
-        forwards = choices.forwards.map {
+        let options = proxy.options
+        address = options.address.map { "\($0)" }
+        hasLogin = options.loginFile != nil
+        forwards = options.forwards.map {
             ForwardModel(listen: "\($0.listen)", target: "\($0.target)", host: $0.target.host)
         }
-        servedPorts = choices.servedPorts.map(Int.init)
+        servedPorts = options.servedPorts.map(Int.init)
         connections = proxy.connectionCount
     }
 

@@ -182,7 +182,7 @@ extension PathConfiguration {
             admissionSecret: token.admissionSecret, signingKey: identity.signingKey,
             staticKey: identity.staticKey, credential: configuration.certificate.encode(),
             suites: configuration.suites.rawValue,
-            capabilities: configuration.choices.capabilities,
+            capabilities: configuration.settings.capabilities,
             bootNonce: bootNonce, verifyCredential: token.credentialVerifier())
         hostname = configuration.hostname
     }

@@ -48,8 +48,8 @@ struct Routes: Sendable {
         pods = PodRoutes(configuration.pods)
         outside = configuration.outsideNetworks
         internet = configuration.internet
-        exit = ExitNodeTracker(configuration.choices)
-        attached = reached(configuration.choices)
+        exit = ExitNodeTracker(configuration.settings)
+        attached = reached(configuration.settings)
     }
 
     /// What peers may route through this machine. A subnet that was attached and no longer is gets

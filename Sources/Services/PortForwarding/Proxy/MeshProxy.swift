@@ -15,7 +15,7 @@ import Transport
 /// The proxy and the stack share one thread, and the device is a socket pair. The node passes DNS
 /// records and addresses through a mailbox, so neither side blocks.
 package final class MeshProxy: Sendable {
-    package let choices: ProxyOptions
+    package let options: ProxyOptions
     package let device: InProcessDevice
     /// Connections for code in this process, which need no local port.
     package let streams: MemberStreams
@@ -23,12 +23,12 @@ package final class MeshProxy: Sendable {
     private let service: ProxyLoop
 
     /// Acquires every resource that can fail. The proxy stays idle until ``start()``.
-    package init(_ choices: ProxyOptions, mtu: Int, _ logger: Logger) throws(NodeServiceError) {
-        self.choices = choices
-        let login = choices.login.map { ProxyLogin($0.text) }
+    package init(_ options: ProxyOptions, mtu: Int, _ logger: Logger) throws(NodeServiceError) {
+        self.options = options
+        let login = options.login.map { ProxyLogin($0.text) }
         if case .some(.none) = login {
             throw .noProxy(
-                "\(choices.loginFile ?? "the file") does not contain a valid proxy login",
+                "\(options.loginFile ?? "the file") does not contain a valid proxy login",
                 fix: "write USER:PASSWORD to the file, each 1 to 255 bytes long")
         }
         device = try wrapSystem { () throws(SystemCallError) in
@@ -38,8 +38,8 @@ package final class MeshProxy: Sendable {
             try Mailbox(empty: ProxyLoop.Commands())
         }
         streams = MemberStreams { [mailbox] in mailbox.post { _ in } }
-        let listeners = try MeshProxy.listeners(choices)
-        for forward in choices.forwards where !forward.listen.ip.isLoopback {
+        let listeners = try MeshProxy.listeners(options)
+        for forward in options.forwards where !forward.listen.ip.isLoopback {
             logger.warning(
                 "any client of \(forward.listen) can reach \(forward.target) without a password"
             )
@@ -49,7 +49,7 @@ package final class MeshProxy: Sendable {
             service = try ProxyLoop(
                 stack, device: device.otherEnd, mailbox: mailbox, streams: streams,
                 listeners: listeners,
-                login: login.flatMap { $0 }, servedPorts: choices.servedPorts, logger)
+                login: login.flatMap { $0 }, servedPorts: options.servedPorts, logger)
         } catch {
             throw .system(error)
         }
@@ -71,10 +71,10 @@ package final class MeshProxy: Sendable {
     }
 
     private static func listeners(
-        _ choices: ProxyOptions
+        _ options: ProxyOptions
     ) throws(NodeServiceError) -> [(StreamListener, PortForward?)] {
-        var wanted: [(SocketAddress, PortForward?)] = choices.forwards.map { ($0.listen, $0) }
-        if let address = choices.address { wanted.append((address, nil)) }
+        var wanted: [(SocketAddress, PortForward?)] = options.forwards.map { ($0.listen, $0) }
+        if let address = options.address { wanted.append((address, nil)) }
         var listeners: [(StreamListener, PortForward?)] = []
         for (address, forward) in wanted {
             do throws(SystemCallError) {

@@ -38,7 +38,7 @@ package struct NewToken {
                     message: "a mesh derived from an edgevpn token has no admin key",
                     fix: "remove either --admin-key or --edgevpn-token"))
         }
-        guard problems.isEmpty else { throw CommandFailure.mistakes(problems) }
+        guard problems.isEmpty else { throw CommandFailure.invalid(problems) }
         if let edgevpnToken {
             return try derived(from: edgevpnToken, request)
         }

@@ -1,0 +1,82 @@
+import ClusterHost
+import ClusterPlan
+import Glibc
+import MeshBase
+import Testing
+
+/// Since Kubernetes 1.32, a kubelet may read only its own Node.
+@Suite("Restricted kubelet access", .serialized) struct KubeletAccessTests {
+    enum Kind: String, CaseIterable {
+        case k0s
+    }
+
+    private func datastore(_ kind: Kind, _ scratch: ScratchDirectory) -> DatastoreRunner {
+        switch kind {
+        case .k0s:
+            var k0s = K0sSettings()
+            k0s.program = scratch.path + "/program"
+            k0s.dataDirectory = scratch.path + "/data"
+            return .k0s(k0s)
+        }
+    }
+
+    @Test("An agent that can read only its own Node is healthy", arguments: Kind.allCases)
+    func anAgentThatSeesOnlyItselfIsHealthy(_ kind: Kind) {
+        let scratch = ScratchDirectory()
+        run(["/bin/mkdir", "-p", scratch.path + "/cluster", scratch.path + "/data/agent"])
+        write(scratch.path + "/data/kubelet.conf", "")
+        write(scratch.path + "/data/agent/kubelet.kubeconfig", "")
+        write(scratch.path + "/cluster/agent-token", "secret\n")
+        write(
+            scratch.path + "/cluster/record",
+            """
+            version=1
+            phase=agent
+            generation=1
+            authority=\(String(repeating: "0", count: 64))
+            node=\(String(repeating: "1", count: 64))
+            name=n1-111111
+            address=10.1.0.1
+            member=0
+            endpoints=127.0.0.2
+
+            """)
+        write(
+            scratch.path + "/program",
+            """
+            #!/bin/sh
+            case "$*" in
+            worker* | agent*) exec sleep 600 ;;
+            *'get nodes'*)
+                echo 'Error from server (Forbidden): nodes is forbidden: User "system:node:n1-111111"' >&2
+                exit 1
+                ;;
+            *'get node n1-111111'*)
+                echo 'n1-111111 5d9ab0aa-7e2f-4b4c-9c56-0123456789ab 10.1.0.1 <none> <none> True <none> <none>'
+                ;;
+            *) exit 1 ;;
+            esac
+
+            """)
+        run(["/bin/chmod", "755", scratch.path + "/program"])
+        var executor = settings(scratch.path + "/cluster", key: 83)
+        executor.runner = datastore(kind, scratch)
+        let box = ReportBox()
+        let daemon = ClusterExecutor(settings: executor) { box.put($0) }
+        daemon.execute(.restartExisting())
+        let started = box.next()
+        guard case .running(_, .agent) = started else {
+            Issue.record("\(String(describing: started))")
+            return
+        }
+        daemon.execute(.probe)
+        let seen = box.next()
+        guard case .observed(let observation) = seen else {
+            Issue.record("\(String(describing: seen))")
+            return
+        }
+        #expect(observation.clients.map(\.name) == ["n1-111111"])
+        daemon.execute(.stop(reason: "the test ends"))
+        daemon.shutDown()
+    }
+}

@@ -1,0 +1,96 @@
+import Consensus
+import MeshBase
+import Simulator
+import Testing
+
+/// Two groups each bootstrapped a cluster, and the operator keeps one.
+@Suite("Split-brain resolution")
+struct SplitBrainTests {
+    static let policy = GenesisPolicy(voterLimit: 3)
+
+    /// Six machines with a token for three, partitioned into two halves.
+    private func twoFoundings() -> Mesh {
+        var mesh = Mesh()
+        for group in [0..<3, 3..<6] {
+            mesh.unreachable = Set(mesh.nodes)
+            for number in group { mesh.add(nodeID(number), policy: Self.policy) }
+            for node in group.map({ nodeID($0) }) {
+                for other in group.map({ nodeID($0) }) where other != node {
+                    mesh.step(node) { founding, at, random, actions in
+                        founding.voterSeen(other, at: at, random: &random, into: &actions)
+                    }
+                }
+            }
+            mesh.refresh()
+            mesh.run(seconds: 10)
+        }
+        mesh.unreachable = []
+        mesh.announceAll()
+        return mesh
+    }
+
+    /// Delivers every certificate to every node, as the ledger does.
+    private func deliverCertificates(_ mesh: inout Mesh) {
+        let proofs = mesh.nodes.flatMap { mesh.members[$0]?.decided ?? [] }
+        for node in mesh.nodes {
+            for proof in proofs {
+                mesh.step(node) { founding, at, random, actions in
+                    founding.certificateFound(
+                        proof.encoded, at: at, random: &random, into: &actions)
+                }
+            }
+        }
+        mesh.run(seconds: 5)
+    }
+
+    @Test("A contradiction raises one alarm per node")
+    func aContradictionIsToldOnce() {
+        var mesh = twoFoundings()
+        deliverCertificates(&mesh)
+        #expect(mesh.nodes.map { mesh.members[$0]?.alarms.count } == [1, 1, 1, 1, 1, 1])
+    }
+
+    @Test("All nodes converge on the cluster that the operator keeps")
+    func onlyTheOtherClustersMachinesFollow() throws {
+        var mesh = twoFoundings()
+        let owners = [0, 3].compactMap { mesh.view($0)?.owner }
+        try #require(Set(owners).count == 2)
+        deliverCertificates(&mesh)
+        for node in mesh.nodes {
+            #expect(mesh.members[node]?.founding.view.alarm?.contains("cluster keep") == true)
+        }
+        let choice = SplitBrainChoice(
+            generation: 1, founder: owners[1], meshID: testMesh, policyHash: Self.policy.hash,
+            sign: KeyedHashSigner(node: testRoot).sign)
+        for node in mesh.nodes {
+            mesh.step(node) { founding, at, random, actions in
+                founding.resetFound(choice.encoded, at: at, random: &random, into: &actions)
+            }
+        }
+        deliverCertificates(&mesh)
+        for node in mesh.nodes {
+            let view = try #require(mesh.members[node]?.founding.view)
+            #expect(view.phase == .ready && view.alarm == nil)
+            #expect(view.ready?.owner == owners[1])
+        }
+    }
+
+    @Test("A choice that is not signed with the admin key has no effect")
+    func aChoiceThatTheRootDidNotSignChangesNothing() {
+        var mesh = twoFoundings()
+        deliverCertificates(&mesh)
+        let forged = SplitBrainChoice(
+            generation: 1, founder: nodeID(0), meshID: testMesh, policyHash: Self.policy.hash,
+            sign: KeyedHashSigner(node: nodeID(0)).sign)
+        let before = mesh.fingerprint(nodeID(4))
+        mesh.step(nodeID(4)) { founding, at, random, actions in
+            founding.resetFound(forged.encoded, at: at, random: &random, into: &actions)
+        }
+        #expect(mesh.fingerprint(nodeID(4)) == before)
+        #expect(throws: FoundingCommandError.self) {
+            try mesh.step(nodeID(4)) { founding, at, random, actions in
+                try founding.operatorReset(forged.encoded, at: at, random: &random, into: &actions)
+            }
+        }
+    }
+}

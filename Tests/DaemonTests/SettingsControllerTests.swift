@@ -1,0 +1,179 @@
+import Configuration
+import Daemon
+import Foundation
+import HTTPAPI
+import Logging
+import Operations
+import ProcessSupport
+import Storage
+import Synchronization
+import Testing
+
+/// A configuration file, a state directory, and a node that records what it is asked to apply.
+private final class Machine: Sendable {
+    let directory: String = NSTemporaryDirectory() + "/settings-\(UUID().uuidString.prefix(8))"
+    let applied: Mutex<[DaemonOptions]> = Mutex([])
+    let failure: Mutex<@Sendable (DaemonOptions) -> NodeServiceError?> = Mutex({ _ in nil })
+
+    init() throws {
+        try FileManager.default.createDirectory(
+            atPath: "\(directory)/node.d", withIntermediateDirectories: true)
+        try write(
+            "node.yaml",
+            """
+            interface: none
+            hostname: alpha
+            state-dir: \(directory)/state
+            token: \(EdgeVPNCompatibility.newToken())
+            """)
+    }
+
+    deinit { try? FileManager.default.removeItem(atPath: directory) }
+
+    var loader: SettingsLoader {
+        SettingsLoader(flags: [:], configFile: "\(directory)/node.yaml", environment: [:])
+    }
+
+    func write(_ name: String, _ text: String) throws {
+        try text.write(toFile: "\(directory)/\(name)", atomically: false, encoding: .utf8)
+    }
+
+    func stored() throws -> [String: [String]] {
+        try OptionsFile.load(inDirectory: "\(directory)/state")
+    }
+
+    func start() async throws -> SettingsController {
+        let start = try await loader.prepareStart()
+        return SettingsController(
+            start, launched: start.config,
+            directory: try StateDirectory(StateLocation(path: "\(directory)/state")),
+            logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        ) { [self] options throws(NodeServiceError) in
+            await Task.yield()
+            if let error = failure.withLock({ $0(options) }) { throw error }
+            applied.withLock { $0.append(options) }
+        }
+    }
+}
+
+@Suite("Changing the options of a node")
+struct SettingsControllerTests {
+    @Test("A change is applied, saved, and used at the next start")
+    func change() async throws {
+        let machine = try Machine()
+        let node = try await machine.start()
+        let result = try await node.change(
+            OptionChange(set: ["hostname": ["web"], "shards": ["2"]]))
+        #expect(result.applied == ["hostname"] && result.restartRequired == ["shards"])
+        #expect(result.notes.count == 1)
+        #expect(machine.applied.withLock { $0.map { "\($0.hostname) \($0.shards)" } } == ["web 0"])
+        let next = try await machine.loader.prepareStart().config
+        #expect(next.hostname == "web" && next.shards == 2)
+
+        let undone = try await node.change(OptionChange(unset: ["hostname", "shards"]))
+        #expect(undone.restartRequired.isEmpty && undone.notes.isEmpty)
+        #expect(machine.applied.withLock { $0.last?.hostname } == "alpha")
+    }
+
+    @Test("A change that is invalid, cannot be applied or cannot be saved changes nothing")
+    func failures() async throws {
+        let machine = try Machine()
+        let node = try await machine.start()
+        _ = try await node.change(OptionChange(set: ["shards": ["2"]]))
+        let before = await node.show()
+        func expectRejected(_ values: [String: [String]], _ kind: APIError.Kind) async throws {
+            let error = await #expect(throws: APIError.self) {
+                try await node.change(OptionChange(set: values))
+            }
+            #expect(error?.kind == kind)
+            #expect(try machine.stored() == ["shards": ["2"]])
+            #expect(await node.show() == before)
+            #expect(machine.applied.withLock { $0.isEmpty })
+        }
+        try await expectRejected(["hostname": ["web"], "relay": ["fast"]], .invalid)
+        try await expectRejected(["address": ["198.51.100.1"]], .invalid)
+        // The next start would read this file, although the node has not.
+        try machine.write("node.d/tls.yaml", "relay-tls: on")
+        try await expectRejected(["relay": ["off"]], .invalid)
+
+        machine.failure.withLock { $0 = { _ in .failed("the host rejects it") } }
+        try await expectRejected(["hostname": ["web"]], .unavailable)
+        machine.failure.withLock { $0 = { _ in nil } }
+        try FileManager.default.createDirectory(
+            atPath: "\(machine.directory)/state/options.tmp", withIntermediateDirectories: false)
+        try await expectRejected(["hostname": ["web"]], .unavailable)
+    }
+
+    @Test("Concurrent changes are all kept")
+    func concurrency() async throws {
+        let machine = try Machine()
+        let node = try await machine.start()
+        let values = [
+            "hostname": ["web"], "relay": ["1M"], "mdns": ["false"], "peer": ["a:1", "b:2"],
+            "log-level": ["debug"], "dns": ["off"],
+        ]
+        try await withThrowingDiscardingTaskGroup { group in
+            for (name, value) in values {
+                group.addTask { _ = try await node.change(OptionChange(set: [name: value])) }
+            }
+        }
+        #expect(try machine.stored() == values)
+        let next = try await machine.loader.prepareStart().config
+        #expect(machine.applied.withLock { $0.last?.settings } == next.settings)
+    }
+
+    @Test("A failed reload is reported until one succeeds, and does not block set")
+    func reload() async throws {
+        let machine = try Machine()
+        let node = try await machine.start()
+        try machine.write("node.d/b.yaml", "hostname: second\nrelai: off")
+        try machine.write("node.d/a.yaml", "hostname: first\nshards: 1")
+        try machine.write("node.d/c.yaml.dpkg-old", "invalid")
+        await #expect(throws: APIError.self) { try await node.reload() }
+        #expect(await node.check().problems.map(\.line) == [2])
+        #expect(machine.applied.withLock { $0.isEmpty })
+        #expect(try await node.change(OptionChange(set: ["relay": ["1M"]])).applied == ["relay"])
+        #expect(await node.warning?.contains("b.yaml:2: unknown key relai") == true)
+
+        try machine.write("node.d/b.yaml", "hostname: second")
+        let result = try await node.reload()
+        #expect(result.applied == ["hostname"] && result.restartRequired == ["shards"])
+        #expect(machine.applied.withLock { $0.last?.hostname } == "second")
+        #expect(await node.warning == nil)
+    }
+
+    @Test("A hostname that the node cannot change waits for a restart, and the rest applies")
+    func heldHostname() async throws {
+        let machine = try Machine()
+        machine.failure.withLock {
+            $0 = { $0.hostname == "alpha" ? nil : .needsRestart("in a cluster", fix: "restart") }
+        }
+        let result = try await machine.start().change(
+            OptionChange(set: ["hostname": ["web"], "relay": ["1M"]]))
+        #expect(result.applied == ["relay"] && result.restartRequired == ["hostname"])
+    }
+
+    @Test("A stopped node's values can be changed, also to recover from a damaged file")
+    func stopped() async throws {
+        let machine = try Machine()
+        let loader = machine.loader
+        #expect(throws: CommandFailure.self) {
+            try loader.changeStored(OptionChange(set: ["relay": ["fast"]]))
+        }
+        #expect(!FileManager.default.fileExists(atPath: "\(machine.directory)/state"))
+        #expect(try loader.changeStored(OptionChange(set: ["relay": ["off"]]))?.running == false)
+
+        // Two errors, of which a change fixes one.
+        try machine.write("node.d/a.yaml", "relay-tls: on\nlisten: high")
+        #expect(try loader.changeStored(OptionChange(unset: ["relay"]))?.notes.count == 1)
+        try machine.write("node.d/a.yaml", "")
+
+        try machine.write("state/options", "damaged")
+        let error = await #expect(throws: CommandFailure.self) { try await loader.prepareStart() }
+        #expect(error?.description.contains("unset --all") == true)
+        _ = try loader.changeStored(OptionChange(unsetAll: true))
+        let node = try await machine.start()
+        #expect(try loader.changeStored(OptionChange(set: ["relay": ["off"]])) == nil)
+        #expect(await node.show().options.first { $0.name == "token" }?.values == ["(redacted)"])
+    }
+}

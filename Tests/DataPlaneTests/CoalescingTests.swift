@@ -1,0 +1,87 @@
+import CRefusingDevice
+import DataPlane
+import Testing
+
+/// The cases in which the kernel does not accept a coalesced packet.
+@Suite("Packet coalescing", .serialized)
+struct CoalescingTests {
+    /// Sends packets to `b` in one batch, and returns what `b` wrote to its interface.
+    private func deliver(
+        _ packets: [[UInt8]], over tunnel: Tunnel, _ a: inout PacketWorker, _ b: inout PacketWorker
+    ) -> [(header: [UInt8], packet: [UInt8])] {
+        for packet in packets { tunnel.a.submit(packet) }
+        for _ in packets { _ = a.round() }
+        let before = tunnel.b.plane.traffic(with: Tunnel.keyA).receivedPackets
+        run(&a, &b) {
+            tunnel.b.plane.traffic(with: Tunnel.keyA).receivedPackets - before >= packets.count
+        }
+        var written: [(header: [UInt8], packet: [UInt8])] = []
+        while let next = tunnel.b.take() { written.append(next) }
+        return written
+    }
+
+    /// Returns five consecutive packets. The last is short and, for TCP, has PSH set.
+    private func sequence(isIPv6: Bool, isTCP: Bool, from start: UInt32) -> [[UInt8]] {
+        (0..<5).map { index in
+            var template = PacketTemplate(isIPv6: isIPv6, isTCP: isTCP)
+            template.sequence = start &+ UInt32(index) * 1_000
+            template.identification = Int(start) + index
+            if index == 4 { template.flags = 0x18 }
+            return template.packet(pattern(index == 4 ? 301 : 1_000, seed: index))
+        }
+    }
+
+    @Test(
+        "A rejected coalesced packet is written as segments, and coalescing is disabled",
+        arguments: [false, true], [false, true])
+    func refused(isIPv6: Bool, isTCP: Bool) throws {
+        let tunnel = try Tunnel()
+        refusing_device_set(tunnel.b.device, 1)
+        defer { refusing_device_set(tunnel.b.device, 0) }
+        var a = tunnel.a.plane.makeWorker()
+        var b = tunnel.b.plane.makeWorker()
+        for start in [UInt32(1), 5_000] {
+            let sent = sequence(isIPv6: isIPv6, isTCP: isTCP, from: start)
+            let written = deliver(sent, over: tunnel, &a, &b)
+            #expect(written.map(\.packet) == sent)
+            #expect(refusing_device_count(tunnel.b.device) == 1)
+        }
+        #expect(tunnel.b.plane.drops(.deviceRefused) == 0)
+    }
+
+    @Test("Datagrams to a VXLAN port are never coalesced", arguments: [4789, 8472, 4790])
+    func vxlan(port: Int) throws {
+        let tunnel = try Tunnel()
+        var a = tunnel.a.plane.makeWorker()
+        var b = tunnel.b.plane.makeWorker()
+        let template = PacketTemplate(isTCP: false, ports: (40_000, port))
+        let sent = (0..<5).map { template.packet(pattern(1_000, seed: $0)) }
+        let written = deliver(sent, over: tunnel, &a, &b)
+        if port == 4790 {
+            #expect(written.contains { $0.header[1] != 0 })
+        } else {
+            #expect(written.map(\.packet) == sent)
+        }
+    }
+
+    @Test("A coalesced packet has at most 64 datagrams")
+    func datagramLimit() throws {
+        let tunnel = try Tunnel()
+        var a = tunnel.a.plane.makeWorker()
+        var b = tunnel.b.plane.makeWorker()
+        let template = PacketTemplate(isTCP: false)
+        for _ in 0..<3 {
+            tunnel.a.submit(template.packet(pattern(6_000)), header: template.superHeader(100))
+        }
+        for _ in 0..<3 { _ = a.round() }
+        var payloads: [Int] = []
+        run(&a, &b) {
+            while let next = tunnel.b.take() {
+                payloads.append(next.packet.count - template.headerCount)
+            }
+            return payloads.reduce(0, +) == 18_000
+        }
+        #expect(payloads.contains { $0 > 100 })
+        #expect(payloads.allSatisfy { $0 <= 6_400 }, "\(payloads)")
+    }
+}

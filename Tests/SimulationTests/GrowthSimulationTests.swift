@@ -1,0 +1,51 @@
+import Consensus
+import MeshBase
+import Simulator
+import Testing
+
+/// Complete nodes, with real certificates and signatures, in excess of the policy's count.
+@Suite("Cluster growth")
+struct GrowthSimulationTests {
+    /// Without a quorum of voters no cluster is bootstrapped. With a quorum, these machines only
+    /// join.
+    @Test("Machines with a growth token never bootstrap a cluster", arguments: UInt64(70)...77)
+    func growthTokensNeverFound(seed: UInt64) {
+        var options = SimulationOptions(
+            seed: seed, machines: 7, policy: GenesisPolicy(voterLimit: 3))
+        options.growth = 4
+        options.startSpread = .seconds(1)
+        let world = Simulation(options: options)
+        world.split([0])
+        world.run(until: world.now + .seconds(90))
+        for index in 1..<7 {
+            let founding = world.status(of: index)?.founding
+            #expect(founding?.owner == nil && founding?.phase != .ready)
+        }
+        #expect(world.clusterMembers == (0, 0), "\(world.traceTail())")
+        world.rejoin()
+        let hasConverged = world.run(until: world.now + .seconds(240)) {
+            $0.clusterMembers == (3, 4)
+        }
+        #expect(hasConverged, "\(world.traceTail())")
+        let founder = world.status(of: 6)?.founding.owner
+        #expect((0..<3).contains { world.status(of: $0)?.id == founder })
+        #expect(world.safetyViolations == [])
+    }
+
+    /// Only as many machines vote as are needed.
+    @Test("Six machines with a token for three bootstrap one cluster", arguments: UInt64(80)...87)
+    func moreMachinesThanTheTokenCountsFoundOnce(seed: UInt64) {
+        var options = SimulationOptions(
+            seed: seed, machines: 6, policy: GenesisPolicy(voterLimit: 3))
+        options.startSpread = .zero
+        let world = Simulation(options: options)
+        let hasConverged = world.run(until: world.now + .seconds(240)) {
+            $0.clusterMembers == (3, 3)
+        }
+        #expect(hasConverged, "\(world.traceTail())")
+        let owners = Set((0..<6).compactMap { world.status(of: $0)?.founding.owner })
+        #expect(owners.count == 1)
+        #expect((0..<6).allSatisfy { world.status(of: $0)?.founding.alarm == nil })
+        #expect(world.safetyViolations == [])
+    }
+}
