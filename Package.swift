@@ -340,12 +340,13 @@ let package = Package(
             "HostNetworkTests",
             ["HostNetwork", "LinuxIO", "MeshNode", "NetAddress", "Configuration"]),
         tests("DemoTests", ["Demo", "ProcessSupport"]),
-        tests("InstallerTests", ["Configuration", "Installer", "MeshNode", "ProcessSupport", "YAML"]),
+        tests(
+            "InstallerTests", ["Configuration", "Installer", "MeshNode", "ProcessSupport", "YAML"]),
         tests(
             "EnrollmentTests",
             [
                 "Configuration", "Enrollment", "MeshNode", "NetAddress", "Operations", "Pairing",
-                "ProcessSupport",
+                "ProcessSupport", "YAML",
             ]),
         tests("SimulationRunnerTests", ["ProcessSupport", "SimulationRunner", "Simulator"]),
         tests("NodeClientTests", ["NodeClient", "Operations", "ProcessSupport"]),

@@ -7,6 +7,7 @@ import Operations
 import Pairing
 import ProcessSupport
 import Testing
+import YAML
 
 @Suite final class EnrollmentTests {
     private let directory: String = NSTemporaryDirectory() + "enrollment-\(UUID())"
@@ -58,9 +59,9 @@ import Testing
         let files = PairedFiles(token: tokenFile, options: config)
         try files.store(package, from: member)
         #expect(try String(contentsOfFile: tokenFile, encoding: .utf8) == token + "\n")
-        let stored = try ConfigSources.options(
-            inFile: String(contentsOfFile: config, encoding: .utf8), path: config)
-        #expect(stored == [.dht: ["off"], .peer: ["192.0.2.1:7777"]])
+        let stored = try ConfigFile(
+            parsing: String(contentsOfFile: config, encoding: .utf8), path: config)
+        #expect(stored.settings.mapValues(\.values) == [.dht: ["off"], .peer: ["192.0.2.1:7777"]])
         #expect(throws: ReadFailure.self) { try files.store(package, from: member) }
     }
 
