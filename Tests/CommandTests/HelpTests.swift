@@ -7,7 +7,9 @@ struct HelpTests {
     func groups() throws {
         let groups = try CommandHelp.groups()
         #expect(
-            groups.map(\.title) == ["Get started", "Inspect", "Network", "Cluster", "Advanced"])
+            groups.map(\.title) == [
+                "Get started", "Configure", "Inspect", "Network", "Cluster", "Advanced",
+            ])
         let all = try CommandHelp.root().listedSubcommands.map(\.commandName)
         #expect(groups.flatMap(\.commands).sorted() == all.sorted())
     }
