@@ -235,7 +235,7 @@ struct DaemonOptionsTests {
             (.address, "fd00::1"), (.address, "10.1.0.5/33"), (.address, "10.1.0.5/"),
             (.address, "any"),
             (.peer, "host"), (.peer, "host:0"), (.peer, "1.2.3:80"), (.peer, "fd00::1:80"),
-            (.dns, "127.0.0.1"), (.dns, "on"), (.dnsZone, "a..b"), (.dnsUpstream, "dns.example"),
+            (.dns, "127.0.0.1"), (.dns, "some"), (.dnsZone, "a..b"), (.dnsUpstream, "dns.example"),
             (.dnsUpstream, "tls://dns.example"), (.dnsUpstream, "tls://9.9.9.9#"),
             (.dnsRoute, "cluster.local"), (.dnsRoute, "a..b=9.9.9.9"), (.dnsRoute, "a=b"),
             (.dnsIntegration, "some"), (.dnsQueryLog, "some"), (.dnsClient, "some"),
