@@ -58,7 +58,7 @@ enum APIListeners {
             return
         }
         let admitsGroup = status.st_gid == permissions.group && status.st_mode & 0o010 != 0
-        guard permissions.mode & 0o066 != 0, !admitsGroup else { return }
+        guard permissions.admitsOthers, !admitsGroup else { return }
         logger.warning(
             """
             other users cannot reach \(socket), because they cannot enter \(directory); choose \

@@ -56,7 +56,7 @@ package struct APIServer: Sendable {
             .childChannelInitializer { APIServer.configure($0, in: connections) }
         switch address {
         case .unix(let path):
-            try await prepareSocket(path, group)
+            try await prepareSocket(path, permissions, group)
             listener = try await mappingBindError(address) {
                 try await bootstrap.withBoundSocket(permissions.bindSocket(at: path)).get()
             }
@@ -150,15 +150,17 @@ package struct APIServer: Sendable {
 
 /// Creates the directory of `path` and removes a stale socket. Throws if a server is listening
 /// there.
-private func prepareSocket(_ path: String, _ group: any EventLoopGroup) async throws {
+private func prepareSocket(
+    _ path: String, _ permissions: SocketPermissions, _ group: any EventLoopGroup
+) async throws {
     let files = FileManager.default
     let directory = path.split(separator: "/").dropLast().joined(separator: "/")
     if !files.fileExists(atPath: "/\(directory)") {
         do {
-            // The socket's own permissions decide who can connect.
+            // An unprivileged node's socket is in its state directory, which must stay private.
             try files.createDirectory(
                 atPath: "/\(directory)", withIntermediateDirectories: true,
-                attributes: [.posixPermissions: 0o711])
+                attributes: [.posixPermissions: permissions.admitsOthers ? 0o711 : 0o700])
         } catch {
             throw APIListenError(
                 message: "cannot create the API socket directory /\(directory)",

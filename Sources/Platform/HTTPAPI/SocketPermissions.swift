@@ -12,6 +12,9 @@ package struct SocketPermissions: Hashable, Sendable {
         self.mode = mode
     }
 
+    /// Whether users other than the owner can connect.
+    package var admitsOthers: Bool { mode & 0o066 != 0 }
+
     /// Returns a socket that is bound to `path` and has these permissions. No client can connect
     /// before they are set, because the socket does not listen yet.
     func bindSocket(at path: String) throws -> CInt {

@@ -7,7 +7,9 @@ import Testing
 extension MeshTests {
     @Suite("Live settings") struct LiveSettingsTests {
         private static let world: [String] = ExitNodeTests.world
-        private static let options: [String] = ["--peer", "203.0.113.2:7000", "--no-mdns"]
+        private static let options: [String] = [
+            "--peer", "203.0.113.2:7000", "--dns-integration", "auto",
+        ]
 
         /// Each list is one option's values, which the test cycles through.
         private static let cycles: [[String]] = [
