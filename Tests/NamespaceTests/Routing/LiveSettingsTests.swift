@@ -113,7 +113,7 @@ extension MeshTests {
                     try await anna.change(cycle[index / Self.cycles.count % cycle.count])
                 }
                 try await anna.change(
-                    "set --dns overlay --dns-integration file --exit-fallback direct "
+                    "set --dns on --dns-integration file --exit-fallback direct "
                         + "--accept-routes 198.51.100.0/24")
                 let final = try await anna.hostState(of: node)
                 #expect(final != initial)
