@@ -101,6 +101,21 @@ struct EtcdPlanTests {
         #expect(configuration.text.contains("client-cert-auth: true"))
     }
 
+    @Test("A configuration file follows its directory to another path")
+    func movedConfiguration() throws {
+        let address = try #require(IPAddress("10.1.0.1"))
+        func text(in directory: String) -> String {
+            EtcdPlan.Configuration(
+                name: "a", address: address, dataDirectory: "\(directory)/etcd",
+                authorityFile: "\(directory)/ca.crt", certificateFile: "\(directory)/node.crt",
+                keyFile: "\(directory)/node.key", initialCluster: "a=https://10.1.0.1:2380",
+                isNewCluster: false, clusterToken: "t"
+            ).text
+        }
+        let moved = EtcdPlan.configuration(text(in: "/var/lib/a"), movedTo: "/srv/it's")
+        #expect(moved == text(in: "/srv/it's"))
+    }
+
     private func admission(
         preference: RolePreference = .auto, limit: Int = 3, replaces: UInt64 = 0
     ) -> Admission {

@@ -83,6 +83,10 @@ final class EtcdHost: DatastoreHost {
         guard let program = locateProgram(settings.etcdProgram) else {
             throw HostFailure("\(settings.etcdProgram) is not installed")
         }
+        // The state directory may have been moved, or restored to another path.
+        let text = EtcdPlan.configuration(
+            try readText(paths.configuration), movedTo: paths.directory)
+        try updateFile(paths.configuration, Array(text.utf8))
         try service.start(
             ServiceSpec(
                 unit: "etcd", command: [program, "--config-file", paths.configuration],

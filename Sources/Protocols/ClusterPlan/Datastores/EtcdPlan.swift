@@ -128,6 +128,17 @@ package enum EtcdPlan {
         }
     }
 
+    /// Returns the text of a configuration file with the directory of each path replaced.
+    package static func configuration(_ text: String, movedTo directory: String) -> String {
+        let keys = ["data-dir: ", "  cert-file: ", "  key-file: ", "  trusted-ca-file: "]
+        return text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
+            guard let key = keys.first(where: { line.hasPrefix($0) }),
+                let slash = line.lastIndex(of: "/")
+            else { return String(line) }
+            return key + quoted(directory).dropLast() + line[slash...]
+        }.joined(separator: "\n")
+    }
+
     /// A YAML single-quoted scalar.
     private static func quoted(_ text: String) -> String {
         var result = "'"
