@@ -108,6 +108,7 @@ let package = Package(
         module("Protocols/PathDiscovery", values),
         module("Protocols/DNS", ["MeshBase", "NetAddress"]),
         module("Protocols/Membership", values),
+        module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
         module("Protocols/Ledger", values),
         module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
         module("Protocols/ClusterPlan", values),

@@ -1,0 +1,163 @@
+import MeshBase
+
+/// Where a certificate comes from. The caller has verified the certificate's own signature.
+package struct CertificateOrigin: Hashable, Sendable {
+    /// The key that signed the certificate.
+    package var issuer: NodeID
+    /// The key under which the delegation's signature is valid: the owner, a previous owner, or the
+    /// issuer itself for an invitation.
+    package var delegator: NodeID
+    /// The SHA-256 of the encoded delegation, as a transfer lists it.
+    package var delegationHash: Bytes32
+
+    package init(issuer: NodeID, delegator: NodeID, delegationHash: Bytes32) {
+        self.issuer = issuer
+        self.delegator = delegator
+        self.delegationHash = delegationHash
+    }
+}
+
+/// What the log states about a node.
+package enum MembershipStatus: Hashable, Sendable {
+    case member
+    /// Neither a member nor revoked. An `admit` entry makes it a member.
+    case pending
+    case revoked
+    /// The certificate claims an invitation that this log does not contain.
+    case unknownInvitation
+}
+
+/// A sponsor's decision on a request to join.
+package enum JoinDecision: Hashable, Sendable {
+    /// The sponsor grants this use.
+    case granted(InvitationUse)
+    /// The node needs no further use.
+    case alreadyMember
+    case unknownInvitation
+    case nodeRevoked
+    case closed
+    /// This node is not a sponsor of the invitation, or is revoked.
+    case notSponsor
+    case notYetValid
+    case expired
+    /// This sponsor has no use left. Another sponsor may have one.
+    case usedUp
+}
+
+extension AdminState {
+    /// The credential behind a certificate, or `nil` if the log knows none.
+    ///
+    /// Only `.token` can grant the voter role, even if the node is a member.
+    package func credential(of origin: CertificateOrigin) -> Credential? {
+        if counts(object: origin.delegationHash, signedBy: origin.delegator) { return .token }
+        let invitation = Credential.invitation(issuer: origin.issuer)
+        let isKnown = invitationsByIssuer[origin.issuer] != nil || closings[invitation] != nil
+        return isKnown ? invitation : nil
+    }
+
+    package func status(of node: NodeID, origin: CertificateOrigin) -> MembershipStatus {
+        let credential = credential(of: origin)
+        let status = status(of: node, credential: credential)
+        let isUnknown = status == .pending && credential == nil && origin.delegator == origin.issuer
+        return isUnknown ? .unknownInvitation : status
+    }
+
+    /// Never returns `.unknownInvitation`.
+    package func status(of node: NodeID, credential: Credential?) -> MembershipStatus {
+        if revoked.contains(node) { return .revoked }
+        if admitted.contains(node) { return .member }
+        guard let credential else { return .pending }
+        return covers(credential, node) ? .member : .pending
+    }
+
+    /// Whether the credential alone makes `node` a member.
+    private func covers(_ credential: Credential, _ node: NodeID) -> Bool {
+        if let kept = closings[credential] { return kept.contains(node) }
+        guard case .invitation(let issuer) = credential else { return true }
+        return invitationsByIssuer[issuer, default: []].contains {
+            invitations[$0]?.hasJoined(node) == true
+        }
+    }
+
+    /// The groups that a member has from its invitation. A member that only an `admit` entry lists
+    /// has none, because holding an invitation's key must not grant its groups without a use.
+    package func groups(of node: NodeID, credential: Credential?) -> Set<String> {
+        guard let credential, case .invitation(let issuer) = credential, !revoked.contains(node),
+            covers(credential, node)
+        else { return [] }
+        return invitation(issuer: issuer)?.terms.groups ?? []
+    }
+
+    /// Whether a delegation, ledger entry, or cluster reset or choice has the owner's authority.
+    ///
+    /// - Parameters:
+    ///   - hash: The SHA-256 of the object's encoding.
+    ///   - signer: The key under which the object's signature is valid.
+    package func counts(object hash: Bytes32, signedBy signer: NodeID) -> Bool {
+        signer == owner || keptObjects?.contains(hash) == true
+    }
+
+    /// Whether `key` is the owner or an admin.
+    package func isAdmin(_ key: NodeID) -> Bool { key == owner || admins.contains(key) }
+
+    package var isTokenOpen: Bool { closings[.token] == nil }
+
+    /// Whether a retired machine has not written to the ledger since it was forgotten.
+    package func isForgotten(_ node: NodeID, version: UInt64) -> Bool {
+        forgotten[node].map { version <= $0 } ?? false
+    }
+
+    /// The valid entries for display: by date, then by hash.
+    package var history: [AdminEntry] {
+        entries.values.sorted { ($0.date, $0.hash) < ($1.date, $1.hash) }
+    }
+
+    // MARK: - Invitations
+
+    package func invitation(issuer: NodeID) -> Invitation? {
+        invitationsByIssuer[issuer]?.first.flatMap { invitations[$0] }
+    }
+
+    /// The credentials with which a new machine can join at `now`, ascending.
+    package func openCredentials(at now: WallTime) -> [Credential] {
+        let usable = invitations.values.filter {
+            $0.terms.validity.contains(now.seconds) && remainingUses(of: $0) > 0
+        }
+        return (isTokenOpen ? [.token] : []) + Set(usable.map(\.credential)).sorted()
+    }
+
+    /// The uses that can still be granted, whether or not the invitation has expired.
+    package func remainingUses(of invitation: Invitation) -> Int {
+        invitation.terms.sponsors.keys.reduce(0) { $0 + freeUses(of: invitation, by: $1).count }
+    }
+
+    /// The sponsors that can still grant a use, ascending. Forward a hello to one of them at a
+    /// time, because each sponsor that receives it spends a use.
+    package func availableSponsors(of invitation: Invitation) -> [NodeID] {
+        invitation.terms.sponsors.keys.filter { !freeUses(of: invitation, by: $0).isEmpty }.sorted()
+    }
+
+    private func freeUses(of invitation: Invitation, by sponsor: NodeID) -> some Collection<UInt16>
+    {
+        let isUsable = invitation.isOpen && !revoked.contains(sponsor)
+        return (isUsable ? invitation.terms.useNumbers(of: sponsor) : 0..<0)
+            .lazy.map { UInt16(clamping: $0) }.filter { invitation.joins[$0] == nil }
+    }
+
+    /// Decides whether `sponsor` lets `node` join with a certificate from `issuer`.
+    package func decideJoin(
+        of node: NodeID, issuer: NodeID, sponsor: NodeID, at now: WallTime
+    ) -> JoinDecision {
+        let status = status(of: node, credential: .invitation(issuer: issuer))
+        guard status == .pending else { return status == .member ? .alreadyMember : .nodeRevoked }
+        guard let invitation = invitation(issuer: issuer) else { return .unknownInvitation }
+        guard invitation.isOpen else { return .closed }
+        guard invitation.terms.sponsors[sponsor] != nil, !revoked.contains(sponsor) else {
+            return .notSponsor
+        }
+        guard now.seconds >= invitation.terms.validity.lowerBound else { return .notYetValid }
+        guard now.seconds <= invitation.terms.validity.upperBound else { return .expired }
+        guard let number = freeUses(of: invitation, by: sponsor).first else { return .usedUp }
+        return .granted(InvitationUse(invitation: invitation.hash, number: number, node: node))
+    }
+}

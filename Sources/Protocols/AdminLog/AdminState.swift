@@ -1,0 +1,241 @@
+import Cryptography
+import MeshBase
+
+/// The result of evaluating a set of entries for one owner. The order of the entries has no effect.
+///
+/// This file applies the rules of docs/development/protocols/admin-log.md, and
+/// AdminState+Queries.swift answers questions about nodes.
+package struct AdminState: Hashable, Sendable {
+    package let owner: NodeID
+    /// The valid entries by hash.
+    package private(set) var entries: [Bytes32: AdminEntry] = [:]
+    /// Identifies the owner and the valid entries, and therefore the whole state.
+    package private(set) var digest = Bytes32.zero
+    /// Identifies the valid `revoke`, `dismiss` and `transfer` entries. A rotation must carry it.
+    package private(set) var revocationDigest = Bytes32.zero
+
+    /// The keys that the owner appointed and has not dismissed.
+    package private(set) var admins: Set<NodeID> = []
+    package private(set) var dismissed: Set<NodeID> = []
+    package private(set) var revoked: Set<NodeID> = []
+    package private(set) var admitted: Set<NodeID> = []
+    /// For each closed credential, the nodes that every closing lists.
+    package private(set) var closings: [Credential: Set<NodeID>] = [:]
+    /// The valid invitations, open or not, by the hash of their entry.
+    package private(set) var invitations: [Bytes32: Invitation] = [:]
+    /// The current rotation. Without one, nodes use the token's discovery secret.
+    package private(set) var rotation: SecretRotation?
+    package private(set) var policy: SignedPolicy?
+    /// For each retired machine, the last ledger version that does not count as its return.
+    package private(set) var forgotten: [NodeID: UInt64] = [:]
+    /// The objects of previous owners that still count. `nil` if ownership was never transferred.
+    package private(set) var keptObjects: Set<Bytes32>?
+
+    /// The hashes of the invitations of each issuer, ascending. Honest admins use an issuer once.
+    private(set) var invitationsByIssuer: [NodeID: [Bytes32]] = [:]
+    private(set) var highestRotationVersion: UInt64 = 0
+    private var hashes = SortedHashes()
+
+    /// Evaluates `candidates`, whose signatures the caller has verified.
+    package init(entries candidates: [AdminEntry] = [], owner: NodeID) {
+        self.owner = owner
+        let authority = Authority(candidates, owner: owner)
+        for entry in candidates where authority.validates(entry) { entries[entry.hash] = entry }
+        dismissed = Set(authority.dismissals.keys)
+        admins = authority.appointed.subtracting(dismissed)
+
+        // In ascending order, the first of two entries with the same version is the winner.
+        let valid = entries.values.sorted { $0.hash < $1.hash }
+        var revocations = SortedHashes()
+        for entry in valid {
+            hashes.insert(entry.hash)
+            switch entry.body {
+            case .revoke, .dismiss, .transfer: revocations.insert(entry.hash)
+            default: break
+            }
+        }
+        revocationDigest = sha256(signedBytes("admin revocations", [], revocations.bytes))
+        for entry in valid { apply(entry) }
+        for (hash, invitation) in invitations {
+            invitations[hash]?.isOpen =
+                closings[invitation.credential] == nil && !dismissed.contains(invitation.admin)
+        }
+        add(joins: candidates)
+    }
+
+    private mutating func apply(_ entry: AdminEntry) {
+        switch entry.body {
+        case .transfer(let transfer):
+            keptObjects = keptObjects?.intersection(transfer.objects) ?? transfer.objects
+        case .invite(let terms):
+            invitations[entry.hash] = Invitation(
+                hash: entry.hash, admin: entry.signer, terms: terms)
+            invitationsByIssuer[terms.issuer, default: []].append(entry.hash)
+        case .admit(let nodes):
+            admitted.formUnion(nodes)
+        case .revoke(let nodes, let closed):
+            revoked.formUnion(nodes)
+            closings.merge(closed) { $0.intersection($1) }
+        case .rotate(let candidate):
+            highestRotationVersion = max(highestRotationVersion, candidate.version)
+            guard candidate.digest == revocationDigest else { return }
+            if let rotation, rotation.version >= candidate.version { return }
+            rotation = candidate
+        case .policy(let version, let content):
+            if let policy, policy.version >= version { return }
+            policy = SignedPolicy(hash: entry.hash, version: version, content: content)
+        case .forget(let node, let version):
+            forgotten[node] = max(version, forgotten[node] ?? 0)
+        case .appoint, .dismiss, .join, .unknown:
+            break
+        }
+    }
+
+    /// Adds the valid joins among `candidates`. A join affects no entry but another join with its
+    /// use number, so nothing else is evaluated again.
+    mutating func add(joins candidates: [AdminEntry]) {
+        for entry in candidates {
+            guard let use = entry.join, problem(with: use, in: entry) == nil else { continue }
+            if let loser = invitations[use.invitation]?.record(use, hash: entry.hash) {
+                entries[loser] = nil
+                hashes.remove(loser)
+            }
+            entries[entry.hash] = entry
+            hashes.insert(entry.hash)
+        }
+        digest = sha256(signedBytes("admin state", owner.bytes.bytes, hashes.bytes))
+    }
+
+    /// Why a join cannot be added.
+    func problem(with use: InvitationUse, in entry: AdminEntry) -> AdminRejection? {
+        guard let invitation = invitations[use.invitation] else { return .unknownInvitation }
+        guard invitation.terms.useNumbers(of: entry.signer).contains(Int(use.number)) else {
+            return .notSponsor
+        }
+        guard !revoked.contains(entry.signer) else { return .sponsorRevoked }
+        guard invitation.isOpen else { return .invitationClosed }
+        if let winner = invitation.joins[use.number], winner.hash <= entry.hash { return .useTaken }
+        return nil
+    }
+
+    package static func == (lhs: AdminState, rhs: AdminState) -> Bool { lhs.digest == rhs.digest }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(digest) }
+}
+
+/// The access policy that is in force.
+package struct SignedPolicy: Hashable, Sendable {
+    /// The hash of the `policy` entry.
+    package let hash: Bytes32
+    package let version: UInt64
+    package let content: [UInt8]
+}
+
+/// A valid `invite` entry and its valid joins.
+package struct Invitation: Hashable, Sendable {
+    struct Join: Hashable, Sendable {
+        let hash: Bytes32
+        let node: NodeID
+    }
+
+    /// The hash of the `invite` entry.
+    package let hash: Bytes32
+    package let admin: NodeID
+    package let terms: InvitationTerms
+    /// Whether it is neither closed nor from a dismissed admin. It may have expired or be used up.
+    package fileprivate(set) var isOpen = true
+    private(set) var joins: [UInt16: Join] = [:]
+    private var joinCounts: [NodeID: Int] = [:]
+
+    fileprivate init(hash: Bytes32, admin: NodeID, terms: InvitationTerms) {
+        self.hash = hash
+        self.admin = admin
+        self.terms = terms
+    }
+
+    package var credential: Credential { .invitation(issuer: terms.issuer) }
+
+    /// The nodes with a valid join. Empty once the invitation is closed.
+    package var joined: Set<NodeID> { Set(joinCounts.keys) }
+
+    func hasJoined(_ node: NodeID) -> Bool { joinCounts[node] != nil }
+
+    /// Returns the hash of the join that had the use number before.
+    fileprivate mutating func record(_ use: InvitationUse, hash: Bytes32) -> Bytes32? {
+        joinCounts[use.node, default: 0] += 1
+        guard let loser = joins.updateValue(Join(hash: hash, node: use.node), forKey: use.number)
+        else { return nil }
+        joinCounts[loser.node] = joinCounts[loser.node].flatMap { $0 > 1 ? $0 - 1 : nil }
+        return loser.hash
+    }
+}
+
+/// Decides from the owner's entries which other entries are valid, joins excepted.
+struct Authority {
+    let owner: NodeID
+    private(set) var appointed: Set<NodeID> = []
+    /// For each dismissed key, the entries that every dismissal lists.
+    private(set) var dismissals: [NodeID: Set<Bytes32>] = [:]
+    /// The entries that every transfer to the owner lists.
+    private var inherited: Set<Bytes32>?
+
+    init(_ entries: [AdminEntry], owner: NodeID) {
+        self.owner = owner
+        for entry in entries where entry.signer == owner {
+            switch entry.body {
+            case .appoint(let admin):
+                appointed.insert(admin)
+            case .dismiss(let admin, let kept):
+                dismissals[admin] = dismissals[admin]?.intersection(kept) ?? kept
+            case .transfer(let transfer):
+                inherited = inherited?.intersection(transfer.entries) ?? transfer.entries
+            default:
+                break
+            }
+        }
+    }
+
+    func validates(_ entry: AdminEntry) -> Bool { entry.join == nil && problem(with: entry) == nil }
+
+    func problem(with entry: AdminEntry) -> AdminRejection? {
+        if entry.signer == owner { return nil }
+        if entry.body.isOwnerOnly { return .notOwner }
+        if dismissals[entry.signer]?.contains(entry.hash) == false { return .dismissed }
+        let isInherited = inherited?.contains(entry.hash) == true
+        return appointed.contains(entry.signer) || isInherited ? nil : .notAdmin
+    }
+
+    /// Whether the owner signed or listed a valid entry, which exempts it from its signer's quota.
+    func vouches(for entry: AdminEntry) -> Bool {
+        entry.signer == owner || dismissals[entry.signer] != nil
+            || inherited?.contains(entry.hash) == true
+    }
+}
+
+/// A set of hashes that keeps its concatenation ready for hashing.
+private struct SortedHashes: Sendable {
+    private var hashes: [Bytes32] = []
+    private(set) var bytes: [UInt8] = []
+
+    mutating func insert(_ hash: Bytes32) {
+        let index = position(of: hash)
+        hashes.insert(hash, at: index)
+        bytes.insert(contentsOf: hash.bytes, at: 32 * index)
+    }
+
+    mutating func remove(_ hash: Bytes32) {
+        let index = position(of: hash)
+        guard index < hashes.count, hashes[index] == hash else { return }
+        hashes.remove(at: index)
+        bytes.removeSubrange(32 * index..<32 * (index + 1))
+    }
+
+    private func position(of hash: Bytes32) -> Int {
+        var (low, high) = (0, hashes.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if hashes[middle] < hash { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}
