@@ -219,6 +219,7 @@ let package = Package(
         fuzzing("Paths", values + ["PathDiscovery"]),
         fuzzing("Members", values + cores + ["MeshNode", "Simulator"]),
         fuzzing("Pairing", values + ["Pairing"]),
+        fuzzing("AdminLog", ["AdminLog", "Cryptography", "MeshBase"]),
         fuzzing("Packets", values + ["DataPlane", "WireGuard", "LinuxIO"]),
         fuzzing(
             "Daemon",
@@ -233,13 +234,14 @@ let package = Package(
             "FuzzTests",
             [
                 "NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing",
-                "PacketsFuzzing", "FuzzInput",
+                "PacketsFuzzing", "AdminLogFuzzing", "FuzzInput",
             ],
             exclude: [
                 "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
-                "Replay", "Corpus", "Found", "isolated",
+                "Replay", "Corpus", "Found", "isolated", "AdminLog",
             ]),
         tests("MembershipTests", values + ["Membership"]),
+        tests("AdminLogTests", ["AdminLog", "Cryptography", "MeshBase"]),
         tests("PairingTests", values + ["Pairing"]),
         tests("ProxyTests", ["Proxy", "MeshBase", "NetAddress"]),
         tests("LedgerTests", values + ["Ledger"]),
