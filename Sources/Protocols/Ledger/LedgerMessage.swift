@@ -56,6 +56,7 @@ package struct OwnerDigest: Hashable, Sendable {
 ///     8    offer          1 for a rumor else 0, then owner 32, hash 32, size 2, each * n
 ///     9    pull           owner 32, hash 32, one bit per wanted chunk
 ///     10   chunk          hash 32, index 1, bytes
+///     11   forgotten      owners 32 * n
 package enum LedgerMessage: Hashable, Sendable {
     case digest(root: UInt64, items: [DigestItem])
     case same(root: UInt64)
@@ -67,6 +68,8 @@ package enum LedgerMessage: Hashable, Sendable {
     case offer([EntryReference], isRumor: Bool)
     case pull(owner: NodeID, hash: Bytes32, chunks: UInt8)
     case chunk(hash: Bytes32, index: UInt8, bytes: [UInt8])
+    /// The sender rejected the certificates of these owners because they are gone.
+    case forgotten([NodeID])
 
     /// The size of a digest's header in bytes.
     static let digestHeaderSize = 9
@@ -77,7 +80,7 @@ package enum LedgerMessage: Hashable, Sendable {
     var expectsResponse: Bool {
         switch self {
         case .digest, .wantOwners, .summary, .wantEntries, .pull: true
-        case .same, .rumor, .answer, .offer, .chunk: false
+        case .same, .rumor, .answer, .offer, .chunk, .forgotten: false
         }
     }
 
@@ -119,6 +122,9 @@ package enum LedgerMessage: Hashable, Sendable {
             writer.write(hash)
             writer.write(index)
             writer.write(raw: bytes)
+        case .forgotten(let owners):
+            writer.write(UInt8(11))
+            for owner in owners { writer.write(owner) }
         }
         return writer.bytes
     }
@@ -149,6 +155,10 @@ package enum LedgerMessage: Hashable, Sendable {
             self = .chunk(
                 hash: try reader.readBytes32(), index: try reader.readByte(),
                 bytes: reader.readRest())
+        case 11:
+            var owners: [NodeID] = []
+            repeat { owners.append(try reader.readNodeID()) } while reader.remaining > 0
+            self = .forgotten(owners)
         default: throw .field("message tag")
         }
     }

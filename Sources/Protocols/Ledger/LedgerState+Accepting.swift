@@ -53,6 +53,7 @@ extension LedgerState {
     private func objection(to stored: StoredEntry) -> LedgerDropReason? {
         let entry = stored.entry
         guard !configuration.quarantine.contains(stored.hash) else { return .quarantine }
+        guard !rejectsAsForgotten(entry) else { return .forgotten }
         guard entry.id.isAllowed(valueCount: entry.contentCount, root: configuration.root) else {
             return .policy
         }
@@ -111,6 +112,7 @@ extension LedgerState {
         into actions: inout [LedgerAction]
     ) {
         let owner = stored.entry.owner
+        noteReturn(in: stored.entry)
         for unseen in ownersToEvict(toFit: stored.entry) ?? [] {
             forget(unseen, into: &actions)
         }

@@ -90,6 +90,8 @@ extension LedgerState {
             takeChunk(
                 bytes, index: Int(index), of: hash, from: sender, at: now, random: &random,
                 into: &actions)
+        case .forgotten(let gone):
+            forgottenByPeers = gone.filter { owners[$0] != nil }
         }
     }
 
@@ -113,6 +115,9 @@ extension LedgerState {
                 }
             }
         }
+        // An entry is larger than its owner's ID, so the list fits in one message.
+        let gone = entries.filter(rejectsAsForgotten).map(\.owner)
+        if !gone.isEmpty { reply(.forgotten(gone), to: sender, at: now, into: &actions) }
         guard acceptedAny else { return }
         peers[sender]?.pause = LedgerTiming.firstRetry
         if !isRumor { scheduleDigests(except: sender, at: now, random: &random) }

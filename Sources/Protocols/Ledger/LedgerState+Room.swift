@@ -6,6 +6,7 @@ import MeshBase
 extension LedgerState {
     /// Records that `owner` was seen alive, so its entries can evict those of unseen owners.
     package mutating func markSeenAlive(_ owner: NodeID) {
+        forgotten[owner] = nil
         if seenAlive.count == LedgerLimits.seenAliveOwners {
             seenAlive = seenAlive.filter { owners[$0] != nil }
         }
@@ -15,6 +16,7 @@ extension LedgerState {
 
     /// Records that a peer reported an unknown node as alive.
     package mutating func markReportedAlive(_ owner: NodeID) {
+        forgotten[owner] = nil
         guard !reportedAlive.contains(owner) else { return }
         if reportedAlive.count == LedgerLimits.reportedAliveOwners { reportedAlive.removeFirst() }
         reportedAlive.append(owner)
@@ -45,8 +47,8 @@ extension LedgerState {
         var userBytes = 0
     }
 
-    /// Returns the unseen owners to evict for `entry`, largest first, or `nil` if no room can be
-    /// made.
+    /// Returns the unseen owners to evict for `entry`, or `nil` if no room can be made. Forgotten
+    /// owners go first, then the largest.
     ///
     /// A node that has not seen any owner cannot identify fake ones.
     func ownersToEvict(toFit entry: LedgerEntry) -> [NodeID]? {
@@ -60,7 +62,7 @@ extension LedgerState {
         }.sorted { (owners[$0]?.byteCount ?? 0, $1) > (owners[$1]?.byteCount ?? 0, $0) }
         var freed = Usage()
         var leaving: [NodeID] = []
-        for owner in unseen {
+        for owner in unseen.filter(isForgotten) + unseen.filter({ !isForgotten($0) }) {
             guard let record = owners[owner] else { continue }
             leaving.append(owner)
             freed.entries += record.entries.count

@@ -32,6 +32,11 @@ package struct LedgerState: Sendable {
     var seenAlive: Set<NodeID> = []
     /// Nodes that peers report as alive but whose certificate has not arrived, oldest first.
     var reportedAlive: [NodeID] = []
+    /// Owners that are gone; see LedgerState+Forgetting.swift.
+    var forgotten: [NodeID: ForgottenOwner] = [:]
+    var erasesForgotten = false
+    /// From the latest `forgotten` message.
+    var forgottenByPeers: [NodeID] = []
 
     var peers: [NodeID: LedgerPeer] = [:]
     var pulls: [Bytes32: Pull] = [:]
@@ -137,6 +142,7 @@ extension LedgerState {
         fingerprint.mix(userByteCount)
         fingerprint.mix(seenAlive.count)
         for node in reportedAlive { fingerprint.mix(node) }
+        for node in forgotten.keys.sorted() { fingerprint.mix(node) }
         for owner in order { owners[owner]?.writes.fingerprint(into: &fingerprint) }
         for id in writtenThisRun.sorted() {
             fingerprint.mix(id.bucket)

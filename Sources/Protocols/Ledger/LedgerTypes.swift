@@ -57,6 +57,8 @@ package enum LedgerDropReason: Hashable, Sendable {
     case signature
     /// The entry crashed a previous run of this node.
     case quarantine
+    /// The certificate of an owner that is gone.
+    case forgotten
     /// The owner exceeded its write rate. Anti-entropy delivers the latest write later.
     case rate
     /// The owner's quota is full of higher-ranked entries.
@@ -103,6 +105,8 @@ package enum LedgerLimits {
     package static let userBytes = 3 << 19
     /// Twice the members that a node admits.
     static let seenAliveOwners = 8_192
+    /// More owners with a certificate and a record than fit in the ledger.
+    static let forgottenOwners = 8_192
     /// More than the number of nodes that can join between a rumor and the certificate's arrival.
     static let reportedAliveOwners = 64
     /// The limit on policy entries, whose summary must also fit in one message.
