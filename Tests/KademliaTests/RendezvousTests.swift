@@ -77,6 +77,30 @@ struct RendezvousTests {
         #expect(haveMet, "everybody found somebody")
     }
 
+    /// The clock error puts all nodes near the hour, where the slots of two epochs are in use.
+    @Test(
+        "A rotated member searches under both secrets, and publishes under the token's on request",
+        arguments: [true, false])
+    func rotatedSecret(publishesUnderToken: Bool) {
+        var dht = strangers(10, seed: 8)
+        for number in 101...107 {
+            dht.clockError[place(number)] = -600
+            dht.add(
+                place(number), rules: .plain, bootstrap: [place(0)], member: member(UInt8(number)),
+                secret: secret, announces: true)
+            guard number != 107 else { continue }
+            dht.with(place(number)) { agent, now, _, _ in
+                agent.setRotatedSecret(otherSecret, at: now.boot)
+                agent.setPublishesUnderToken(publishesUnderToken, at: now.boot)
+            }
+        }
+        dht.run(for: .seconds(20))
+        for number in 102...107 { #expect(hasFound(dht, 101, UInt8(number)), "\(number)") }
+        #expect(hasFound(dht, 107, 101) == publishesUnderToken)
+        #expect(dht.peers[place(101)]?.isSuperset(of: [place(102), place(107)]) == true)
+        #expect((dht.peers[place(107)] ?? []).contains(place(101)) == publishesUnderToken)
+    }
+
     /// Connected members must keep reading, or two working halves would never merge.
     @Test("The halves of a partitioned mesh find each other after the partition heals")
     func halvesOfAMeshMeetAfterAPartition() {

@@ -6,14 +6,24 @@ import NetAddress
 /// other.
 package struct DHTAgent: Sendable {
     package private(set) var node: DHTNode
-    private var rendezvous: Rendezvous?
-    private var announcer: PeerAnnouncer?
+    private var rendezvous: [Secret: Rendezvous] = [:]
+    private var announcers: [Secret: PeerAnnouncer] = [:]
     /// Lookups started for the announcer.
     private var announcements: Set<DHTOperation> = []
     /// Lookups and writes started for the rendezvous.
-    private var slots: [DHTOperation: RendezvousSlot] = [:]
+    private var slots: [DHTOperation: Slot] = [:]
     /// The latest lookup of each slot, whose write tokens a write to that slot uses.
-    private var latestLookups: [RendezvousSlot: DHTOperation] = [:]
+    private var latestLookups: [Slot: DHTOperation] = [:]
+
+    /// The discovery secrets. Each has its own rendezvous and announcer.
+    private enum Secret: CaseIterable {
+        case token, rotated
+    }
+
+    private struct Slot: Hashable {
+        let secret: Secret
+        let slot: RendezvousSlot
+    }
 
     /// - Parameters:
     ///   - rendezvous: `nil` for a node that only serves other nodes.
@@ -22,9 +32,9 @@ package struct DHTAgent: Sendable {
         configuration: DHTConfiguration, rendezvous: Rendezvous?,
         announcer: PeerAnnouncer? = nil, at now: BootInstant, random: inout SeededGenerator
     ) {
-        self.announcer = announcer
+        announcers[.token] = announcer
         node = DHTNode(configuration: configuration, at: now, random: &random)
-        self.rendezvous = rendezvous
+        self.rendezvous[.token] = rendezvous
     }
 
     // MARK: - Configuration
@@ -47,13 +57,30 @@ package struct DHTAgent: Sendable {
 
     /// See ``Rendezvous/setEndpoints(_:at:)``.
     package mutating func setEndpoints(_ addresses: [SocketAddress], at now: BootInstant) {
-        rendezvous?.setEndpoints(addresses, at: now)
+        for secret in Secret.allCases { rendezvous[secret]?.setEndpoints(addresses, at: now) }
     }
 
     /// See ``Rendezvous/setIsolated(_:at:)``.
     package mutating func setIsolated(_ alone: Bool, at now: BootInstant) {
-        rendezvous?.setIsolated(alone, at: now)
-        announcer?.setIsolated(alone, at: now)
+        for secret in Secret.allCases {
+            rendezvous[secret]?.setIsolated(alone, at: now)
+            announcers[secret]?.setIsolated(alone, at: now)
+        }
+    }
+
+    /// Replaces the secret under which this node searches and publishes in addition to the token's.
+    package mutating func setRotatedSecret(_ secret: SecretBytes?, at now: BootInstant) {
+        // A result under the previous secret must not be taken for a slot of the new one.
+        for (operation, slot) in slots where slot.secret == .rotated { forget(operation) }
+        rendezvous[.rotated] = secret.flatMap { rendezvous[.token]?.copy(under: $0, at: now) }
+        announcers[.rotated] = secret.flatMap { announcers[.token]?.copy(under: $0, at: now) }
+        node.secretCount = secret == nil ? 1 : 2
+    }
+
+    /// Sets whether this node publishes under the token's secret. It always searches under it.
+    package mutating func setPublishesUnderToken(_ publishes: Bool, at now: BootInstant) {
+        rendezvous[.token]?.setPublishes(publishes, at: now)
+        announcers[.token]?.setPublishes(publishes, at: now)
     }
 
     /// Runs `body` on the node and passes the resulting actions to the rendezvous.
@@ -82,7 +109,10 @@ package struct DHTAgent: Sendable {
     }
 
     package var deadline: BootInstant? {
-        earlier(earlier(node.deadline, rendezvous?.deadline), announcer?.deadline)
+        var next = node.deadline
+        for each in rendezvous.values { next = earlier(next, each.deadline) }
+        for each in announcers.values { next = earlier(next, each.deadline) }
+        return next
     }
 
     package mutating func timeout(
@@ -93,28 +123,32 @@ package struct DHTAgent: Sendable {
                 node.timeout(at: now.boot, random: &random, into: &results)
             }
         }
-        for name in announcer?.timeout(at: now, random: &random) ?? [] {
-            announce(name, at: now, random: &random, into: &actions)
+        for secret in Secret.allCases {
+            for name in announcers[secret]?.timeout(at: now, random: &random) ?? [] {
+                let port = announcers[secret]?.announcedPort
+                announce(name, port: port, at: now, random: &random, into: &actions)
+            }
+            guard let due = rendezvous[secret]?.deadline, due <= now.boot else { continue }
+            var wanted: [RendezvousAction] = []
+            rendezvous[secret]?.timeout(at: now, random: &random, into: &wanted)
+            perform(wanted, under: secret, at: now, random: &random, into: &actions)
         }
-        guard let due = rendezvous?.deadline, due <= now.boot else { return }
-        var wanted: [RendezvousAction] = []
-        rendezvous?.timeout(at: now, random: &random, into: &wanted)
-        perform(wanted, at: now, random: &random, into: &actions)
     }
 
     package func fingerprint(into fingerprint: inout Fingerprint) {
         node.fingerprint(into: &fingerprint)
-        rendezvous?.fingerprint(into: &fingerprint)
-        announcer?.fingerprint(into: &fingerprint)
+        for secret in Secret.allCases {
+            rendezvous[secret]?.fingerprint(into: &fingerprint)
+            announcers[secret]?.fingerprint(into: &fingerprint)
+        }
     }
 
     // MARK: - Action dispatch
 
     private mutating func announce(
-        _ name: KademliaID, at now: Now, random: inout SeededGenerator,
+        _ name: KademliaID, port: UInt16?, at now: Now, random: inout SeededGenerator,
         into actions: inout [DHTAction]
     ) {
-        guard let port = announcer?.port else { return }
         var results: [DHTAction] = []
         let operation = node.findPeers(
             of: name, announcing: port, at: now.boot, random: &random, into: &results)
@@ -139,32 +173,33 @@ package struct DHTAgent: Sendable {
                     continue
                 }
                 var wanted: [RendezvousAction] = []
-                rendezvous?.read(
-                    slot, item: lookupResult.item, storageNodes: lookupResult.storageNodes, at: now,
+                rendezvous[slot.secret]?.read(
+                    slot.slot, item: lookupResult.item, storageNodes: lookupResult.storageNodes,
+                    at: now,
                     random: &random,
                     into: &wanted)
                 // The lookup's result is only needed for a write.
                 if !wanted.contains(where: \.isWrite) { forget(operation) }
-                perform(wanted, at: now, random: &random, into: &actions)
+                perform(wanted, under: slot.secret, at: now, random: &random, into: &actions)
             case .stored(let operation, let storing):
                 guard let slot = slots[operation] else {
                     actions.append(result)
                     continue
                 }
                 forget(operation)
-                rendezvous?.wrote(
-                    slot, stored: storing.stored, conflicts: storing.conflicts, at: now,
+                rendezvous[slot.secret]?.wrote(
+                    slot.slot, stored: storing.stored, conflicts: storing.conflicts, at: now,
                     random: &random)
             case .earlyResult(let operation, let item):
                 // Contact the members found so far instead of waiting for the slowest DHT node.
                 guard let slot = slots[operation] else { continue }
                 var wanted: [RendezvousAction] = []
-                rendezvous?.earlyResult(slot, item: item, at: now, into: &wanted)
-                perform(wanted, at: now, random: &random, into: &actions)
+                rendezvous[slot.secret]?.earlyResult(slot.slot, item: item, at: now, into: &wanted)
+                perform(wanted, under: slot.secret, at: now, random: &random, into: &actions)
             case .met:
-                if node.nodeCount == 1 {
-                    rendezvous?.dhtIsReady(at: now.boot)
-                    announcer?.dhtIsReady(at: now.boot)
+                for secret in Secret.allCases where node.nodeCount == 1 {
+                    rendezvous[secret]?.dhtIsReady(at: now.boot)
+                    announcers[secret]?.dhtIsReady(at: now.boot)
                 }
                 actions.append(result)
             case .send, .observed, .found, .foundPeers, .dropped:
@@ -179,12 +214,14 @@ package struct DHTAgent: Sendable {
     }
 
     private mutating func perform(
-        _ wanted: [RendezvousAction], at now: Now, random: inout SeededGenerator,
+        _ wanted: [RendezvousAction], under secret: Secret, at now: Now,
+        random: inout SeededGenerator,
         into actions: inout [DHTAction]
     ) {
         for action in wanted {
             switch action {
-            case .look(let slot, let key, let salt):
+            case .look(let place, let key, let salt):
+                let slot = Slot(secret: secret, slot: place)
                 if let former = latestLookups[slot] { forget(former) }
                 var results: [DHTAction] = []
                 let operation = node.get(
@@ -197,7 +234,7 @@ package struct DHTAgent: Sendable {
             case .write(let slot, let item):
                 var results: [DHTAction] = []
                 let isBegun =
-                    latestLookups[slot].map {
+                    latestLookups[Slot(secret: secret, slot: slot)].map {
                         node.put(
                             .mutable(item), after: $0, at: now.boot, random: &random,
                             into: &results)
@@ -205,7 +242,8 @@ package struct DHTAgent: Sendable {
                 if isBegun {
                     take(results, at: now, random: &random, into: &actions)
                 } else {
-                    rendezvous?.wrote(slot, stored: 0, conflicts: 0, at: now, random: &random)
+                    rendezvous[secret]?.wrote(
+                        slot, stored: 0, conflicts: 0, at: now, random: &random)
                 }
             case .found(let records):
                 actions.append(.found(records))

@@ -102,7 +102,9 @@ extension DHTNode {
         _ start: Lookup, isMaintenance: Bool = false, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [DHTAction]
     ) -> DHTOperation? {
-        guard operations.count < Self.operationLimit || forgetOldest() else { return nil }
+        guard operations.count < Self.operationLimit * secretCount || forgetOldest() else {
+            return nil
+        }
         var lookup = start
         if rules.expectsSybils {
             lookup.sybilRadius = sizes.mapValues(\.sybilRadius)

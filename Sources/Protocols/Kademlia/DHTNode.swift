@@ -18,6 +18,8 @@ package struct DHTNode: Sendable {
     var storage = DHTStorage()
     var tokens: WriteTokens
     var limiter: QueryLimiter
+    /// The number of discovery secrets in use. Each gets its own share of operations.
+    var secretCount = 1
     var verifications: TokenBucket
     var votes = AddressVotes()
     var externalAddress: [AddressFamily: SocketAddress] = [:]

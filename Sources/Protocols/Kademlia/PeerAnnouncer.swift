@@ -9,7 +9,8 @@ import NetAddress
 /// node learns the info-hash and can list all members, so this is opt-in.
 package struct PeerAnnouncer: Sendable {
     private let secret: SecretBytes
-    let port: UInt16
+    private let port: UInt16
+    private var publishes = true
     private var isIsolated = true
     private var rounds = 0
     private var nextRound: BootInstant
@@ -19,7 +20,7 @@ package struct PeerAnnouncer: Sendable {
     static let peerLimit = 16
 
     /// - Parameters:
-    ///   - secret: the token's discovery secret.
+    ///   - secret: a discovery secret.
     ///   - port: the local port of the DHT socket.
     package init(secret: SecretBytes, port: UInt16, at now: BootInstant) {
         self.secret = secret
@@ -34,6 +35,21 @@ package struct PeerAnnouncer: Sendable {
         ).exposedCopy()
         defer { zeroize(&key) }
         return KademliaID(hashing: key)
+    }
+
+    /// Returns an announcer under another secret. It starts at once.
+    func copy(under secret: SecretBytes, at now: BootInstant) -> PeerAnnouncer {
+        var copy = PeerAnnouncer(secret: secret, port: port, at: now)
+        copy.isIsolated = isIsolated
+        return copy
+    }
+
+    /// The port to announce; `nil` while this node only looks up its peers.
+    var announcedPort: UInt16? { publishes ? port : nil }
+
+    mutating func setPublishes(_ publishes: Bool, at now: BootInstant) {
+        if publishes, !self.publishes { nextRound = now }
+        self.publishes = publishes
     }
 
     mutating func setIsolated(_ alone: Bool, at now: BootInstant) {

@@ -18,6 +18,7 @@ package struct Rendezvous: Sendable {
     private var slots: [RendezvousSlot: SlotState] = [:]
     private var endpoints: [SocketAddress] = []
     private var isIsolated = true
+    private var publishes = true
     /// Read rounds since the schedule was last reset.
     private var rounds = 0
     private var nextRound: BootInstant
@@ -40,11 +41,18 @@ package struct Rendezvous: Sendable {
     static let conflictLimit = 3
     private static let writeTimeout = Duration.seconds(60)
 
-    /// - Parameter secret: the token's discovery secret.
+    /// - Parameter secret: a discovery secret.
     package init(node: NodeID, secret: SecretBytes, at now: BootInstant) {
         self.node = node
         self.secret = secret
         nextRound = now
+    }
+
+    /// Returns a rendezvous under another secret, with the same endpoints. It starts at once.
+    func copy(under secret: SecretBytes, at now: BootInstant) -> Rendezvous {
+        var copy = Rendezvous(node: node, secret: secret, at: now)
+        (copy.endpoints, copy.isIsolated) = (endpoints, isIsolated)
+        return copy
     }
 
     private var ownTag: UInt64 { node.bytes.prefix64 }
@@ -61,6 +69,12 @@ package struct Rendezvous: Sendable {
             let planned = slots[slot]?.readAt ?? now
             slots[slot]?.readAt = min(planned, now + .seconds(2))
         }
+    }
+
+    /// Sets whether this node writes its record. It reads the slots either way.
+    mutating func setPublishes(_ publishes: Bool, at now: BootInstant) {
+        if publishes, !self.publishes { nextRound = now }
+        self.publishes = publishes
     }
 
     /// Sets whether this node has no connected members.
@@ -155,7 +169,7 @@ package struct Rendezvous: Sendable {
         slots[slot] = slotState
         let others = records.filter { $0.tag != ownTag }
         if !others.isEmpty { actions.append(.found(others)) }
-        guard slot == RendezvousSlot(of: node, epoch: slot.epoch),
+        guard publishes, slot == RendezvousSlot(of: node, epoch: slot.epoch),
             RendezvousSlot.epochs(at: now.wall).contains(slot.epoch), storageNodes > 0,
             !endpoints.isEmpty
         else { return }
@@ -250,6 +264,7 @@ package struct Rendezvous: Sendable {
         }
         fingerprint.mix(nextRound)
         fingerprint.mix(isIsolated)
+        fingerprint.mix(publishes)
         for endpoint in endpoints { fingerprint.mix(endpoint.compact) }
     }
 }
