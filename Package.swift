@@ -47,7 +47,7 @@ let arguments = Target.Dependency.product(
 
 let cores: [Target.Dependency] = [
     "WireGuard", "Kademlia", "PathDiscovery", "DNS", "Membership", "Ledger", "Consensus",
-    "ClusterPlan",
+    "ClusterPlan", "AdminLog",
 ]
 
 let package = Package(

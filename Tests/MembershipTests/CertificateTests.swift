@@ -104,23 +104,20 @@ struct CertificateTests {
     @Test("A certificate can be revoked by node and serial, by issuer or by epoch")
     func revocation() throws {
         let issued = try certificate()
-        func verify(_ list: RevocationList) throws {
-            try issued.verify(meshID: meshID, root: root.publicKey, revocations: list)
-        }
         var older = RevocationList()
         older.revoke(node.publicKey, throughSerial: 4)
         older.raiseMinimumEpoch(to: 4)
-        try verify(older)
+        #expect(!older.covers(issued))
         var exact = RevocationList()
         exact.revoke(node.publicKey, throughSerial: 5)
         exact.revoke(node.publicKey, throughSerial: 2)
-        #expect(throws: CertificateProblem.revoked) { try verify(exact) }
+        #expect(exact.covers(issued))
         var withdrawn = RevocationList()
         withdrawn.withdraw(issuer: issuer.publicKey)
-        #expect(throws: CertificateProblem.revoked) { try verify(withdrawn) }
+        #expect(withdrawn.covers(issued))
         var newEpoch = RevocationList()
         newEpoch.raiseMinimumEpoch(to: 5)
-        #expect(throws: CertificateProblem.revoked) { try verify(newEpoch) }
+        #expect(newEpoch.covers(issued))
     }
 
     @Test("Addresses are ULAs of the mesh's /48 and differ between nodes")

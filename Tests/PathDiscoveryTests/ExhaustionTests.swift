@@ -339,7 +339,7 @@ struct ExhaustionTests {
         var open = openSockets(for: 2)
         #expect(open.count == 1)
         var actions: [PathAction] = []
-        node.forget(Self.credential(2).node, verifyingWith: { _ in nil }, into: &actions)
+        node.remove(Self.credential(2).node, into: &actions)
         for case .socket(.closeSocket(let id)) in actions { open.remove(id) }
         #expect(open.isEmpty)
     }

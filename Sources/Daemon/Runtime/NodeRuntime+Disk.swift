@@ -23,12 +23,13 @@ extension NodeRuntime {
 
     /// Retries the pending writes.
     ///
-    /// - Returns: the error if the ledger is still unsaved. User writes are then not durable.
+    /// - Returns: the error if the ledger or the admin log is still unsaved. User writes are then
+    ///   not durable.
     @discardableResult
     package func savePending() -> StorageError? {
         guard store.problem != nil else { return nil }
         store.writePending(ledger: node.durableLedgerEntries)
         logDiskStatus()
-        return store.hasUnsavedLedger ? store.problem : nil
+        return store.hasUnsavedLedger ? store.problem : store.adminLog.problem
     }
 }

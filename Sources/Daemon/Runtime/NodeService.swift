@@ -148,9 +148,15 @@ package final class NodeService: Service {
                 "\(store.directory.path) is not persistent storage: this node will not vote")
         }
 
+        var restored = store.restored
+        do throws(StorageError) {
+            restored.adminLog = try store.adminLog.restore(configuration.adminLogConfiguration)
+        } catch {
+            throw NodeServiceError.storage(error)
+        }
         var actions: [NodeAction] = []
         let node = Node(
-            configuration: configuration, restored: store.restored, seed: SystemRandom.bytes32(),
+            configuration: configuration, restored: restored, seed: SystemRandom.bytes32(),
             at: SystemClock.now(), into: &actions)
         first = FirstActions(actions: actions)
         thread = try wrapSystem { () throws(SystemCallError) in try ControlThread() }

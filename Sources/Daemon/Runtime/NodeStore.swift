@@ -16,6 +16,8 @@ import WireGuard
 ///     leases        the voter's lease state: two slots, written before a vote is sent
 ///     voters        the history of lease voters, starting with the founder
 ///     ledger        entries, append-only
+///     admin-log     and discovery-secret; see AdminLogStore
+///     contacts      when each member was first seen
 ///     timestamp     the newest handshake timestamp that may be used
 ///     peers, port   cached peer endpoints, and the UDP port
 ///     dht           cached DHT contacts
@@ -33,6 +35,8 @@ package final class NodeStore {
     private let leases: RegisterFile
     private let leaseVoters: AtomicFile
     private let ledger: LedgerFile
+    let adminLog: AdminLogStore
+    private let firstContacts: AtomicFile
     private let timestamp: AtomicFile
     private let peers: AtomicFile
     private let dhtContacts: AtomicFile
@@ -104,6 +108,10 @@ package final class NodeStore {
             notes.append(
                 "truncated an incomplete write of \(recovery.truncatedBytes) bytes from the ledger")
         }
+        adminLog = try AdminLogStore(directory)
+        firstContacts = AtomicFile(
+            name: "contacts", kind: FileKind(tag: "EVco", version: 1), limit: 1 << 18,
+            in: directory)
         timestamp = AtomicFile(
             name: "timestamp", kind: FileKind(tag: "EVts", version: 1), limit: 64, in: directory)
         peers = AtomicFile(
@@ -130,6 +138,7 @@ package final class NodeStore {
             var reader = ByteReader(payload)
             restored.timestamp = try? TAI64N(from: &reader)
         }
+        restored.firstContacts = try? firstContacts.load()?.payload
         restored.peerCache = try peers.load()?.payload
         restored.dhtContacts = try? dhtContacts.load()?.payload
     }
@@ -157,6 +166,9 @@ package final class NodeStore {
             // The next compaction removes the dropped entries. A restart before that drops them
             // again.
             break
+        case .adminLog(let bytes, let isAppended): adminLog.write(bytes, isAppended: isAppended)
+        case .discoverySecret(let secret): adminLog.write(secret)
+        case .firstContacts(let bytes): replace(firstContacts, with: bytes)
         case .timestamp(let stamp): replace(timestamp, with: stamp.bytes)
         case .peerCache(let bytes): replace(peers, with: bytes)
         case .dhtContacts(let bytes): replace(dhtContacts, with: bytes)
@@ -243,13 +255,14 @@ package final class NodeStore {
 
     /// The error that blocks pending writes; `nil` if everything is saved.
     package var problem: StorageError? {
-        waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure
+        adminLog.problem ?? (waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure)
     }
 
     /// Retries the pending writes.
     ///
     /// - Parameter entries: all entries that the ledger file must contain.
     package func writePending(ledger entries: @autoclosure () -> some Sequence<[UInt8]>) {
+        adminLog.flush()
         for (file, bytes) in waiting.values { replace(file, with: bytes) }
         if hasUnsavedLedger { compactLedger(entries()) }
     }

@@ -1,3 +1,4 @@
+import MeshBase
 import MeshNode
 import NetAddress
 
@@ -14,6 +15,13 @@ extension NodeOption {
         "Read the token from this file. (default: the systemd credential edgevpn-token, then "
             + "/etc/edgevpn/token)", takes: "a file name", nonEmpty
     ) { $0.tokenFile = $1 }
+
+    package static let owner = NodeOption(
+        "owner", "key",
+        "Accept this public key as the mesh's owner, even without the previous owner's "
+            + "signature. (default: the token's root key, or its successor)",
+        takes: "a public key of 64 hex digits", { [UInt8](hex: $0).flatMap { Bytes32($0) } }
+    ) { $0.owner = NodeID($1) }.shared
 
     package static let stateDirectory = NodeOption(
         "state-dir", "dir",

@@ -123,7 +123,7 @@ extension NodeOption: Hashable {
 
 extension NodeOption: CaseIterable {
     package static let allCases: [NodeOption] = [
-        token, tokenFile, stateDirectory, interface, address, hostname, listen, peer, dht,
+        token, tokenFile, owner, stateDirectory, interface, address, hostname, listen, peer, dht,
         dhtBootstrap, dhtAnnounce, dhtPlain, mdns, dns, dnsZone, dnsUpstream, dnsRoute, dnsClient,
         dnsQueryLog, dnsIntegration, api, apiSocketGroup, apiSocketMode, relay, relayTLS,
         portMapping, birthdayPunching,

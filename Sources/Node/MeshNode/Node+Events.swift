@@ -46,16 +46,18 @@ extension Node {
                 { $0.guests.follow(change, &$0.context) },
             ]
         case .sessionUsable(let member):
-            [{ $0.membership.connect(member, &$0.context) }]
+            [{ $0.compareAdminLogs(with: member) }, { $0.membership.connect(member, &$0.context) }]
         case .memberConnected(let member):
             [
                 { $0.reachability.connected.insert(member) },
+                { $0.trust.connect(member, &$0.context) },
                 { $0.records.connected(member, &$0.context) },
                 Node.connectionsChanged,
             ]
         case .memberDisconnected(let member):
             [
                 { $0.reachability.connected.remove(member) },
+                { $0.trust.disconnect(member, &$0.context) },
                 { $0.records.disconnected(member) },
                 Node.connectionsChanged,
             ]
@@ -109,6 +111,8 @@ extension Node {
                         at: now)
                 },
                 { $0.records.endAddressProbation($0.mesh, &$0.context) },
+                { $0.confirmAdminLog() },
+                { $0.saveFirstContacts() },
             ]
         case .interfacesChanged:
             [
@@ -147,6 +151,8 @@ extension Node {
             [{ $0.membership.admit(certificate, isHeard: isHeard, &$0.context) }]
         case .memberAdmitted(let certificate, let isHeard):
             [
+                { $0.trust.memberAdmitted(certificate, &$0.context) },
+                { $0.saveFirstContacts() },
                 { $0.reachability.admit(certificate) },
                 { $0.records.memberAdmitted(certificate.nodeID, isHeard: isHeard) },
                 { $0.updateGuestKeys() },
@@ -189,15 +195,6 @@ extension Node {
                 },
                 { $0.context.emit(.memberMissing(certificate.nodeID, isForced: true)) },
             ]
-        case .revoked(let list):
-            [{ $0.membership.revoke(list, &$0.context) }]
-        case .certificatesRevoked(let list):
-            [
-                { $0.reachability.revoke(list, &$0.context) },
-                { $0.records.revoke(list, &$0.context) },
-                { $0.records.resolveClaims($0.mesh, &$0.context) },
-                { $0.context.emit(.machinesChanged) },
-            ]
         case .certificateRenewed(let certificate):
             [
                 { $0.configuration.certificate = certificate },
@@ -209,7 +206,25 @@ extension Node {
                 { $0.reachability.stopPortMappingAndDHT(&$0.context) },
                 { $0.membership.announceDeparture(&$0.context) },
                 { $0.reachability.stopLocalDiscovery(&$0.context) },
+                { $0.saveFirstContacts(isForced: true) },
             ]
+
+        // Trust
+        case .adminLogChanged:
+            [
+                { $0.trust.followLog(ledger: $0.records.ledger, &$0.context) },
+                { $0.confirmAdminLog() },
+            ]
+        case .revoked(let list):
+            [{ $0.trust.addWithdrawals(list, &$0.context) }]
+        case .rulesChanged:
+            Node.followRules
+        case .ownerChanged:
+            [{ $0.followOwner() }]
+        case .nodeRejected(let certificate, let address):
+            [{ $0.noteRejected(certificate, at: address) }]
+        case .memberRegained(let member, let address):
+            [{ $0.recall(member, at: address) }]
 
         // Settings
         case .settingsChanged:
@@ -232,9 +247,10 @@ extension Node {
         case .machineFacts(let member, let facts):
             [
                 {
-                    let former = $0.members[member]?.facts.podNetworks
+                    let former = $0.members[member]?.facts
                     $0.membership.known[member]?.facts = facts
-                    $0.podClaimsChanged(from: former, to: facts.podNetworks)
+                    $0.podClaimsChanged(from: former?.podNetworks, to: facts.podNetworks)
+                    if former?.release != facts.release { $0.compareAdminLogs(with: member) }
                 },
                 { $0.records.updateAddressRange($0.mesh, &$0.context) },
                 { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },

@@ -3,6 +3,7 @@ import MeshBase
 extension Node {
     /// Hashes all state that affects the node's future behavior.
     package func fingerprint(into fingerprint: inout Fingerprint) {
+        trust.fingerprint(into: &fingerprint)
         membership.tunnels.fingerprint(into: &fingerprint)
         reachability.paths.fingerprint(into: &fingerprint)
         records.ledger.fingerprint(into: &fingerprint)

@@ -42,6 +42,8 @@ extension Node {
         [
             { $0.beginIdentityCheck() },
             { $0.cluster.beginLog($0.configuration, record: restored.founding, &$0.context) },
+            { $0.cluster.followOwner($0.trust.rules, rereading: [], &$0.context) },
+            { for alarm in $0.trust.alarms { $0.context.log(.error, "alarm: \(alarm.text)") } },
             { $0.records.readEntries(of: LedgerBucket.policy, &$0.context) },
             { $0.records.readEntries(of: LedgerBucket.members, &$0.context) },
             { $0.records.readEntries(of: MachineRecord.bucket, &$0.context) },
@@ -52,6 +54,7 @@ extension Node {
             { $0.records.publish($0.configuration.certificate, &$0.context) },
             { $0.records.restoreAddressRange($0.mesh) },
             { $0.records.chooseAddress($0.mesh, &$0.context) },
+            { $0.records.facts.logConfirmation = $0.trust.confirmation(at: $0.context.now.boot) },
             { $0.records.updateFacts(&$0.context) { $0.release = .current } },
             { $0.publishNetworks() },
             { $0.context.act(.addressesChanged(ipv4: $0.ipv4, ipv6: $0.ipv6)) },
@@ -61,6 +64,7 @@ extension Node {
             },
             { $0.records.updateMembers($0.mesh, isForced: true, &$0.context) },
             { $0.records.trustRestoredAddresses(of: $0.members, &$0.context) },
+            { $0.saveFirstContacts() },
             Node.connectionsChanged,
             { $0.records.updateAddressRange($0.mesh, &$0.context) },
         ]
@@ -73,6 +77,7 @@ extension Node {
         { $0.reachability.runLocalDiscoveryTimers(&$0.context) },
         { $0.reachability.runPortMappingTimers(&$0.context) },
         { $0.reachability.runDHTTimers(&$0.context) },
+        { $0.trust.runTimers(&$0.context) },
         { $0.records.runLedgerTimers(&$0.context) },
         { $0.records.updateStaleNames($0.mesh, &$0.context) },
         { $0.membership.runLivenessTimers(&$0.context) },

@@ -2,10 +2,11 @@ import Cryptography
 import MeshBase
 import PathDiscovery
 
-/// The state machine of one mesh node: six components that own the protocol state machines.
+/// The state machine of one mesh node: seven components that own the protocol state machines.
 ///
 ///     NodeInput
 ///         |   handled by one component
+///     Trust          the admin log, and which nodes are members
 ///     Reachability   paths to members: first contact, probes, the DHT, port mapping
 ///     Members        membership, liveness, sessions and control frames
 ///     Records        the ledger, IPv4 addresses and DNS
@@ -19,6 +20,7 @@ import PathDiscovery
 package struct Node {
     package internal(set) var configuration: NodeParameters
     var context: StepContext
+    var trust: Trust
     var reachability: Reachability
     var membership: Members
     var records: Records
@@ -39,11 +41,12 @@ package struct Node {
     ) {
         self.configuration = configuration
         var random = SeededGenerator(seed: seed)
+        trust = Trust(configuration, restored: restored, at: now)
         reachability = Reachability(
-            configuration, restored: restored, at: now.boot, random: &random)
+            configuration, restored: restored, rules: trust.rules, at: now.boot, random: &random)
         context = StepContext(now: now, random: random)
-        membership = Members(configuration, restored: restored, at: now.boot)
-        records = Records(configuration, restored: restored, at: now.boot)
+        membership = Members(configuration, restored: restored, rules: trust.rules, at: now.boot)
+        records = Records(configuration, restored: restored, rules: trust.rules, at: now.boot)
         cluster = Cluster(configuration, restored: restored, at: now.boot)
         routes = Routes(configuration)
         guests = Guests(node: configuration.identity.node)
@@ -149,7 +152,7 @@ package struct Node {
         return earlier(
             earlier(earlier(reachability.deadline, identityCheckEnd), membership.deadline),
             earlier(
-                earlier(records.deadline, cluster.deadline),
+                earlier(earlier(trust.deadline, records.deadline), cluster.deadline),
                 earlier(earlier(routes.deadline, routes.exit.deadline), guests.deadline)))
     }
 }

@@ -17,6 +17,18 @@ enum NodeEvent: Sendable {
     case memberMissing(NodeID, isForced: Bool = false)
     /// A member's certificate was found. `isHeard` means that some node has seen it running.
     case certificateFound(MembershipCertificate, isHeard: Bool)
+    /// A node that is not a member made contact, or a member lost its membership.
+    case nodeRejected(MembershipCertificate, at: SocketAddress?)
+
+    // From `Trust`
+    /// The admin log's state or the discovery secret changed.
+    case adminLogChanged
+    /// ``Trust/rules`` changed, so any node may have gained or lost its membership.
+    case rulesChanged
+    /// A transfer changed the owner, or what counts of the previous owners' signatures.
+    case ownerChanged
+    /// A rejected node has become a member.
+    case memberRegained(NodeID, at: SocketAddress?)
 
     // From `Reachability`
     /// A WireGuard handshake message.
@@ -71,8 +83,6 @@ enum NodeEvent: Sendable {
     case keyContested(MembershipCertificate, holder: NodeID)
     /// The contesting node proved possession of the key.
     case keyClaimProven(MembershipCertificate)
-    /// The cumulative revocation list changed.
-    case certificatesRevoked(RevocationList)
     /// This machine has a new certificate.
     case certificateRenewed(MembershipCertificate)
     case leaving

@@ -147,6 +147,12 @@ package enum DurableRecord: Sendable {
     case ledgerEntry([UInt8])
     /// An entry was removed: rewrite the file with the live entries before the next append.
     case ledgerShrank
+    /// The whole admin log with its pinned owners, or a record to append to it.
+    case adminLog([UInt8], isAppended: Bool)
+    /// The rotated discovery secret; replaces the previous one.
+    case discoverySecret(SecretBytes)
+    /// When each member was first seen; need not be durable at once.
+    case firstContacts([UInt8])
     /// The highest handshake timestamp that may be used, reserved in advance.
     case timestamp(TAI64N)
     /// Addresses of members, for the next start; need not be durable at once.

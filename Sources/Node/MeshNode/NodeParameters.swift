@@ -1,3 +1,4 @@
+import AdminLog
 import ClusterPlan
 import Consensus
 import Cryptography
@@ -57,6 +58,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// The exit node to use, as the operator specified it; `nil` for none.
     package var exitNode: String?
     package var exitFallback = ExitFallback.block
+    /// The public key of the mesh's owner. It overrules the pinned owner.
+    package var owner: NodeID?
 
     package init(hostname: String) {
         self.hostname = hostname
@@ -195,6 +198,9 @@ package struct RestoredState: Sendable {
     package var timestamp: TAI64N?
     package var peerCache: [UInt8]?
     package var dhtContacts: [UInt8]?
+    /// Restored with ``NodeParameters/adminLogConfiguration``; `nil` starts an empty log.
+    package var adminLog: AdminLogInstance?
+    package var firstContacts: [UInt8]?
 
     package init(
         founding: [UInt8]? = nil, ledgerEntries: [[UInt8]] = [], timestamp: TAI64N? = nil,

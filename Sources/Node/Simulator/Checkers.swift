@@ -1,3 +1,4 @@
+import AdminLog
 import ClusterPlan
 import Ledger
 import MeshBase
@@ -241,7 +242,13 @@ extension Simulation {
     package func node(of index: Int) -> Node? { machines[index].node }
 
     /// Returns the state that the machine would restore from disk if it started now.
-    package func storedState(of index: Int) -> RestoredState { machines[index].disk.restored }
+    package func storedState(of index: Int) -> RestoredState {
+        let machine = machines[index]
+        return machine.disk.restored(
+            AdminLogConfiguration(
+                meshID: machine.token.meshID, root: machine.token.root,
+                owner: machine.settings.owner))
+    }
 
     /// Returns the current time on the machine's clocks.
     package func clock(of index: Int) -> Now { machines[index].clock.now(now) }

@@ -1,3 +1,4 @@
+import AdminLog
 import ClusterPlan
 import Cryptography
 import Membership
@@ -19,6 +20,9 @@ struct SimulatedDisk {
     var timestamp: TAI64N?
     var peerCache: [UInt8]?
     var dhtContacts: [UInt8]?
+    var adminLog: [UInt8] = []
+    var discoverySecret: SecretBytes?
+    var firstContacts: [UInt8]?
     var datastore = LocalDatastore.none
 
     init(identitySeed: UInt64) {
@@ -47,6 +51,9 @@ struct SimulatedDisk {
             }
             ledgerEntries.append(bytes)
         case .ledgerShrank: break
+        case .adminLog(let bytes, let isAppended): adminLog = (isAppended ? adminLog : []) + bytes
+        case .discoverySecret(let secret): discoverySecret = secret
+        case .firstContacts(let bytes): firstContacts = bytes
         case .timestamp(let stamp): timestamp = stamp
         case .peerCache(let bytes): peerCache = bytes
         case .dhtContacts(let bytes): dhtContacts = bytes
@@ -56,12 +63,16 @@ struct SimulatedDisk {
     /// The ledger file is compacted periodically, as on a real machine.
     private static let rewriteCount = 400
 
-    var restored: RestoredState {
+    func restored(_ configuration: AdminLogConfiguration) -> RestoredState {
         var state = RestoredState(
             founding: founding, ledgerEntries: ledgerEntries, timestamp: timestamp,
             peerCache: peerCache, dhtContacts: dhtContacts)
         state.leases = leases
         state.leaseVoters = leaseVoters
+        state.firstContacts = firstContacts
+        state.adminLog = try? AdminLogInstance(
+            configuration, restoring: adminLog, secret: discoverySecret)
+        precondition(state.adminLog != nil, "a node restores the admin log that it wrote")
         return state
     }
 }

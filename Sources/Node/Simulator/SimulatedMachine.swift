@@ -128,7 +128,9 @@ final class SimulatedMachine {
         configuration.keepsFoundingLog = keepsLog
         if keepsLog { foundingLogs.append("") }
         node = Node(
-            configuration: configuration, restored: disk.restored, seed: seed, at: clock.now(now),
+            configuration: configuration,
+            restored: disk.restored(configuration.adminLogConfiguration), seed: seed,
+            at: clock.now(now),
             into: &actions)
         isUp = true
     }

@@ -45,6 +45,8 @@ package struct AdminLogInstance: Sendable {
     package var alarms: [AdminAlarm] { replica.alarms }
     /// Every owner that this node has pinned, from the root key to the current owner.
     package var pinnedOwners: [NodeID] { replica.pins }
+    /// The configured owner, until its transfer arrives.
+    package var awaitedOwner: NodeID? { replica.awaitedOwner }
     /// The valid entries and past transfers, for ``AdminEntry/encode(batch:)``.
     package var exportedEntries: [AdminEntry] { replica.offered }
 

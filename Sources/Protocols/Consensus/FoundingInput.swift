@@ -17,6 +17,9 @@ package enum FoundingInput: Hashable, Sendable {
     case datastoreFenced
     /// Whether this machine has the IPv4 address that a datastore needs, or can have one.
     case addressable(Bool)
+    /// The mesh has another owner, or none for now. Of what previous owners signed, only the resets
+    /// and choices whose SHA-256 is in `keeping` count.
+    case owner(NodeID?, keeping: [Bytes32])
     case operatorInit
     case operatorTakeover
     case operatorReset([UInt8])
@@ -48,6 +51,8 @@ extension Founding {
         case .addressable(let isAddressable):
             lacksAddress = !isAddressable
             timeout(at: now, random: &random, into: &actions)
+        case .owner(let owner, let kept):
+            (configuration.root, configuration.keptOrders) = (owner, Set(kept))
         case .operatorInit: try operatorInit(at: now, random: &random, into: &actions)
         case .operatorTakeover: try operatorTakeover(at: now, random: &random, into: &actions)
         case .operatorReset(let bytes):

@@ -1,3 +1,4 @@
+import Cryptography
 import MeshBase
 
 /// A statement, signed with the admin key, that voids all generations before `generation`. An
@@ -135,7 +136,17 @@ extension Founding {
         advance(at: now, random: &random, into: &actions)
     }
 
+    /// Whether `encoded` is a reset that `owner` signed and that this node is already past.
+    package func isPastReset(_ encoded: [UInt8], signedBy owner: NodeID) -> Bool {
+        guard let reset = try? FoundingReset(decoding: encoded),
+            reset.generation <= record.generation
+        else { return false }
+        return reset.isValid(
+            meshID: configuration.meshID, policyHash: policyHash, root: owner, signer: signer)
+    }
+
     private func isSignedByAdminKey(_ reset: FoundingReset) -> Bool {
+        if configuration.keptOrders.contains(sha256(reset.encoded)) { return true }
         guard let root = configuration.root else { return false }
         return reset.isValid(
             meshID: configuration.meshID, policyHash: policyHash, root: root, signer: signer)

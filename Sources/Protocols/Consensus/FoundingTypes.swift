@@ -7,8 +7,10 @@ package struct FoundingConfiguration: Sendable {
     /// From the token. Without a policy, the node does not bootstrap.
     package var policy: GenesisPolicy?
     package var node: NodeID
-    /// The public admin key, which verifies resets. Without it, no reset is accepted.
+    /// The public key of the mesh's owner, which verifies resets and choices.
     package var root: NodeID?
+    /// The SHA-256 hashes of the resets and choices of previous owners that still count.
+    var keptOrders: Set<Bytes32> = []
     /// This node's certificate has the voter bit.
     package var isVoter: Bool
     /// The token allows this node to become a voter when the bootstrap needs one.

@@ -58,9 +58,9 @@ extension LedgerState {
         }
         if entry.owner == configuration.root {
             // Policy is append-only.
-            guard !entry.isTombstone, configuration.policyVerifier(entry.key, entry.value) else {
-                return .policy
-            }
+            guard !entry.isTombstone, configuration.policyVerifier(entry.key, entry.value),
+                configuration.keptPolicies?.contains(stored.hash) ?? true
+            else { return .policy }
         } else if entry.id.isCertificate {
             guard !entry.isTombstone, configuration.certificateVerifier(entry.value) == entry.owner
             else { return .certificate }
@@ -178,14 +178,33 @@ extension LedgerState {
 
     /// Replaces the certificate verifier, for example after a revocation, and removes every owner
     /// that it rejects. Emits `.erase` for each removed entry.
+    ///
+    /// - Parameter recheck: a cheaper form of `verifier` for certificates that were verified before.
     package mutating func reverify(
         with verifier: @escaping @Sendable ([UInt8]) -> NodeID?,
-        into actions: inout [LedgerAction]
+        recheck: (([UInt8]) -> NodeID?)? = nil, into actions: inout [LedgerAction]
     ) {
+        let recheck = recheck ?? verifier
         configuration.certificateVerifier = verifier
         for owner in order where owner != configuration.root {
-            guard certificate(of: owner).map({ verifier($0) == owner }) != true else { continue }
+            guard certificate(of: owner).flatMap(recheck) != owner else { continue }
             forget(owner, into: &actions)
         }
+    }
+
+    /// Sets ``LedgerConfiguration/keptPolicies``, and removes the policy entries that it omits.
+    package mutating func keepPolicies(_ kept: Set<Bytes32>?, into actions: inout [LedgerAction]) {
+        configuration.keptPolicies = kept
+        guard let kept, let root = configuration.root, var record = owners[root] else { return }
+        let omitted = record.entries.filter { !kept.contains($0.hash) }
+        guard omitted.count < record.entries.count else { return forget(root, into: &actions) }
+        for stored in omitted {
+            record.remove(stored.entry.id)
+            count(stored.entry, -1, in: &record)
+            actions.append(.erase(stored.entry.id))
+        }
+        record.refreshDigest()
+        owners[root] = record
+        cachedRoot = nil
     }
 }

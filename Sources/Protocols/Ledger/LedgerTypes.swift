@@ -15,6 +15,9 @@ package struct LedgerConfiguration: Sendable {
     package var root: NodeID?
     /// Whether a policy entry with this key and value can be stored and forwarded. Must be pure.
     package var policyVerifier: @Sendable (String, [UInt8]) -> Bool
+    /// The SHA-256 hashes of the only policy entries that count, once `root` is no longer the
+    /// mesh's owner.
+    package var keptPolicies: Set<Bytes32>?
     /// SHA-256 hashes of entries to reject from any source.
     package var quarantine: Set<Bytes32> = []
 

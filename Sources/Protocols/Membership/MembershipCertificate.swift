@@ -15,8 +15,6 @@ package enum CertificateProblem: Error, Hashable, Sendable {
     case epoch
     /// The address is not the one derived from the node key.
     case address
-    /// The node (through this serial), its issuer or its epoch was revoked.
-    case revoked
     /// The signing key is not the delegated issuer's, or the issuer may certify only itself.
     case issuer
 }
@@ -72,20 +70,26 @@ package struct MembershipCertificate: Hashable, Sendable {
             signature: issuerKey.sign(writer.bytes))
     }
 
-    /// Verifies the chain to `root`, the roles, the epoch, the address and the revocations. Cheap
-    /// checks run first.
-    package func verify(
-        meshID: [UInt8], root: NodeID, revocations: RevocationList = RevocationList()
-    ) throws(CertificateProblem) {
+    /// Verifies the chain to `root`.
+    package func verify(meshID: [UInt8], root: NodeID) throws(CertificateProblem) {
+        try verifyFields(meshID: meshID)
+        guard delegation.isValid(meshID: meshID, root: root) else { throw .delegation }
+        try verifyIssuance(meshID: meshID)
+    }
+
+    /// Verifies everything except the signature of the delegation.
+    package func verifyIssuance(meshID: [UInt8]) throws(CertificateProblem) {
+        try verifyFields(meshID: meshID)
+        var writer = signedObject(Self.kind, meshID: meshID)
+        encodeFields(into: &writer)
+        guard signature.isValid(for: writer.bytes, by: delegation.issuer) else { throw .signature }
+    }
+
+    private func verifyFields(meshID: [UInt8]) throws(CertificateProblem) {
         guard roles.isWellFormed, roles.isSubset(of: delegation.roles) else { throw .roles }
         guard delegation.mayCertify(nodeID) else { throw .issuer }
         guard epoch == delegation.epoch else { throw .epoch }
         guard ipv6 == MeshAddressing.address(of: nodeID, meshID: meshID) else { throw .address }
-        guard !revocations.covers(self) else { throw .revoked }
-        guard delegation.isValid(meshID: meshID, root: root) else { throw .delegation }
-        var writer = signedObject(Self.kind, meshID: meshID)
-        encodeFields(into: &writer)
-        guard signature.isValid(for: writer.bytes, by: delegation.issuer) else { throw .signature }
     }
 
     /// Returns the 259-byte encoding.

@@ -1,7 +1,7 @@
 import Cryptography
 import MeshBase
 
-/// Revocations signed with the admin key. Entries are never removed. They identify a certificate by
+/// Revocations signed with the admin key. They identify a certificate by
 /// key and serial rather than by hash, so re-encoding a certificate cannot evade them.
 package struct RevocationList: Hashable, Sendable {
     /// The highest revoked serial of each node.

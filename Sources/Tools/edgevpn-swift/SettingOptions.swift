@@ -56,6 +56,7 @@ struct SettableOptions: ParsableArguments {
 
 /// The options that `set` rejects.
 struct StartOnlyOptions: ParsableArguments {
+    @Option(.owner) var owner: Setting?
     @Option(.interface) var interface: Setting?
     @Option(.proxyLogin) var proxyLogin: Setting?
     @Option(.cluster, choices: Datastore.choices) var cluster: Setting?

@@ -75,6 +75,8 @@ struct Machine {
             case .ledgerShrank: disk.ledgerEntries = Array(node.durableLedgerEntries)
             case .peerCache(let bytes): disk.peerCache = bytes
             case .dhtContacts(let bytes): disk.dhtContacts = bytes
+            case .firstContacts(let bytes): disk.firstContacts = bytes
+            case .adminLog, .discoverySecret: disk.adminLog = node.adminLog
             case .certificate, .timestamp: break
             }
         }

@@ -128,12 +128,35 @@ extension Cluster {
         }
     }
 
+    private static func isOrder(_ entry: LedgerEntry) -> Bool {
+        entry.key.hasPrefix(resetPrefix) || entry.key.hasPrefix(choicePrefix)
+    }
+
+    /// Accepts resets and choices only from the current owner, and rereads the published ones. A
+    /// node that awaits its configured owner no longer trusts the pinned one.
+    mutating func followOwner(
+        _ rules: MembershipRules, rereading entries: [LedgerEntry], _ context: inout StepContext
+    ) {
+        guard rules.isAwaitingOwner || rules.keptObjects != nil else { return }
+        let owner = rules.isAwaitingOwner ? nil : rules.state.owner
+        stepFounding(.owner(owner, keeping: rules.keptObjects?.sorted() ?? []), &context)
+        for entry in entries where Cluster.isOrder(entry) {
+            context.emit(.clusterEntryChanged(entry))
+        }
+    }
+
+    /// The resets and choices in effect. Any member can publish others, and a transfer that listed
+    /// those would give them the owner's authority.
+    func appliedOrders(in entries: [LedgerEntry], owner: NodeID) -> [[UInt8]] {
+        let orders = entries.filter(Cluster.isOrder)
+        return orders.filter { $0.owner == node }.map(\.value)
+            + Set(orders.map(\.value)).filter { founding.isPastReset($0, signedBy: owner) }
+    }
+
     /// Handles an entry of the `cluster` bucket: a bootstrap certificate or a datastore fact.
     mutating func entryChanged(_ entry: LedgerEntry, _ context: inout StepContext) {
         let isDecision = entry.key.hasPrefix(Cluster.decisionPrefix)
-        let isOrder =
-            entry.key.hasPrefix(Cluster.resetPrefix) || entry.key.hasPrefix(Cluster.choicePrefix)
-        guard isDecision || isOrder else {
+        guard isDecision || Cluster.isOrder(entry) else {
             let value = entry.isTombstone ? nil : entry.value
             stepCoordinator(.fact(owner: entry.owner, key: entry.key, value: value), &context)
             return

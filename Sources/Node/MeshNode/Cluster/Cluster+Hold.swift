@@ -27,7 +27,7 @@ extension Cluster {
     mutating func deferIfHeld(_ input: FoundingInput) -> Bool {
         guard holdsFounding else { return false }
         switch input {
-        case .operatorInit, .operatorTakeover, .operatorReset:
+        case .owner, .operatorInit, .operatorTakeover, .operatorReset:
             return false
         case .message, .timeout:
             // Senders retransmit their messages.

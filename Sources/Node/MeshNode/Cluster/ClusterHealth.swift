@@ -1,3 +1,4 @@
+import AdminLog
 import ClusterPlan
 import Membership
 import MeshBase
@@ -5,8 +6,8 @@ import MeshBase
 extension Node {
     /// Returns the cluster problems that this machine sees, most severe first.
     package func clusterFindings(at now: BootInstant) -> [ClusterFinding] {
-        var revoked = Set(membership.revoked.serials.keys)
-        if membership.isRevoked { revoked.insert(id) } else { revoked.remove(id) }
+        var revoked = trust.rules.revokedNodes
+        if ownStatus == .revoked { revoked.insert(id) } else { revoked.remove(id) }
         var evidence = cluster.coordinator.evidence(
             presence: members.mapValues { presence(of: $0, at: now) }, revoked: revoked, at: now)
         if let alarm = foundingView.alarm {

@@ -22,6 +22,7 @@ package struct ControlFrame: Hashable, Sendable {
         /// Padded to the datagram size under test. The response echoes the request ID.
         case pathProbe = 5
         case pathAnswer = 6
+        case adminLog = 7
         case lease = 8
 
         /// The label in traffic statistics.
@@ -34,6 +35,7 @@ package struct ControlFrame: Hashable, Sendable {
             case .pong: "pong"
             case .pathProbe: "path size probe"
             case .pathAnswer: "path size answer"
+            case .adminLog: "admin log"
             case .lease: "lease"
             }
         }
@@ -52,6 +54,8 @@ package struct ControlFrame: Hashable, Sendable {
             { $0.cluster.stepFounding(.message(body, from: sender), &$0.context) }
         case .cluster:
             { $0.cluster.stepCoordinator(.message(body, from: sender), &$0.context) }
+        case .adminLog:
+            { $0.trust.receive(body, from: sender, among: $0.members, &$0.context) }
         case .lease:
             { $0.cluster.receiveLease(body, from: sender, &$0.context) }
         case .ping:

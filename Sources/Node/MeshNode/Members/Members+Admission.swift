@@ -1,3 +1,4 @@
+import AdminLog
 import Cryptography
 import Membership
 import MeshBase
@@ -18,7 +19,7 @@ extension Members {
         _ certificate: MembershipCertificate, isHeard: Bool, _ context: inout StepContext
     ) {
         let member = certificate.nodeID
-        guard member != node, !revoked.covers(certificate), !isKeyTaken(certificate, &context)
+        guard member != node, rules.accepts(certificate), !isKeyTaken(certificate, &context)
         else { return }
         if let present = known[member]?.certificate {
             // A machine's keys never change.
@@ -145,22 +146,26 @@ extension Members {
 
     // MARK: - Revocation
 
-    /// Applies a revocation list and immediately removes every member that it covers.
-    mutating func revoke(_ list: RevocationList, _ context: inout StepContext) {
-        let former = revoked
-        revoked.formUnion(list)
-        guard revoked != former else { return }
-        for member in known.keys.sorted() {
-            guard let certificate = known[member]?.certificate, revoked.covers(certificate) else {
-                continue
-            }
-            context.log(.notice, "member \(member.short) was revoked with the admin key")
-            forget(member, &context)
-        }
-        if isRevoked {
+    /// Adopts new rules, and immediately removes every node that is no longer a member.
+    mutating func follow(_ rules: MembershipRules, _ context: inout StepContext) {
+        if rules.status(of: certificate) == .revoked, self.rules.status(of: certificate) != .revoked
+        {
             context.log(.error, "this machine's certificate was revoked with the admin key")
         }
-        context.emit(.certificatesRevoked(revoked))
+        self.rules = rules
+        for (member, found) in known.sorted(by: { $0.key < $1.key }) {
+            let status = rules.status(of: found.certificate)
+            guard status != .member else { continue }
+            let change = status == .revoked ? "was revoked with the admin key" : "is pending"
+            context.log(.notice, "member \(member.short) \(change)")
+            forget(member, &context)
+            let address = found.endpoint.flatMap { $0.isVirtual ? nil : $0 }
+            context.emit(.nodeRejected(found.certificate, at: address ?? found.candidates.first))
+        }
+        for claimant in keyClaimants where !rules.accepts(claimant) {
+            context.emit(.memberForgotten(claimant.nodeID))
+        }
+        keyClaimants.removeAll { !rules.accepts($0) }
     }
 
     // MARK: - This machine's certificate
@@ -172,7 +177,9 @@ extension Members {
             let renewed = try? MembershipCertificate.issue(
                 nodeID: node, staticKey: identity.staticKey.publicKey, roles: roles,
                 serial: certificate.serial + 1, meshID: token.meshID,
-                delegation: issuer.delegation, issuerKey: issuer.key)
+                delegation: issuer.delegation, issuerKey: issuer.key),
+            // A transfer may have omitted the voters' delegation.
+            rules.status(of: renewed) == .member
         else { return }
         certificate = renewed
         context.act(.persist(.certificate(renewed.encode())))

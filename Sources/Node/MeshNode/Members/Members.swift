@@ -27,8 +27,7 @@ struct Members: Sendable {
     var nodesByKey: [StaticPublicKey: NodeID] = [:]
     /// Certificates that contest a member's unproven tunnel key, oldest first.
     var keyClaimants: [MembershipCertificate] = []
-    /// All known revocations.
-    var revoked = RevocationList()
+    var rules: MembershipRules
     var tunnels: TunnelDevice
     var swim: SwimInstance
     var election = ElectionState()
@@ -48,7 +47,11 @@ struct Members: Sendable {
     /// were wiped long ago.
     static let discoveryTimeout = searchInterval * 15
 
-    init(_ configuration: NodeParameters, restored: RestoredState, at now: BootInstant) {
+    init(
+        _ configuration: NodeParameters, restored: RestoredState, rules: MembershipRules,
+        at now: BootInstant
+    ) {
+        self.rules = rules
         node = configuration.identity.node
         token = configuration.token
         identity = configuration.identity
@@ -77,9 +80,6 @@ struct Members: Sendable {
 
     /// All connected members, sorted.
     var connected: [NodeID] { known.keys.sorted().filter { known[$0]?.isConnected == true } }
-
-    /// Whether this node's own certificate was revoked.
-    var isRevoked: Bool { revoked.covers(certificate) }
 }
 
 /// The bootstrap state that determines which sessions to keep.

@@ -31,6 +31,10 @@ extension Reachability {
                 context.act(.forwardingChanged)
             case .introduced(let introduction):
                 context.emit(.introduced(introduction))
+            case .rejected(let bytes, let source):
+                guard let certificate = try? MembershipCertificate(decoding: bytes) else { break }
+                let address = paths.remote(of: source)
+                context.emit(.nodeRejected(certificate, at: address.isVirtual ? nil : address))
             case .keyProven(let member):
                 context.emit(.keyProven(member))
             case .message(let member, let body):
@@ -157,10 +161,10 @@ extension Reachability {
     /// Whether a member has proven possession of the tunnel key in its certificate.
     func hasProvenKey(_ member: NodeID) -> Bool { paths.hasProvenKey(member) }
 
-    /// Rejects the revoked certificates from now on.
-    mutating func revoke(_ revoked: RevocationList, _ context: inout StepContext) {
+    /// Responds only to the members under `rules` from now on.
+    mutating func follow(_ rules: MembershipRules, _ context: inout StepContext) {
         var results: [PathAction] = []
-        paths.forget(node, verifyingWith: token.credentialVerifier(revoked), into: &results)
+        paths.setVerifier(rules.credentialVerifier, into: &results)
         apply(results, &context)
     }
 

@@ -33,14 +33,15 @@ struct Reachability {
 
     /// Draws this run's nonce from `random` first, then the values for each service.
     init(
-        _ configuration: NodeParameters, restored: RestoredState, at now: BootInstant,
-        random: inout SeededGenerator
+        _ configuration: NodeParameters, restored: RestoredState, rules: MembershipRules,
+        at now: BootInstant, random: inout SeededGenerator
     ) {
         node = configuration.identity.node
         listenPort = configuration.listenPort
         token = configuration.token
         paths = PathFinder(
-            configuration: PathConfiguration(configuration, bootNonce: random.next() | 1))
+            configuration: PathConfiguration(
+                configuration, rules: rules, bootNonce: random.next() | 1))
         paths.setCanOpenSockets(configuration.canOpenSockets)
         if configuration.usesLocalDiscovery {
             localDiscovery = LocalDiscovery(token, port: listenPort, random: &random)
@@ -174,7 +175,7 @@ extension NodeSettings {
 }
 
 extension PathConfiguration {
-    fileprivate init(_ configuration: NodeParameters, bootNonce: UInt64) {
+    fileprivate init(_ configuration: NodeParameters, rules: MembershipRules, bootNonce: UInt64) {
         let token = configuration.token
         let identity = configuration.identity
         self.init(
@@ -183,7 +184,7 @@ extension PathConfiguration {
             staticKey: identity.staticKey, credential: configuration.certificate.encode(),
             suites: configuration.suites.rawValue,
             capabilities: configuration.choices.capabilities,
-            bootNonce: bootNonce, verifyCredential: token.credentialVerifier())
+            bootNonce: bootNonce, verifyCredential: rules.credentialVerifier)
         hostname = configuration.hostname
     }
 }

@@ -27,6 +27,8 @@ package struct MachineFacts: Hashable, Sendable {
         case podNetworks = 7
         /// DNS servers on the machine's advertised subnets. Default: none.
         case networkResolvers = 8
+        /// A ``LogConfirmation``. If absent, the admin log is empty.
+        case adminLog = 9
     }
 
     private var values: [UInt8: [UInt8]] = [:]
@@ -104,8 +106,10 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let knowsGuests = ProtocolRelease(rawValue: 3)
     /// Restricts where guests may send, and reads lists of removed guests.
     package static let confinesGuests = ProtocolRelease(rawValue: 4)
+    /// Replicates and enforces the admin log.
+    package static let hasAdminLog = ProtocolRelease(rawValue: 5)
     /// The version of this build.
-    package static let current = confinesGuests
+    package static let current = hasAdminLog
 
     package static func < (first: ProtocolRelease, second: ProtocolRelease) -> Bool {
         first.rawValue < second.rawValue

@@ -20,7 +20,7 @@ extension Records {
         switch entry.bucket {
         case LedgerBucket.members:
             guard entry.id.isCertificate, !entry.isTombstone, entry.owner != node,
-                let certificate = verify(entry.value), certificate.nodeID == entry.owner
+                let certificate = rules.verify(entry.value), certificate.nodeID == entry.owner
             else { return }
             let isHeard = ledger.isHeard(entry.owner)
             context.emit(.certificateFound(certificate, isHeard: isHeard))
@@ -30,12 +30,8 @@ extension Records {
         case LedgerBucket.cluster:
             context.emit(.clusterEntryChanged(entry))
         case LedgerBucket.policy:
-            // The ledger has checked the signature.
-            guard entry.owner == token.root, !entry.isTombstone,
-                entry.key.hasPrefix(Records.revocationPrefix),
-                let list = try? RevocationList(decoding: entry.value)
-            else { return }
-            context.emit(.revoked(list))
+            // The ledger has checked the root key's signature, and that a transfer lists the entry.
+            if let list = entry.revocations { context.emit(.revoked(list)) }
         case LedgerBucket.names:
             readNames(entry)
         case GuestEntry.bucket:
@@ -93,5 +89,12 @@ extension Records {
     /// a later release and is replicated as is.
     static func isPolicy(key: String, value: [UInt8]) -> Bool {
         !key.hasPrefix(revocationPrefix) || (try? RevocationList(decoding: value)) != nil
+    }
+}
+
+extension LedgerEntry {
+    /// The revocations in an entry of the `policy` bucket.
+    var revocations: RevocationList? {
+        key.hasPrefix(Records.revocationPrefix) ? try? RevocationList(decoding: value) : nil
     }
 }

@@ -132,14 +132,26 @@ extension Records {
             entry, at: context.now.boot, random: &context.random, into: &results)
     }
 
-    /// Removes the entries of all revoked members.
-    mutating func revoke(_ revoked: RevocationList, _ context: inout StepContext) {
-        let verify = token.certificateVerifier(revoked)
-        self.verify = verify
-        removalsBeforeRevocation.formUnion(
-            GuestTable.removals(in: ledger.entries(bucket: GuestEntry.bucket)))
+    /// The only policy entries to accept; `nil` while the root key is the owner. A node that awaits
+    /// its configured owner keeps the entries that it has.
+    var keptPolicies: Set<Bytes32>? {
+        guard rules.isAwaitingOwner else { return rules.keptObjects }
+        return Set(ledger.entries(bucket: LedgerBucket.policy).map { sha256($0.encode()) })
+    }
+
+    /// Adopts new rules, and removes the entries of all nodes that are no longer members.
+    mutating func follow(_ rules: MembershipRules, _ context: inout StepContext) {
+        self.rules = rules
         var results: [LedgerAction] = []
-        ledger.reverify(with: { verify($0)?.nodeID }, into: &results)
+        ledger.keepPolicies(keptPolicies, into: &results)
+        let removals = GuestTable.removals(in: ledger.entries(bucket: GuestEntry.bucket))
+        ledger.reverify(
+            with: { rules.verify($0)?.nodeID },
+            recheck: { bytes in
+                let certificate = try? MembershipCertificate(decoding: bytes)
+                return certificate.flatMap { rules.accepts($0) ? $0.nodeID : nil }
+            }, into: &results)
+        if !results.isEmpty { removalsBeforeRevocation.formUnion(removals) }
         // A revoked machine's cluster facts are still needed to identify it in the datastore.
         results.removeAll {
             if case .erase(let id) = $0 { id.bucket == LedgerBucket.cluster } else { false }

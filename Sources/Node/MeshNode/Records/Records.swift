@@ -33,8 +33,7 @@ struct Records: Sendable {
     let onApplyEntry: (@Sendable (Bytes32?) -> Void)?
     /// This node's certificate.
     var certificate: MembershipCertificate
-    /// Checks an encoded certificate.
-    var verify: @Sendable ([UInt8]) -> MembershipCertificate?
+    var rules: MembershipRules
     var ledger: LedgerState
 
     var plans: MeshAddressRanges
@@ -57,7 +56,10 @@ struct Records: Sendable {
     /// The latest DNS snapshot for the resolver.
     var names: NameTable
 
-    init(_ configuration: NodeParameters, restored: RestoredState, at now: BootInstant) {
+    init(
+        _ configuration: NodeParameters, restored: RestoredState, rules: MembershipRules,
+        at now: BootInstant
+    ) {
         node = configuration.identity.node
         token = configuration.token
         hostname = configuration.hostname
@@ -67,19 +69,21 @@ struct Records: Sendable {
         hasClusterData = configuration.hasClusterData
         onApplyEntry = configuration.onApplyEntry
         certificate = configuration.certificate
-        let verify = token.certificateVerifier()
-        self.verify = verify
+        self.rules = rules
         var ledgerConfiguration = LedgerConfiguration(
             meshID: token.meshID, signer: configuration.identity.signingKey,
-            certificateVerifier: { verify($0)?.nodeID }, root: token.root,
+            certificateVerifier: { rules.verify($0)?.nodeID }, root: token.root,
             policyVerifier: Records.isPolicy)
         ledgerConfiguration.quarantine = configuration.quarantine
+        ledgerConfiguration.keptPolicies = rules.keptObjects
         ledger = LedgerState(
             configuration: ledgerConfiguration,
             restored: restored.ledgerEntries.compactMap { try? LedgerEntry(decoding: $0) },
             at: now)
         plans = MeshAddressRanges(token, outside: configuration.outsideNetworks)
         names = NameTable(zone: DNSName(configuration.zone) ?? .root)
+        var unused: [LedgerAction] = []
+        ledger.keepPolicies(keptPolicies, into: &unused)
     }
 
     var deadline: BootInstant? {

@@ -9,9 +9,7 @@ extension Node {
         func warn(_ kind: NodeWarning.Kind, _ text: String?) {
             if let text { result.append(NodeWarning(kind, text)) }
         }
-        if membership.isRevoked {
-            warn(.revoked, "this machine's certificate was revoked with the admin key")
-        }
+        warn(.revoked, exclusionWarning)
         warn(.duplicateIdentity, twinWarning)
         warn(.addressRange, records.addressProblem(mesh))
         if let rival = records.conflictingClaimant(in: members), let ipv4 {

@@ -44,7 +44,7 @@ struct ContactMessage {
         return writer.bytes
     }
 
-    /// Parses and verifies a message. Returns `nil` unless a member signed it.
+    /// Parses and verifies a message. Returns `nil` unless a certificate's holder signed it.
     static func decode(
         _ body: [UInt8], kind: EnvelopeKind, meshID: [UInt8],
         verify: ([UInt8]) -> PeerCredential?
@@ -87,8 +87,11 @@ struct ContactMessage {
 package struct PeerCredential: Hashable, Sendable {
     package let node: NodeID
     package let staticKey: StaticPublicKey
+    /// `false` if the certificate is authentic, but its holder is pending or revoked.
+    package let isMember: Bool
 
-    package init(node: NodeID, staticKey: StaticPublicKey) {
+    package init(node: NodeID, staticKey: StaticPublicKey, isMember: Bool = true) {
+        self.isMember = isMember
         self.node = node
         self.staticKey = staticKey
     }

@@ -46,14 +46,13 @@ extension PathFinder {
         removeChannelPaths(relayClient.remove(node), into: &actions)
     }
 
-    /// Replaces the certificate verifier, for example after a revocation, and removes a member that
-    /// it rejects. That member's messages no longer authenticate.
-    package mutating func forget(
-        _ node: NodeID, verifyingWith verify: @escaping @Sendable ([UInt8]) -> PeerCredential?,
-        into actions: inout [PathAction]
+    /// Replaces the certificate verifier, for example after a revocation. Removes the peers that
+    /// were not admitted, because only the previous verifier has accepted them.
+    package mutating func setVerifier(
+        _ verify: @escaping @Sendable ([UInt8]) -> PeerCredential?, into actions: inout [PathAction]
     ) {
         configuration.verifyCredential = verify
-        remove(node, into: &actions)
+        for node in unadmittedPeers { remove(node, into: &actions) }
     }
 
     /// Replaces the certificate that this node presents.

@@ -40,13 +40,18 @@ extension PathFinder {
     // MARK: - Hellos and welcomes
 
     private func openContact(
-        _ datagram: [UInt8], _ kind: EnvelopeKind
+        _ datagram: [UInt8], _ kind: EnvelopeKind, from source: SocketAddress,
+        into actions: inout [PathAction]
     ) throws(PathDropReason) -> (message: ContactMessage, credential: PeerCredential) {
         guard let body = configuration.keys.openContact(datagram),
             let contact = ContactMessage.decode(
                 body, kind: kind, meshID: configuration.meshID,
                 verify: configuration.verifyCredential)
         else { throw .unauthenticated }
+        guard contact.credential.isMember else {
+            actions.append(.rejected(credential: contact.message.credential, from: source))
+            throw .unauthenticated
+        }
         return contact
     }
 
@@ -54,7 +59,7 @@ extension PathFinder {
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
-        let (hello, credential) = try openContact(datagram, .hello)
+        let (hello, credential) = try openContact(datagram, .hello, from: source, into: &actions)
         let node = credential.node
         guard node != localNode || hello.bootNonce != configuration.bootNonce else {
             throw .ownMessage
@@ -98,7 +103,8 @@ extension PathFinder {
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
-        let (welcome, credential) = try openContact(datagram, .welcome)
+        let (welcome, credential) = try openContact(
+            datagram, .welcome, from: source, into: &actions)
         let node = credential.node
         guard let target = firstContact.target(of: welcome.transaction) else { throw .unexpected }
         guard node != localNode else {

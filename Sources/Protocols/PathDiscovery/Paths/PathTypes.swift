@@ -102,6 +102,8 @@ package enum PathAction: Sendable {
     case channelsChanged
     /// A member presented its certificate.
     case introduced(PeerIntroduction)
+    /// A node that is not a member signed a hello or a welcome, which gets no response.
+    case rejected(credential: [UInt8], from: SocketAddress)
     /// A peer proved possession of the tunnel key in its certificate for the first time.
     case keyProven(NodeID)
     /// A member's sealed message, authenticated and not a replay.

@@ -49,6 +49,8 @@ extension FoundingInput {
         case .datastoreFailed(let reason): "datastore-failed \(quoted(reason))"
         case .datastoreFenced: "datastore-fenced"
         case .addressable(let isAddressable): "addressable \(word(isAddressable))"
+        case .owner(let owner, let kept):
+            "owner \(owner.map { "\($0)" } ?? "-") \(words(kept) { word($0) })"
         case .operatorInit: "operator-init"
         case .operatorTakeover: "operator-takeover"
         case .operatorReset(let bytes): "operator-reset \(word(bytes))"
@@ -75,6 +77,10 @@ extension FoundingInput {
         case "datastore-failed": self = .datastoreFailed(reason: try words.text())
         case "datastore-fenced": self = .datastoreFenced
         case "addressable": self = .addressable(try words.flag())
+        case "owner":
+            self = .owner(
+                try words.optional { words throws(LogParseError) in try words.node() },
+                keeping: try words.list { words throws(LogParseError) in try words.bytes32() })
         case "operator-init": self = .operatorInit
         case "operator-takeover": self = .operatorTakeover
         case "operator-reset": self = .operatorReset(try words.bytes())

@@ -1,0 +1,55 @@
+import MeshBase
+
+/// When this node first learned of each member. An operator uses it to recognize the identities
+/// that a thief has created, so it survives restarts and no peer can influence it.
+///
+///     each    node ID (32), signed seconds since 1970 (8)
+struct FirstContacts: Sendable {
+    private var times: [NodeID: WallTime] = [:]
+    private var isSaved = true
+    private var saves = RateLimit()
+
+    /// Previous members are dropped beyond this many entries.
+    private static let limit = Members.memberLimit + RejectedNodes.limit
+    /// The file is rewritten whole. A time that a crash loses makes its member look newer.
+    private static let saveInterval = Duration.seconds(20)
+    private static let saveBurst = 8
+
+    /// Ignores a truncated entry at the end.
+    init(decoding bytes: [UInt8]) {
+        var reader = ByteReader(bytes)
+        while let node = try? reader.readNodeID(), let seconds = try? reader.readUInt64() {
+            times[node] = WallTime(seconds: Int64(bitPattern: seconds))
+        }
+    }
+
+    subscript(node: NodeID) -> WallTime? { times[node] }
+
+    mutating func add(_ node: NodeID, at now: WallTime) {
+        guard times[node] == nil else { return }
+        times[node] = WallTime(seconds: now.seconds)
+        isSaved = false
+    }
+
+    /// Persists new entries if the rate limit allows it, or if `isForced` is set.
+    mutating func save(
+        of node: NodeID, and members: [NodeID: Member], isForced: Bool,
+        _ context: inout StepContext
+    ) {
+        guard !isSaved else { return }
+        if times.count > Self.limit {
+            times = times.filter { $0.key == node || members[$0.key] != nil }
+        }
+        let now = context.now.boot
+        guard isForced || saves.allows(at: now, interval: Self.saveInterval, burst: Self.saveBurst)
+        else { return }
+        saves.charge(at: now, interval: Self.saveInterval)
+        isSaved = true
+        var writer = ByteWriter(capacity: 40 * times.count)
+        for (node, time) in times.sorted(by: { $0.key < $1.key }) {
+            writer.write(node)
+            writer.write(UInt64(bitPattern: time.seconds))
+        }
+        context.act(.persist(.firstContacts(writer.bytes)))
+    }
+}
