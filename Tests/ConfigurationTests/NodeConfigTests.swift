@@ -26,6 +26,16 @@ struct NodeConfigTests {
         #expect(config.dnsIntegration == .auto && config.logsDNSQueries)
     }
 
+    @Test("ephemeral is read from every source, and excludes every cluster role")
+    func ephemeral() throws {
+        #expect(try !resolve().isEphemeral && resolve(file: "ephemeral: true").isEphemeral)
+        #expect(try resolve(environment: ["EDGEVPN_EPHEMERAL": "1"]).isEphemeral)
+        for role in ["auto", "server", "agent", "none"] {
+            let errors = problems(flags: [.ephemeral: ["true"], .cluster: ["k3s"], .role: [role]])
+            #expect(errors.count { $0.contains("an ephemeral node") } == (role == "none" ? 0 : 1))
+        }
+    }
+
     @Test("Proxy, forward and serve options are validated and require --interface none")
     func aMachineWithoutADeviceHasAProxyAndPorts() throws {
         let config = try resolve(

@@ -118,6 +118,9 @@ package final class NodeService: Service {
         } catch let error as StorageError {
             throw NodeServiceError.storage(error)
         }
+        if config.isEphemeral, certificate.roles.contains(.voter) || store.hasClusterData {
+            throw NodeServiceError.notEphemeral(path: store.directory.path)
+        }
 
         var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate,

@@ -50,6 +50,12 @@ extension NodeOption {
         takes: "one DNS label", hostLabel
     ) { $0.hostname = $1 }
 
+    package static let ephemeral = NodeOption.flag(
+        "ephemeral",
+        "Let the other nodes forget this node shortly after it stops. Use this for CI jobs and "
+            + "containers. (default: off)"
+    ) { $0.isEphemeral = $1 }
+
     package static let listen = NodeOption(
         "listen", "port",
         "Listen for peers on this UDP port. (default: a random port, reused after restarts)",

@@ -123,8 +123,10 @@ extension NodeOption: Hashable {
 
 extension NodeOption: CaseIterable {
     package static let allCases: [NodeOption] = [
-        token, tokenFile, owner, stateDirectory, interface, address, hostname, listen, peer, dht,
-        dhtBootstrap, dhtAnnounce, dhtPlain, mdns, dns, dnsZone, dnsUpstream, dnsRoute, dnsClient,
+        token, tokenFile, owner, stateDirectory, interface, address, hostname, ephemeral, listen,
+        peer,
+        dht, dhtBootstrap, dhtAnnounce, dhtPlain, mdns, dns, dnsZone, dnsUpstream, dnsRoute,
+        dnsClient,
         dnsQueryLog, dnsIntegration, api, apiSocketGroup, apiSocketMode, relay, relayTLS,
         portMapping, birthdayPunching,
         openFirewall, route, acceptRoutes, routeMasquerade, routeDNS, offerExit, exitNode,

@@ -149,6 +149,12 @@ struct OptionConflicts {
                 .role, "a cluster role is set, but no cluster type",
                 fix: "add --cluster \(datastores.choices), or remove --role")
         }
+        if config.isEphemeral, config.choices.runsDatastore {
+            // The datastore would keep its entry and its address after every job.
+            addError(
+                .ephemeral, "an ephemeral node cannot be a cluster voter, server or agent",
+                fix: "set --role none, or remove --ephemeral")
+        }
         for option in [NodeOption.k3sBinary, .k3sDataDirectory, .k3sConfigDirectory]
         where settings[option] != nil && !kind.options.contains(option.rawValue) {
             addError(

@@ -50,6 +50,7 @@ extension Node {
         case .memberConnected(let member):
             [
                 { $0.reachability.connected.insert(member) },
+                { $0.updateDiscoverySecrets() },
                 { $0.trust.connect(member, &$0.context) },
                 { $0.records.connected(member, &$0.context) },
                 Node.connectionsChanged,
@@ -111,6 +112,8 @@ extension Node {
                         at: now)
                 },
                 { $0.records.endAddressProbation($0.mesh, &$0.context) },
+                { $0.forgetting.isStale = true },
+                { $0.updateDiscoverySecrets() },
                 { $0.confirmAdminLog() },
                 { $0.saveFirstContacts() },
             ]
@@ -155,6 +158,8 @@ extension Node {
                 { $0.saveFirstContacts() },
                 { $0.reachability.admit(certificate) },
                 { $0.records.memberAdmitted(certificate.nodeID, isHeard: isHeard) },
+                { $0.records.reveal(certificate.nodeID, &$0.context) },
+                { $0.forgetting.isStale = true },
                 { $0.updateGuestKeys() },
                 {
                     guard certificate.roles.contains(.voter) else { return }
@@ -162,7 +167,11 @@ extension Node {
                 },
             ]
         case .memberForgotten(let member):
-            [{ $0.reachability.forget(member, &$0.context) }, { $0.updateGuestKeys() }]
+            [
+                { $0.reachability.forget(member, &$0.context) },
+                { $0.updateGuestKeys() },
+                { $0.updateDiscoverySecrets() },
+            ]
         case .unadmittedNodeAlive(let stranger):
             [{ $0.records.findCertificate(of: stranger, &$0.context) }]
         case .memberStateChanged(let member, let state):
@@ -170,6 +179,7 @@ extension Node {
         case .presenceChanged(let member, let state):
             [
                 { $0.records.presenceChanged(of: member, to: state) },
+                { $0.forgetting.isStale = true },
                 { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
             ]
         case .keyProven(let member):
@@ -214,6 +224,8 @@ extension Node {
             [
                 { $0.trust.followLog(ledger: $0.records.ledger, &$0.context) },
                 { $0.confirmAdminLog() },
+                { $0.updateForgotten() },
+                { $0.updateDiscoverySecrets() },
             ]
         case .revoked(let list):
             [{ $0.trust.addWithdrawals(list, &$0.context) }]
@@ -241,7 +253,10 @@ extension Node {
             [
                 { $0.updateGuests() },
                 { $0.records.updateStaleNames($0.mesh, &$0.context) },
+                { if !$0.adminLog.state.forgotten.isEmpty { $0.forgetting.isStale = true } },
             ]
+        case .forgottenByPeer(let machine):
+            [{ $0.peerForgot(machine) }]
         case .machineRecord(let member, let record):
             [{ $0.membership.recordChanged(of: member, record, &$0.context) }]
         case .machineFacts(let member, let facts):
@@ -255,6 +270,9 @@ extension Node {
                 { $0.records.updateAddressRange($0.mesh, &$0.context) },
                 { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
                 { if facts.release == .knowsGuests { $0.recordGuestRemovals() } },
+                { $0.membership.setEphemeral(facts.isEphemeral, member) },
+                { $0.forgetting.isStale = true },
+                { $0.updateDiscoverySecrets() },
             ]
         case .addressAssigned(let member, let address):
             [{ $0.membership.addressAssigned(address, to: member, &$0.context) }]

@@ -23,6 +23,8 @@ extension Node {
         fingerprint.mix(records.address.provenAt)
         fingerprint.mix(records.address.isSettled)
         for certificate in membership.keyClaimants { fingerprint.mix(certificate.nodeID) }
+        reachability.secrets.fingerprint(into: &fingerprint)
+        fingerprint.mix(forgetting.deadline)
         fingerprint.mix(membership.nextSearch)
         fingerprint.mix(membership.isLeaving)
         fingerprint.mix(identityCheckEnd)

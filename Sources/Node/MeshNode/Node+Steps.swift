@@ -55,6 +55,7 @@ extension Node {
             { $0.records.restoreAddressRange($0.mesh) },
             { $0.records.chooseAddress($0.mesh, &$0.context) },
             { $0.records.facts.logConfirmation = $0.trust.confirmation(at: $0.context.now.boot) },
+            { $0.records.declareEphemeral($0.settings.isEphemeral, &$0.context) },
             { $0.records.updateFacts(&$0.context) { $0.release = .current } },
             { $0.publishNetworks() },
             { $0.context.act(.addressesChanged(ipv4: $0.ipv4, ipv6: $0.ipv6)) },
@@ -63,6 +64,9 @@ extension Node {
                 $0.cluster.stepFounding(.voterSeen($0.id), &$0.context)
             },
             { $0.records.updateMembers($0.mesh, isForced: true, &$0.context) },
+            { $0.updateForgotten(isStarting: true) },
+            { $0.records.updateMembers($0.mesh, &$0.context) },
+            { $0.updateDiscoverySecrets() },
             { $0.records.trustRestoredAddresses(of: $0.members, &$0.context) },
             { $0.saveFirstContacts() },
             Node.connectionsChanged,

@@ -28,6 +28,7 @@ package struct Node {
     var routes: Routes
     var guests: Guests
     var identityCheck: IdentityCheck
+    var forgetting = ForgettingSchedule()
 
     /// Creates a node. Nothing is sent before its first input.
     ///
@@ -71,6 +72,7 @@ package struct Node {
             step(at: now, into: &actions) { $0.handle(input) }
         }
         advanceIdentityCheck(at: now, into: &actions)
+        forgetIfDue(at: now, into: &actions)
         if records.zoneContent.membersChanged {
             step(at: now, into: &actions) { $0.records.updateMembers($0.mesh, &$0.context) }
         }
@@ -150,7 +152,9 @@ package struct Node {
     package var deadline: BootInstant? {
         guard concededTo == nil else { return nil }
         return earlier(
-            earlier(earlier(reachability.deadline, identityCheckEnd), membership.deadline),
+            earlier(
+                earlier(reachability.deadline, identityCheckEnd),
+                earlier(membership.deadline, forgetting.deadline)),
             earlier(
                 earlier(earlier(trust.deadline, records.deadline), cluster.deadline),
                 earlier(earlier(routes.deadline, routes.exit.deadline), guests.deadline)))

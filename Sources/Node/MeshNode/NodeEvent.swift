@@ -98,6 +98,8 @@ enum NodeEvent: Sendable {
     case entryErased(LedgerKey)
     /// All entries of an exchange have been applied.
     case entriesRead
+    /// A peer rejected this machine's entries because it has forgotten the machine.
+    case forgottenByPeer(NodeID)
     case clusterEntryChanged(LedgerEntry)
     case clusterEntryErased(LedgerKey)
     /// A revocation list was read from the ledger.

@@ -26,6 +26,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var hostname: String
     /// A static IPv4 address. If `nil`, the address is derived from the key.
     package var fixedIPv4: IPAddress?
+    /// Whether the other nodes forget this one shortly after it stops.
+    package var isEphemeral = false
     /// Whether members on the LAN are found by multicast DNS.
     package var usesLocalDiscovery = true
     /// `nil` uses the token's mode.

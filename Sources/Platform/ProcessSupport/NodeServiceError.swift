@@ -13,6 +13,8 @@ package enum NodeServiceError: Error, CustomStringConvertible {
     case noProxy(String, fix: String)
     case otherMesh(path: String)
     case noIssuer
+    /// The state directory of an ephemeral node has a voter's certificate or cluster data.
+    case notEphemeral(path: String)
     case system(SystemCallError)
     case netlink(NetlinkError)
     case storage(StorageError)
@@ -37,6 +39,8 @@ package enum NodeServiceError: Error, CustomStringConvertible {
         case .noProxy(let reason, _), .needsRestart(let reason, _): reason
         case .otherMesh(let path): "\(path) holds the state of a different mesh"
         case .noIssuer: "the token cannot admit new members"
+        case .notEphemeral(let path):
+            "an ephemeral node cannot use \(path): it holds the state of a cluster voter or member"
         case .system(let error): "\(error)"
         case .netlink(let error): "\(error)"
         case .storage(let error): "\(error)"
@@ -74,6 +78,7 @@ package enum NodeServiceError: Error, CustomStringConvertible {
             "to leave that mesh, run `mv \(path) \(path).old` and start again; or choose another "
                 + "directory with --state-dir"
         case .noIssuer: "create a token with `edgevpn-swift token new`"
+        case .notEphemeral: "remove --ephemeral, or choose another directory with --state-dir"
         case .noExit(_, let fix): "\(fix), or remove --exit-node"
         case .copiedDatastore:
             "fix that error and start the node again; it then gets a new identity"

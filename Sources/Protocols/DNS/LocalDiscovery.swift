@@ -100,6 +100,11 @@ package struct LocalDiscovery {
         browser.reject(instance)
     }
 
+    /// Reports the services at these addresses again when they next respond, even if unchanged.
+    package mutating func rediscover(at addresses: [SocketAddress]) {
+        browser.rediscover(at: addresses)
+    }
+
     /// Sends goodbye packets on all links.
     package mutating func shutDown(into actions: inout [LocalDiscoveryAction]) {
         responder.shutDown(into: &actions)

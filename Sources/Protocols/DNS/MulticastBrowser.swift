@@ -66,6 +66,12 @@ package struct MulticastBrowser {
         services[instance]?.nextResolveAt = nil
     }
 
+    mutating func rediscover(at addresses: [SocketAddress]) {
+        services = services.filter {
+            $0.value.reported?.addresses.contains(where: addresses.contains) != true
+        }
+    }
+
     // MARK: Receiving
 
     /// Handles a response, or a probe with its proposed records in the authority section.

@@ -58,6 +58,7 @@ struct SettableOptions: ParsableArguments {
 struct StartOnlyOptions: ParsableArguments {
     @Option(.owner) var owner: Setting?
     @Option(.interface) var interface: Setting?
+    @Flag(.ephemeral) var ephemeral: Bool?
     @Option(.proxyLogin) var proxyLogin: Setting?
     @Option(.cluster, choices: Datastore.choices) var cluster: Setting?
     @Option(.role) var role: Setting?
@@ -69,6 +70,12 @@ struct StartOnlyOptions: ParsableArguments {
     @Option(.cloudConfig, parsing: .upToNextOption) var cloudConfig: [Setting] = []
     @Option(.apiSocketGroup) var apiSocketGroup: Setting?
     @Option(.apiSocketMode) var apiSocketMode: Setting?
+
+    var flags: [NodeOption: [String]] {
+        var result = passedSettings
+        result[.ephemeral] = ephemeral.map { ["\($0)"] }
+        return result
+    }
 }
 
 extension ParsableArguments {

@@ -41,7 +41,7 @@ struct UpCommand: AsyncParsableCommand {
     /// The options that were passed on the command line.
     var flags: [NodeOption: [String]] {
         var result = passedSettings.merging(settable.flags) { $1 }
-            .merging(startOnly.passedSettings) { $1 }
+            .merging(startOnly.flags) { $1 }
         result[.token] = token.token.map { [$0] }
         result[.tokenFile] = token.tokenFile.map { [$0] }
         return result

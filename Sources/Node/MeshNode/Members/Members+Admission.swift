@@ -58,7 +58,7 @@ extension Members {
     }
 
     /// Removes a member with its sessions, paths, liveness state and DNS names.
-    private mutating func forget(_ member: NodeID, _ context: inout StepContext) {
+    mutating func forget(_ member: NodeID, _ context: inout StepContext) {
         guard let key = known[member]?.certificate.staticKey else { return }
         disconnect(member, &context)
         // Omitting the sessions from the forwarding table makes these actions unnecessary.
@@ -67,6 +67,7 @@ extension Members {
         swim.expel(member)
         nodesByKey[key] = nil
         known[member] = nil
+        ephemeral.remove(member)
         context.emit(.memberForgotten(member))
         context.act(.forwardingChanged)
     }

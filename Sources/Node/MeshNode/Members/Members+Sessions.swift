@@ -265,6 +265,9 @@ extension Members {
     private mutating func recordCapabilities(
         _ capabilities: UInt32, of member: NodeID, _ context: inout StepContext
     ) {
+        if known[member]?.facts.release == .unnumbered {
+            setEphemeral(capabilities & Members.isEphemeral != 0, member)
+        }
         let propagates = capabilities & Members.propagatesECN != 0
         if let found = known[member], found.propagatesECN != propagates {
             known[member]?.propagatesECN = propagates

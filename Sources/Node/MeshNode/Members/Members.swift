@@ -24,6 +24,8 @@ struct Members: Sendable {
     var certificate: MembershipCertificate
     /// All other nodes with a verified certificate.
     var known: [NodeID: Member] = [:]
+    /// The members that have declared themselves ephemeral.
+    var ephemeral: Set<NodeID> = []
     var nodesByKey: [StaticPublicKey: NodeID] = [:]
     /// Certificates that contest a member's unproven tunnel key, oldest first.
     var keyClaimants: [MembershipCertificate] = []

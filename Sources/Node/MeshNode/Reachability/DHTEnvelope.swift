@@ -6,7 +6,7 @@ import MeshBase
 ///     offset  size  field
 ///     0       4     EB 56, version 1, kind 0x44
 ///     4       24    nonce, random
-///     28            XChaCha20-Poly1305 under a key derived from the token, with the
+///     28            XChaCha20-Poly1305 under a key from a discovery secret, with the
 ///                   preceding bytes as associated data. Plaintext:
 ///                   2 bytes length, the KRPC message, zeros
 ///

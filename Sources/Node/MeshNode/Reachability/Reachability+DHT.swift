@@ -1,3 +1,4 @@
+import Cryptography
 import Kademlia
 import Membership
 import MeshBase
@@ -25,8 +26,9 @@ package struct DHTSettings: Hashable, Sendable {
 struct DHTParticipant: Sendable {
     let mode: DHTMode
     var agent: DHTAgent
-    /// `nil` if KRPC is unencrypted.
+    /// The envelope under the token's secret; `nil` if KRPC is unencrypted.
     let envelope: DHTEnvelope?
+    private(set) var rotatedEnvelope: DHTEnvelope?
     /// When to save the contacts for the next start.
     var saveAt: BootInstant
 
@@ -53,6 +55,11 @@ struct DHTParticipant: Sendable {
     }
 
     var deadline: BootInstant? { earlier(agent.deadline, saveAt) }
+
+    mutating func setRotatedSecret(_ secret: SecretBytes?, at now: BootInstant) {
+        agent.setRotatedSecret(secret, at: now)
+        if envelope != nil { rotatedEnvelope = secret.map(DHTEnvelope.init) }
+    }
 }
 
 /// Discovers members through the DHT.
@@ -64,13 +71,23 @@ extension Reachability {
         guard dht != nil else { return false }
         var message = bytes
         var room: Int?
+        var rotatedSender: SocketAddress?
         if let envelope = dht?.envelope {
             guard DHTEnvelope.matches(bytes) else { return false }
-            guard let opened = envelope.open(bytes) else {
+            let rotated = dht?.rotatedEnvelope?.open(bytes)
+            guard let opened = rotated ?? envelope.open(bytes) else {
                 context.drop("dht unauthenticated")
                 return true
             }
+            guard rotated != nil || secrets.publishesUnderToken else {
+                // A response would reveal other members. A hello finds out whether this is one.
+                context.drop("dht under the token's secret")
+                paths.addCandidate(source, source: .member, at: context.now.boot)
+                context.emit(.pathTimersDue)
+                return true
+            }
             (message, room) = opened
+            if rotated != nil { rotatedSender = source }
         } else if bytes.first != UInt8(ascii: "d") {
             return false
         }
@@ -78,7 +95,7 @@ extension Reachability {
         dht?.agent.receive(
             message, from: source, room: room, at: context.now, random: &context.random,
             into: &results)
-        apply(results, &context)
+        apply(results, rotatedSender: rotatedSender, &context)
         return true
     }
 
@@ -148,7 +165,25 @@ extension Reachability {
 
     // MARK: - Results
 
-    private mutating func apply(_ results: [DHTAction], _ context: inout StepContext) {
+    /// Returns one datagram, or two for a bootstrap node: it may have a later secret than this node.
+    ///
+    /// - Parameter isRotated: the receiver has just used the rotated secret.
+    private func datagrams(
+        for message: [UInt8], room: Int, to target: SocketAddress, isRotated: Bool,
+        random: inout SeededGenerator
+    ) -> [[UInt8]] {
+        guard let token = dht?.envelope else { return [message] }
+        var envelopes = [token]
+        if let rotated = dht?.rotatedEnvelope, isRotated || !secrets.publishesUnderToken {
+            envelopes =
+                configured.dht.contains(target) && !isRotated ? [rotated, token] : [rotated]
+        }
+        return envelopes.map { $0.seal(message, room: room, random: &random) }
+    }
+
+    private mutating func apply(
+        _ results: [DHTAction], rotatedSender: SocketAddress? = nil, _ context: inout StepContext
+    ) {
         let now = context.now.boot
         var hasCandidates = false
         for result in results {
@@ -156,10 +191,13 @@ extension Reachability {
             case .send(_, let target, _) where paths.isRoutedThroughMesh(target):
                 context.drop("through the mesh itself")
             case .send(let message, let target, let room):
-                let datagram =
-                    dht?.envelope?.seal(message, room: room, random: &context.random) ?? message
-                context.countSent(datagram.count, as: "dht")
-                context.act(.send(datagram, to: target))
+                for datagram in datagrams(
+                    for: message, room: room, to: target, isRotated: target == rotatedSender,
+                    random: &context.random)
+                {
+                    context.countSent(datagram.count, as: "dht")
+                    context.act(.send(datagram, to: target))
+                }
             case .found(let records):
                 hasCandidates = addCandidates(of: records, at: now) || hasCandidates
             case .foundPeers(let addresses):

@@ -40,7 +40,7 @@ extension Reachability {
     mutating func setLocalDiscovery(isEnabled: Bool, _ context: inout StepContext) {
         guard isEnabled != (localDiscovery != nil) else { return }
         if isEnabled {
-            localDiscovery = LocalDiscovery(token, port: listenPort, random: &context.random)
+            localDiscovery = LocalDiscovery(secrets, port: listenPort, random: &context.random)
             updateLocalDiscovery(&context)
         } else {
             stopLocalDiscovery(&context)
@@ -83,18 +83,21 @@ extension Reachability {
         context.emit(.pathTimersDue)
     }
 
-    /// Adds a service's addresses if its MAC proves that the sender holds the token.
+    /// Adds a service's addresses if its MAC proves that the sender holds a discovery secret.
     private mutating func addCandidates(of service: LocalService, at now: BootInstant) {
         let texts = service.texts.map { String(decoding: $0, as: UTF8.self) }
+        let marks = texts.filter { $0.hasPrefix("h=") || $0.hasPrefix("r=") }
         guard let nonceText = texts.first(where: { $0.hasPrefix("n=") })?.dropFirst(2),
-            let mark = texts.first(where: { $0.hasPrefix("h=") })?.dropFirst(2),
+            !marks.isEmpty,
             let nonce = [UInt8](hex: nonceText), nonce.count == 8
         else {
             localDiscovery?.reject(service.instance)
             return
         }
-        let ownMark = LocalDiscovery.mark(nonce, token)
-        guard constantTimeEquals(Array(mark.utf8), Array(ownMark.utf8)) else {
+        let isMember = LocalDiscovery.marks(nonce, secrets, includingToken: true).contains { own in
+            marks.contains { constantTimeEquals(Array($0.utf8), own) }
+        }
+        guard isMember else {
             stranger = service.addresses.map(\.ip).min { !$0.isLinkLocal && $1.isLinkLocal }
             localDiscovery?.reject(service.instance)
             return
@@ -116,23 +119,30 @@ extension Reachability {
 }
 
 extension LocalDiscovery {
-    /// In the TXT record, `n` is a per-run nonce and `h` is its MAC under a key from the token.
-    /// This lets members recognize each other without time-based rotation.
-    init?(_ token: NetworkToken, port: UInt16, random: inout SeededGenerator) {
+    /// In the TXT record, `n` is a per-run nonce, `h` is its MAC under the token's secret, and `r`
+    /// its MAC under the rotated secret. Members thus recognize each other without a clock.
+    init?(_ secrets: DiscoverySecrets, port: UInt16, random: inout SeededGenerator) {
         guard let type = DNSName("_edgevpn._udp.local") else { return nil }
         let nonce = random.bytes(8)
+        let texts =
+            [Array("v=1".utf8), Array("n=\(nonce.hex)".utf8)]
+            + Self.marks(nonce, secrets, includingToken: secrets.publishesUnderToken)
         self.init(
-            configuration: LocalDiscoveryConfiguration(
-                serviceType: type, port: port,
-                texts: [
-                    Array("v=1".utf8), Array("n=\(nonce.hex)".utf8),
-                    Array("h=\(Self.mark(nonce, token))".utf8),
-                ]), random: &random)
+            configuration: LocalDiscoveryConfiguration(serviceType: type, port: port, texts: texts),
+            random: &random)
     }
 
-    fileprivate static func mark(_ nonce: [UInt8], _ token: NetworkToken) -> String {
-        let key = deriveKey(from: token.discoverySecret, label: "local discovery")
-        var bytes = key.exposedCopy()
+    /// Returns the TXT strings `h=...` and `r=...`.
+    fileprivate static func marks(
+        _ nonce: [UInt8], _ secrets: DiscoverySecrets, includingToken: Bool
+    ) -> [[UInt8]] {
+        [("h", includingToken ? secrets.token : nil), ("r", secrets.rotated)].compactMap {
+            name, secret in secret.map { Array("\(name)=\(mark(nonce, $0))".utf8) }
+        }
+    }
+
+    private static func mark(_ nonce: [UInt8], _ secret: SecretBytes) -> String {
+        var bytes = deriveKey(from: secret, label: "local discovery").exposedCopy()
         defer { zeroize(&bytes) }
         return Array(hmacSHA256(key: bytes, nonce).bytes.prefix(8)).hex
     }

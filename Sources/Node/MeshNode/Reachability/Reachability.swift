@@ -18,6 +18,7 @@ struct Reachability {
     let node: NodeID
     let listenPort: UInt16
     let token: NetworkToken
+    var secrets: DiscoverySecrets
     var paths: PathFinder
     var localDiscovery: LocalDiscovery?
     var dht: DHTParticipant?
@@ -39,12 +40,13 @@ struct Reachability {
         node = configuration.identity.node
         listenPort = configuration.listenPort
         token = configuration.token
+        secrets = DiscoverySecrets(token: token.discoverySecret)
         paths = PathFinder(
             configuration: PathConfiguration(
                 configuration, rules: rules, bootNonce: random.next() | 1))
         paths.setCanOpenSockets(configuration.canOpenSockets)
         if configuration.usesLocalDiscovery {
-            localDiscovery = LocalDiscovery(token, port: listenPort, random: &random)
+            localDiscovery = LocalDiscovery(secrets, port: listenPort, random: &random)
         }
         if configuration.mapsPorts {
             portMapper = PortMapper(internalPort: listenPort, random: &random)
@@ -171,6 +173,7 @@ extension NodeSettings {
             | Cluster.namesVoters | PathCapability.sendsClaims
             | (relay == .off ? 0 : PathCapability.relays)
             | (guessesPorts ? PathCapability.guessesPorts : 0)
+            | (isEphemeral ? Members.isEphemeral : 0)
     }
 }
 

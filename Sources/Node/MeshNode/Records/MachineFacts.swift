@@ -29,6 +29,8 @@ package struct MachineFacts: Hashable, Sendable {
         case networkResolvers = 8
         /// A ``LogConfirmation``. If absent, the admin log is empty.
         case adminLog = 9
+        /// Present, with an empty value, on an ephemeral node.
+        case ephemeral = 10
     }
 
     private var values: [UInt8: [UInt8]] = [:]

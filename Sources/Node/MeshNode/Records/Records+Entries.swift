@@ -18,6 +18,8 @@ extension Records {
 
     mutating func read(_ entry: LedgerEntry, _ mesh: MeshView, _ context: inout StepContext) {
         switch entry.bucket {
+        case LedgerBucket.members where ledger.isForgotten(entry.owner):
+            hidden[entry.owner] = .ephemeral
         case LedgerBucket.members:
             guard entry.id.isCertificate, !entry.isTombstone, entry.owner != node,
                 let certificate = rules.verify(entry.value), certificate.nodeID == entry.owner
@@ -58,6 +60,7 @@ extension Records {
     /// Reverts an entry that was removed without a tombstone, whether or not its owner is a member.
     mutating func forget(_ id: LedgerKey, _ mesh: MeshView, _ context: inout StepContext) {
         if id.bucket == GuestEntry.bucket { guestsAreStale = true }
+        if id.isCertificate { hidden[id.owner] = nil }
         guard id.owner != node else { return }
         switch id.bucket {
         case LedgerBucket.names:

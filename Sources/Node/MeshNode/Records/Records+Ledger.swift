@@ -18,7 +18,7 @@ package enum LedgerBucket {
 
 /// Passes messages and local writes to the ledger, and applies its results.
 extension Records {
-    private mutating func apply(_ results: [LedgerAction], _ context: inout StepContext) {
+    mutating func apply(_ results: [LedgerAction], _ context: inout StepContext) {
         var changed: [LedgerEntry] = []
         var erased: [LedgerKey] = []
         for result in results {
@@ -48,6 +48,7 @@ extension Records {
         ledger.receive(
             message, from: peer, at: context.now.boot, random: &context.random, into: &results)
         apply(results, &context)
+        for machine in ledger.takeForgottenByPeers() { context.emit(.forgottenByPeer(machine)) }
     }
 
     mutating func runLedgerTimers(_ context: inout StepContext) {

@@ -15,10 +15,12 @@ extension Records {
     }
 
     /// This node's record as stored in the ledger, possibly by a previous run.
-    var storedRecord: MachineRecord? {
+    var storedRecord: MachineRecord? { record(of: node) }
+
+    func record(of machine: NodeID) -> MachineRecord? {
         guard
             let entry = ledger.entry(
-                bucket: MachineRecord.bucket, key: MachineRecord.key, owner: node),
+                bucket: MachineRecord.bucket, key: MachineRecord.key, owner: machine),
             !entry.isTombstone
         else { return nil }
         return try? MachineRecord(decoding: entry.value)

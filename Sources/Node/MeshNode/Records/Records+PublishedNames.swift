@@ -152,6 +152,7 @@ extension Records {
                 }
             }
         }
+        result.removeAll { hidden[$0.author] != nil }
         return result.sorted { ($0.name, $0.author) < ($1.name, $1.author) }
     }
 }

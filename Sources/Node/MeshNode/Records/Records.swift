@@ -35,6 +35,8 @@ struct Records: Sendable {
     var certificate: MembershipCertificate
     var rules: MembershipRules
     var ledger: LedgerState
+    /// The forgotten machines whose entries are still in the ledger.
+    var hidden: [NodeID: ForgetCause] = [:]
 
     var plans: MeshAddressRanges
     var address = OwnAddress()

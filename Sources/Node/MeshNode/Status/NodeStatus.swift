@@ -128,10 +128,12 @@ extension Node {
         return matches.count == 1 ? matches.first : nil
     }
 
-    /// The live entries of one bucket or of all, sorted.
+    /// The live entries of one bucket or of all, sorted. Omits those of forgotten machines.
     package func ledgerEntries(bucket: String?) -> [LedgerEntry] {
-        if let bucket { return records.ledger.entries(bucket: bucket) }
-        return records.ledger.allEntries.filter { !$0.isTombstone }.sorted { $0.id < $1.id }
+        let entries =
+            bucket.map(records.ledger.entries)
+            ?? records.ledger.allEntries.filter { !$0.isTombstone }.sorted { $0.id < $1.id }
+        return entries.filter { records.hidden[$0.owner] == nil }
     }
 
     /// Whether an entry is still valid, given its bucket's lifetime and its owner's liveness.

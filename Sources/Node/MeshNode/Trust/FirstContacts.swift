@@ -31,6 +31,9 @@ struct FirstContacts: Sendable {
         isSaved = false
     }
 
+    /// The next save omits the node.
+    mutating func remove(_ node: NodeID) { times[node] = nil }
+
     /// Persists new entries if the rate limit allows it, or if `isForced` is set.
     mutating func save(
         of node: NodeID, and members: [NodeID: Member], isForced: Bool,

@@ -34,7 +34,9 @@ extension Node {
         let certificates = [configuration.certificate] + members.values.map(\.certificate)
         return TrustReport(
             members: reportMembers(certificates.sorted { $0.nodeID < $1.nodeID }),
-            pending: pendingNodes, ownerObjects: ownerObjects(certificates), ownStatus: ownStatus,
+            pending: pendingNodes,
+            ownerObjects: ownerObjects(certificates + records.retiredCertificates),
+            ownStatus: ownStatus,
             alarms: trust.alarms)
     }
 

@@ -1,0 +1,44 @@
+import AdminLog
+import MeshBase
+import MeshNode
+import Simulator
+import Testing
+
+extension Simulation {
+    func id(of index: Int) throws -> NodeID {
+        try #require(node(of: index)).configuration.identity.node
+    }
+
+    /// Runs until `isDone` holds, and fails the test if that takes longer than `seconds`.
+    func require(
+        _ what: String, within seconds: Int, sourceLocation: SourceLocation = #_sourceLocation,
+        _ isDone: (Simulation) -> Bool
+    ) throws {
+        let hasHappened = run(until: now + .seconds(seconds), isDone: isDone)
+        try #require(
+            hasHappened, "\(what): \(outstandingProblems)\n\(traceTail(30))",
+            sourceLocation: sourceLocation)
+    }
+
+    /// Signs a command with the root key and submits it on the first machine.
+    func administer(_ sign: (AdminSigner) throws -> AdminCommand) throws {
+        let first = try #require(node(of: 0))
+        let command = try sign(
+            AdminSigner(
+                key: rootKey, meshID: first.configuration.token.meshID,
+                state: first.adminLog.state, now: clock(of: 0).wall))
+        let result = perform(on: 0) { $0.submit(command, at: $1, into: &$2) }
+        try #require(result?.rejected.isEmpty == true)
+    }
+
+    /// Makes a node publish facts that have only this release.
+    func reportRelease(_ release: ProtocolRelease, on index: Int) throws {
+        var facts = MachineFacts()
+        facts.release = release
+        try perform(on: index) {
+            try $0.put(
+                bucket: MachineFacts.bucket, key: MachineFacts.key, value: facts.encoded, at: $1,
+                into: &$2)
+        }
+    }
+}
