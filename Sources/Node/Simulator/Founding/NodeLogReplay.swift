@@ -225,6 +225,8 @@ extension NodeLogReplay {
         case .operatorReset: tell("an operator runs `cluster reset`")
         case .addressable(let isAddressable):
             tell(isAddressable ? "the node has an IPv4 address" : "the node has no IPv4 address")
+        case .owner(let owner, _):
+            tell(owner.map { "the owner key is \($0.short)" } ?? "the node awaits its owner")
         case .message, .certificate, .reset, .datastoreReady, .datastoreFailed, .datastoreFenced,
             .namesVoters, .timeout:
             break
