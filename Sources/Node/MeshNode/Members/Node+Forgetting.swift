@@ -19,11 +19,6 @@ struct ForgettingSchedule: Sendable {
 /// 3. An ephemeral node's entries are also erased, because there is no limit to such nodes.
 /// 4. Forgetting is no revocation: a hello or a report that the machine is alive admits it again.
 extension Node {
-    /// The highest version of a machine's ledger entries, which a `forget` entry specifies.
-    package func ledgerVersion(of machine: NodeID) -> OwnerVersion {
-        records.ledger.version(of: machine)
-    }
-
     mutating func forgetIfDue(at now: Now, into actions: inout [NodeAction]) {
         guard forgetting.isStale || forgetting.deadline.map({ $0 <= now.boot }) == true else {
             return
