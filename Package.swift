@@ -328,7 +328,7 @@ let package = Package(
             "RuntimeTests",
             values + [
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
-                "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
+                "AdminLog", "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
             ]),
         tests("ProcessSupportTests", ["ProcessSupport"]),
         tests("EdgeVPNTests", ["EdgeVPN", "MeshNode"]),

@@ -42,7 +42,9 @@ struct EntryTests {
         let entries = try Self.bodies.map { try sign($0, by: root) }
         let batch = AdminEntry.encode(batch: entries)
         #expect(try AdminEntry.decode(batch: batch) == entries)
-        #expect(sha256(batch).description == "GOLDEN")
+        #expect(
+            sha256(batch).description
+                == "b08dbb63c2c6266b11644570c015b6da4d5cfb882c01693a7c46cd4eb5d8cf68")
         let forget = try sign(.forget(node("a"), through: 9), by: root, second: 2)
         let fields: [[UInt8]] = [
             [10], root.publicKey.bytes.bytes, [0, 0, 0, 0, 0, 0, 0, 2], [0, 0, 0, 40],

@@ -7,14 +7,14 @@ import Storage
 ///
 ///     admin-log          the entries and the pinned owners
 ///     discovery-secret   the latest rotated secret
-final class AdminLogStore {
+package final class AdminLogStore {
     private let path: String
     private let log: AppendedFile
     private let secretFile: AtomicFile
     private var stored: (log: [UInt8], secret: SecretBytes?)
     private var unsavedSecret: SecretBytes?
     /// Why the latest changes are not durable.
-    private(set) var problem: StorageError?
+    package private(set) var problem: StorageError?
 
     init(_ directory: StateDirectory) throws(StorageError) {
         path = directory.path(of: "admin-log")
@@ -33,7 +33,9 @@ final class AdminLogStore {
     /// Evaluates the stored log. Call it once.
     ///
     /// - Throws: if the log is damaged. An empty log in its place would readmit revoked machines.
-    func restore(_ configuration: AdminLogConfiguration) throws(StorageError) -> AdminLogInstance {
+    package func restore(_ configuration: AdminLogConfiguration) throws(StorageError)
+        -> AdminLogInstance
+    {
         defer { stored = ([], nil) }
         do throws(AdminFileProblem) {
             return try AdminLogInstance(configuration, restoring: stored.log, secret: stored.secret)

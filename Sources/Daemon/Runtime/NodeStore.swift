@@ -35,7 +35,7 @@ package final class NodeStore {
     private let leases: RegisterFile
     private let leaseVoters: AtomicFile
     private let ledger: LedgerFile
-    let adminLog: AdminLogStore
+    package let adminLog: AdminLogStore
     private let firstContacts: AtomicFile
     private let timestamp: AtomicFile
     private let peers: AtomicFile

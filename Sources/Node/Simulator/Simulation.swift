@@ -30,6 +30,8 @@ package final class Simulation {
     var withoutUDP: Set<Int> = []
     /// The machines whose kernels corrupt GSO sends.
     package var machinesWithBrokenGSO: Set<Int> = []
+    /// The machines that ignore the admin log, as earlier releases do.
+    package var machinesWithoutAdminLog: Set<Int> = []
     var diskLosses = 0
     /// The sender and receiver pairs whose first handshake initiation has been dropped.
     var initiationsLost: Set<[Int]> = []
@@ -308,7 +310,15 @@ package final class Simulation {
             step(machine, .datagram(bytes, from: source))
             return
         }
-        for input in machine.openPacket(bytes, from: source, at: now) { step(machine, input) }
+        for input in machine.openPacket(bytes, from: source, at: now) {
+            if machinesWithoutAdminLog.contains(machine.index),
+                case .controlFrame(let payload, _) = input,
+                (try? ControlFrame(decoding: payload))?.kind == .adminLog
+            {
+                continue
+            }
+            step(machine, input)
+        }
     }
 
     /// Returns the datagrams that a machine has received since ``recordsDatagrams`` was set, oldest
