@@ -87,6 +87,7 @@ struct DiscoverySecretTests {
         let world = try mesh(usesDHT: usesDHT)
         try closeToken(world)
         try world.administer { try $0.rotate(to: secret(2)) }
+        #expect(publishing(world).isEmpty, "although no member has confirmed yet")
         #expect(!world.run(until: world.now + .seconds(5)) { !publishing($0).isEmpty })
         world.crash(2)
         restartAfterMoves(world)

@@ -77,15 +77,12 @@ struct ForgettingTests {
             isShown(gone, on: [0], world) && isShown(gone, on: [1], world), "the entry is spent")
     }
 
-    @Test("A forget entry neither hides a running machine nor exhausts its ledger versions")
+    @Test("A forget entry does not hide a running machine")
     func runningMachineIsUnaffected() throws {
         let world = try mesh(2)
-        try forget(try world.id(of: 1), in: world, through: .max - 1)
-        world.run(until: world.now + .seconds(30))
-        for value in [1, 2] as [UInt8] { world.write([value], key: "k", on: 1) }
-        world.run(until: world.now + .seconds(2))
-        #expect(world.node(of: 0)?.ledgerEntries(bucket: "users").map(\.value) == [[2]])
-        #expect(world.outstandingProblems.isEmpty)
+        let machine = try world.id(of: 1)
+        try forget(machine, in: world, through: .max)
+        #expect(!world.run(until: world.now + .seconds(30)) { !isShown(machine, on: [0], $0) })
     }
 
     @Test("A forgotten machine keeps its address while the datastore lists it")

@@ -56,14 +56,11 @@ extension LedgerState {
         return forgottenByPeers
     }
 
-    /// Writes this node's certificate entry again, with a version above `version`.
+    /// Writes this node's certificate entry again, which ends the peers' marks.
     package mutating func renewCertificate(
-        above version: OwnerVersion, at now: BootInstant, random: inout SeededGenerator,
-        into actions: inout [LedgerAction]
+        at now: BootInstant, random: inout SeededGenerator, into actions: inout [LedgerAction]
     ) {
-        // Another party chooses `version`, and must not be able to exhaust the counter.
-        guard version < 1 << 62, let certificate = certificate(of: local) else { return }
-        counter = max(counter, version)
+        guard let certificate = certificate(of: local) else { return }
         _ = try? write(
             .certificate(of: local), value: certificate, at: now, random: &random, into: &actions)
     }

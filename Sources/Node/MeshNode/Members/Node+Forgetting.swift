@@ -18,6 +18,7 @@ struct ForgettingSchedule: Sendable {
 ///    address claim, and its ledger entries are hidden (Records+Forgetting).
 /// 3. An ephemeral node's entries are also erased, because there is no limit to such nodes.
 /// 4. Forgetting is no revocation: a hello or a report that the machine is alive admits it again.
+///    The machine then confirms the `forget` entry in its facts, a write that the entry does not cover.
 extension Node {
     mutating func forgetIfDue(at now: Now, into actions: inout [NodeAction]) {
         guard forgetting.isStale || forgetting.deadline.map({ $0 <= now.boot }) == true else {
@@ -31,7 +32,6 @@ extension Node {
     mutating func updateForgotten(isStarting: Bool = false) {
         forgetting = ForgettingSchedule()
         let retired = adminLog.state.forgotten
-        if let version = retired[id] { records.announceReturn(above: version, &context) }
         for machine in records.retired.sorted() where forgetCause(of: machine) == nil {
             records.recall(machine, &context)
         }

@@ -65,23 +65,14 @@ extension Records {
         apply(results, &context)
     }
 
-    // MARK: - This machine
-
-    /// Ends the effect of a `forget` entry for this machine, also for the time after it stops again.
-    mutating func announceReturn(above version: OwnerVersion, _ context: inout StepContext) {
-        guard ledger.version(of: node) <= version else { return }
-        var results: [LedgerAction] = []
-        ledger.renewCertificate(
-            above: version, at: context.now.boot, random: &context.random, into: &results)
-        apply(results, &context)
-    }
-
     /// Sets the fact for the first facts of this run. Peers reject the certificate entry of an
     /// ephemeral run, so a node that has become permanent writes it again.
     mutating func declareEphemeral(_ isEphemeral: Bool, _ context: inout StepContext) {
         let stored = ledger.entry(bucket: MachineFacts.bucket, key: MachineFacts.key, owner: node)
         facts.isEphemeral = isEphemeral
         guard !isEphemeral, MachineFacts(decoding: stored?.value ?? []).isEphemeral else { return }
-        announceReturn(above: ledger.version(of: node), &context)
+        var results: [LedgerAction] = []
+        ledger.renewCertificate(at: context.now.boot, random: &context.random, into: &results)
+        apply(results, &context)
     }
 }
