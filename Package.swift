@@ -247,7 +247,7 @@ let package = Package(
         fuzzing("Paths", values + ["PathDiscovery"]),
         fuzzing("Members", values + cores + ["MeshNode", "Simulator"]),
         fuzzing("Pairing", values + ["Pairing"]),
-        fuzzing("AdminLog", ["AdminLog", "Cryptography", "MeshBase"]),
+        fuzzing("AdminLog", values + ["AdminLog", "MeshNode"]),
         fuzzing("Packets", values + ["DataPlane", "WireGuard", "LinuxIO"]),
         fuzzing(
             "Daemon",

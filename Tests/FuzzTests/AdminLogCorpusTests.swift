@@ -10,7 +10,7 @@ struct AdminLogCorpusTests {
         let seeds = try Corpus.seeds(of: "admin")
         #expect(seeds.count >= 8)
         for bytes in seeds {
-            for choice: UInt8 in 0..<3 { fuzzAdminLog([choice] + bytes.dropFirst()) }
+            for choice: UInt8 in 0..<4 { fuzzAdminLog([choice] + bytes.dropFirst()) }
             for index in bytes.indices.prefix(32) {
                 var changed = bytes
                 changed[index] ^= 0x21

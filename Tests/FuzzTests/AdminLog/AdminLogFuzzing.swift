@@ -7,10 +7,11 @@ import MeshBase
 package func fuzzAdminLog(_ input: [UInt8]) {
     guard let choice = input.first else { return }
     let bytes = Array(input.dropFirst())
-    switch choice % 3 {
+    switch choice % 4 {
     case 0: fuzzDecoders(bytes)
     case 1: fuzzSignedEntries(bytes)
-    default: fuzzExchange(bytes)
+    case 2: fuzzExchange(bytes)
+    default: fuzzTokens(bytes)
     }
 }
 

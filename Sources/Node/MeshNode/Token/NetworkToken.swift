@@ -36,6 +36,8 @@ package struct NetworkToken: Sendable {
     /// The signed bootstrap policy. Without one, no cluster is bootstrapped.
     package var policy: GenesisPolicy?
     var policySignature: Signature?
+    /// The mesh's owner when this invitation was created; `nil` unless the token is an invitation.
+    package internal(set) var invitationOwner: NodeID?
     /// Trailing fields from a later release, which `token grow` preserves.
     private var unknownFields: [UInt8] = []
     /// Whether this value was derived from an edgevpn token. Not stored in the text.
@@ -43,8 +45,9 @@ package struct NetworkToken: Sendable {
 
     package static let prefix = "evpn1"
     package static let defaultMTU: UInt16 = 1_420
-    /// Version 2 has voter grants; a token without any is written as version 1.
-    static let layoutVersion: UInt8 = 2
+    /// Version 2 has voter grants; a token without any is written as version 1. Version 3 is an
+    /// invitation.
+    static let layoutVersion: UInt8 = 3
     /// The maximum number of voters in a policy.
     static let voterGrantLimit = GenesisPolicy.voterLimitMaximum
     static let checksumCount = 4
@@ -229,7 +232,7 @@ extension NetworkToken {
     package var text: String {
         var writer = ByteWriter(capacity: 1_024)
         let isFirstLayout = voterGrants.isEmpty && unknownFields.isEmpty
-        writer.write(isFirstLayout ? 1 : Self.layoutVersion)
+        writer.write(UInt8(isInvitation ? 3 : isFirstLayout ? 1 : 2))
         writer.write(raw: meshID)
         writer.write(root)
         writer.write(raw: discoverySecret.exposedCopy())
@@ -249,11 +252,13 @@ extension NetworkToken {
         }
         writer.write(long: policy?.encoded ?? [])
         if let policySignature { writer.write(raw: policySignature.bytes) }
-        if !isFirstLayout {
+        if let invitationOwner {
+            writer.write(invitationOwner)
+        } else if !isFirstLayout {
             writer.write(UInt8(voterGrants.count))
             for grant in voterGrants { grant.encode(into: &writer) }
-            writer.write(raw: unknownFields)
         }
+        writer.write(raw: unknownFields)
         let checksum = sha256(writer.bytes).bytes.prefix(Self.checksumCount)
         return Self.prefix + (writer.bytes + checksum).base64URL
     }
@@ -329,12 +334,13 @@ extension NetworkToken {
             policy = try GenesisPolicy(decoding: policyBytes)
             policySignature = Signature(try reader.readBytes(64))
         }
-        if version > 1 {
+        if version == 2 {
             let count = Int(try reader.readByte())
             guard count <= Self.voterGrantLimit else { throw TokenProblem.badField("voters") }
             for _ in 0..<count { voterGrants.append(try IssuerDelegation(from: &reader)) }
-            unknownFields = reader.readRest()
         }
+        if version == 3 { invitationOwner = try reader.readNodeID() }
+        if version > 1 { unknownFields = reader.readRest() }
         try reader.finish()
     }
 
@@ -343,8 +349,11 @@ extension NetworkToken {
         guard Self.isValidAddressRange(ipv4Range) else { throw .badField("IPv4 range") }
         guard (1_280...9_000).contains(mtu) else { throw .badField("MTU") }
         guard !issuers.isEmpty else { throw .badField("list of issuers") }
+        guard !isInvitation || issuers.map(\.delegation.roles) == [.member] else {
+            throw .badField("list of issuers")
+        }
         for issuer in issuers {
-            guard issuer.delegation.isValid(meshID: meshID, root: root),
+            guard issuer.delegation.isValid(meshID: meshID, root: invitationIssuer ?? root),
                 issuer.delegation.issuer == issuer.key.publicKey
             else { throw .badSignature("issuer") }
         }

@@ -7,6 +7,11 @@ extension NetworkToken {
     package func granting(voter: NodeID, adminKeyFile: String) throws(CommandFailure)
         -> NetworkToken
     {
+        guard !isInvitation else {
+            throw CommandFailure.usageError(
+                "--token-file", "this is an invitation, which cannot grant the voter role",
+                fix: "use the token that `edgevpn-swift token new` printed")
+        }
         guard policy?.mode == .voters else {
             throw CommandFailure.usageError(
                 "--token-file", "this token does not use a list of voters",

@@ -14,6 +14,13 @@ package struct TokenSummary: Codable {
         var foundsFromTokenAlone: Bool
     }
 
+    struct Invitation: Codable {
+        /// The public key that identifies the invitation in the admin log.
+        var issuer: String
+        /// The owner's public key when the invitation was created.
+        var owner: String
+    }
+
     var name: String
     var meshID: String
     var root: String
@@ -34,6 +41,8 @@ package struct TokenSummary: Codable {
     var founder: String?
     /// Present for a token of edgevpn or Kairos.
     var isPredecessors: Bool?
+    /// Present for an invitation. Its uses and its expiry are in the admin log.
+    var invitation: Invitation?
 
     package init(_ token: NetworkToken) {
         name = token.name
@@ -44,6 +53,9 @@ package struct TokenSummary: Codable {
         dht = "\(token.dht)"
         epoch = Int(token.epoch)
         if token.isDerived { isPredecessors = true }
+        if let issuer = token.invitationIssuer, let owner = token.invitationOwner {
+            invitation = Invitation(issuer: "\(issuer)", owner: "\(owner)")
+        }
         peers = token.peerHints
         grants = token.grantsVoters ? ["member", "voter"] : ["member"]
         issuers = token.issuers.map { "\($0.delegation.issuer)" }
@@ -78,8 +90,13 @@ package struct TokenSummary: Codable {
             ["peers", peers.isEmpty ? "none" : peers.joined(separator: ", ")],
             ["grants", grants.joined(separator: ", ")],
         ]
-        for issuer in issuers { rows.append(["issuer", issuer]) }
-        if let founder {
+        for issuer in issuers {
+            rows.append([invitation == nil ? "issuer" : "invitation", issuer])
+        }
+        if let invitation {
+            rows.append(["owner", invitation.owner])
+            rows.append(["bootstrap", "never: an invited node only joins an existing cluster"])
+        } else if let founder {
             rows.append([
                 "bootstrap",
                 "node \(founder.prefix(8)) bootstraps the cluster, and all other nodes join it",
@@ -97,7 +114,7 @@ package struct TokenSummary: Codable {
                 "bootstrap", "disabled: the token has no bootstrap policy (see token new --nodes)",
             ])
         }
-        if let voters {
+        if let voters, invitation == nil {
             rows.append(["voters", voters.isEmpty ? "none listed" : voters.joined(separator: ", ")])
         }
         if isPredecessors == true {
