@@ -106,9 +106,10 @@ struct ConfiguredNodeOptions: ParsableArguments {
                 return nil
             }
             return try await client.ask(operation)
-        } catch APIClientError.unreachable(let address) {
+        } catch {
+            guard case .unreachable(let address) = error else { throw error }
             let isOwn = address == configured ?? DefaultAPIAddress.forCommands
-            guard namesFiles || isOwn else { throw APIClientError.unreachable(address) }
+            guard namesFiles || isOwn else { throw error }
             return nil
         }
     }

@@ -12,10 +12,16 @@ extension MeshTests {
         /// Each list is one option's values, which the test cycles through.
         private static let cycles: [[String]] = [
             ["set --exit-node rita", "set --exit-node router", "unset exit-node"],
-            ["set --route 192.168.60.8/29", "set --route fd60::/64 --route 10.9.0.0/24", "unset route"],
+            [
+                "set --route 192.168.60.8/29", "set --route fd60::/64 --route 10.9.0.0/24",
+                "unset route",
+            ],
             ["set --accept-routes 198.51.100.0/24", "unset accept-routes"],
             ["set --dns-upstream 127.0.0.1:5300", "set --dns off", "unset dns dns-upstream"],
-            ["set --dns-integration off", "set --dns-route corp=127.0.0.1:5300", "unset dns-integration dns-route"],
+            [
+                "set --dns-integration off", "set --dns-route corp=127.0.0.1:5300",
+                "unset dns-integration dns-route",
+            ],
         ]
 
         private struct Subject {
@@ -23,7 +29,8 @@ extension MeshTests {
             let system: ResolverLab
 
             func change(_ command: String) async throws {
-                let result = try await scene.anna.ask(command.split(separator: " ").map(String.init))
+                let result = try await scene.anna.ask(
+                    command.split(separator: " ").map(String.init))
                 try #require(result.status == 0, "\(command): \(result.output)")
             }
 
@@ -65,7 +72,8 @@ extension MeshTests {
             }
         }
 
-        @Test("100 changes lose no packet, and leave the host like a restart with the final settings")
+        @Test(
+            "100 changes lose no packet, and leave the host like a restart with the final settings")
         func hundredChanges() async throws {
             try await withMesh { mesh in
                 let scene = try await ExitNodeTests.Scene(mesh)
@@ -119,8 +127,11 @@ extension MeshTests {
         /// Hides nft in anna's mount namespace, and then makes it fail.
         private func rejectExitNode(_ anna: Subject) async throws {
             let path = try await anna.shell("readlink -nf $(command -v nft)")
-            for (stand, cause) in [("/dev/null", "not installed"), ("/bin/false", "cannot install")] {
-                try #require(try await anna.system.run(["mount", "--bind", stand, path]).status == 0)
+            for (stand, cause) in [
+                ("/dev/null", "not installed"), ("/bin/false", "cannot install"),
+            ] {
+                try #require(
+                    try await anna.system.run(["mount", "--bind", stand, path]).status == 0)
                 let result = try await anna.scene.anna.ask(
                     ["set", "--exit-node", "rita", "--hostname", "other"])
                 #expect(result.status != 0 && result.output.contains(cause), "\(result.output)")
@@ -147,7 +158,9 @@ extension MeshTests {
             #expect(try await scene.count("leaked") == 0)
 
             // The crash guard runs only without the kill switch, and removes nothing when it stops.
-            for (command, hasGuard) in [("set --exit-fallback direct", true), ("unset exit-fallback", false)] {
+            for (command, hasGuard) in [
+                ("set --exit-fallback direct", true), ("unset exit-fallback", false),
+            ] {
                 try await anna.change(command)
                 let state = try await anna.hostState(of: node)
                 #expect(state.contains { $0.contains("internal-host-guard") } == hasGuard)
@@ -167,7 +180,8 @@ extension MeshTests {
                 try await scene.rita.host.pings("192.168.60.9")
             }
             try await anna.change("unset route accept-routes")
-            #expect(try await !scene.anna.host.ip("route get \(Self.world[0])").contains("edgevpn0"))
+            #expect(
+                try await !scene.anna.host.ip("route get \(Self.world[0])").contains("edgevpn0"))
             try await eventually("rita has no route to the printer") {
                 try await !scene.rita.host.ip("route").contains("192.168.60.8/29")
             }
@@ -201,7 +215,10 @@ extension MeshTests {
         /// Waits for replies to later requests, and expects no gap before them.
         private func expectNoLoss(_ ping: LabProcess) async throws {
             func replies() -> Set<Int> {
-                Set(ping.output.matches(of: /bytes from \S+ icmp_seq=(\d+) /).compactMap { Int($0.1) })
+                Set(
+                    ping.output.matches(of: #/bytes from \S+ icmp_seq=(\d+) /#).compactMap {
+                        Int($0.1)
+                    })
             }
             let last = try #require(replies().max()) + 10
             try await ping.waitForOutput("icmp_seq=\(last + 10) ")
