@@ -193,8 +193,16 @@ let package = Package(
                 "LinuxIO", "MeshBase", "MeshNode", "ProcessSupport", "Storage", "YAML",
             ]),
         module(
+            "Tools/Administration",
+            [
+                "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
+                "LinuxIO",
+                "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
+            ]),
+        module(
             "Tools/Enrollment",
             [
+                "Administration",
                 "CQRCode", "Configuration", "Consensus", "Cryptography", "DNS", "Daemon", "HTTPAPI",
                 "HostNetwork", "Installer", "Ledger", "LinuxIO", "Membership", "MeshBase",
                 "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
@@ -210,6 +218,7 @@ let package = Package(
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
+                "Administration",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "SimulationRunner", "Simulator",
@@ -294,6 +303,7 @@ let package = Package(
         tests(
             "OperationsTests",
             [
+                "AdminLog",
                 "Operations", "HTTPAPI", "Runtime", "Configuration", "Simulator", "Consensus",
                 "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
                 "Daemon", "ProcessSupport", logging,
@@ -352,6 +362,9 @@ let package = Package(
             ]),
         tests("SimulationRunnerTests", ["ProcessSupport", "SimulationRunner", "Simulator"]),
         tests("NodeClientTests", ["NodeClient", "Operations", "ProcessSupport"]),
+        tests(
+            "AdministrationTests",
+            ["Administration", "Cryptography", "MeshBase", "Operations", "ProcessSupport"]),
         tests("CommandTests", []),
         tests(
             "ReleasedTests",

@@ -7,7 +7,10 @@ struct HelpTests {
     func groups() throws {
         let groups = try CommandHelp.groups()
         #expect(
-            groups.map(\.title) == ["Get started", "Inspect", "Network", "Cluster", "Advanced"])
+            groups.map(\.title) == [
+                "Get started", "Configure", "Inspect", "Network", "Membership", "Cluster",
+                "Advanced",
+            ])
         let all = try CommandHelp.root().listedSubcommands.map(\.commandName)
         #expect(groups.flatMap(\.commands).sorted() == all.sorted())
     }
@@ -16,7 +19,8 @@ struct HelpTests {
         "The main commands show an example",
         arguments: [
             "token", "token new", "status", "peers", "ping", "dns", "expose", "guest", "revoke",
-            "cluster", "elect", "lock", "wait-for", "ledger", "tunnel",
+            "cluster", "elect", "lock", "wait-for", "ledger", "tunnel", "invite", "admin",
+            "withdraw",
         ])
     func examples(_ command: String) throws {
         let help = try Program.run(command.components(separatedBy: " ") + ["--help"])
@@ -48,7 +52,7 @@ struct HelpTests {
         #expect(outcome.code == 1 && outcome.errors.contains("/nonexistent/api.sock"))
     }
 
-    @Test("revoke and withdraw are the same command", arguments: ["revoke", "withdraw"])
+    @Test("revoke accepts the options of withdraw", arguments: ["revoke", "withdraw"])
     func revoke(_ name: String) throws {
         let outcome = try Program.run([name, "--before-epoch", "2", "--admin-key", "/nonexistent"])
         #expect(outcome.code == 3 && outcome.errors.contains("--force"))

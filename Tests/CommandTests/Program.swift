@@ -42,8 +42,9 @@ enum Program {
             errors: String(decoding: complained, as: UTF8.self))
     }
 
-    /// Without any EDGEVPN variable.
+    /// Without any EDGEVPN variable, and without a directory in which `token new` could leave keys.
     static let base = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("EDGEVPN") }
+        .merging(["XDG_CONFIG_HOME": "/dev/null"]) { $1 }
 
     /// Runs `body` with a temporary directory.
     static func withDirectory(_ body: (String) throws -> Void) throws {

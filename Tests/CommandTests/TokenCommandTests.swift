@@ -3,7 +3,7 @@ import Testing
 
 @Suite("token and id")
 struct TokenCommandTests {
-    @Test("token new prints one line and warns that the admin key is not saved")
+    @Test("token new prints one line, and only warns if it cannot save the admin key")
     func newPrintsOneLineAndWarnsThatTheRootKeyIsGone() throws {
         let made = try Program.run(["token", "new", "--nodes", "3"])
         #expect(made.code == 0 && made.lines.count == 1)
@@ -11,6 +11,25 @@ struct TokenCommandTests {
         #expect(made.errors.contains("--admin-key"))
         let other = try Program.run(["token", "new", "--nodes", "3"])
         #expect(other.output != made.output)
+    }
+
+    @Test("token new saves one private key for each mesh, unless --no-save-key is passed")
+    func savesKeyByDefault() throws {
+        try Program.withDirectory { home in
+            let environment = ["HOME": home, "XDG_CONFIG_HOME": ""]
+            let directory = "\(home)/.config/edgevpn"
+            let new = ["token", "new", "--nodes", "3"]
+            let without = try Program.run(new + ["--no-save-key"], environment: environment)
+            #expect(without.code == 0 && !FileManager.default.fileExists(atPath: directory))
+            let made = try (1...2).map { _ in try Program.run(new, environment: environment) }
+            #expect(made.allSatisfy { $0.code == 0 && $0.lines.count == 1 })
+            let files = try FileManager.default.contentsOfDirectory(atPath: directory)
+            #expect(try files.count == 2 && Program.mode(of: directory) == 0o700)
+            for path in files.map({ "\(directory)/\($0)" }) {
+                #expect(try Program.mode(of: path) == 0o600)
+                #expect(made.contains { $0.errors.contains(path) })
+            }
+        }
     }
 
     @Test("--admin-key saves the key and never overwrites a file")

@@ -17,7 +17,7 @@ private let layers: [String: Int] = [
     "Operations": 8,
     "Daemon": 10,
     "EdgeVPN": 11,
-    "Demo": 11, "Installer": 11, "NodeClient": 11, "SimulationRunner": 11,
+    "Administration": 11, "Demo": 11, "Installer": 11, "NodeClient": 11, "SimulationRunner": 11,
     "Enrollment": 12,
     "edgevpn-swift": 13,
 ]

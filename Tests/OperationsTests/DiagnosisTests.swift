@@ -39,6 +39,31 @@ struct DiagnosisTests {
         #expect(fix.contains("`edgevpn-swift set --peer '[fd00::1]:7' --peer HOST:PORT`"))
     }
 
+    @Test("Membership findings follow the admin log, and a pending node is not called revoked")
+    func membership() throws {
+        var trust = TrustModel(meshID: "00", node: "1", root: "r", owner: "r")
+        trust.members = [TrustMemberModel(id: "2", hostname: "b")]
+        var diagnosis = try diagnosis()
+        func levels() -> [String: DoctorFinding.Level] {
+            diagnosis.trust = trust
+            let findings = diagnosis.report.findings.filter { $0.section == "membership" }
+            return Dictionary(uniqueKeysWithValues: findings.map { ($0.code, $0.level) })
+        }
+        #expect(levels() == [:])
+        diagnosis.status.cluster.phase = .ready
+        trust.members[0].outdated = true
+        #expect(levels() == ["token-open": .note, "members-outdated": .note])
+        (trust.tokenOpen, trust.needsRotation, trust.status) = (false, true, .pending)
+        trust.alarms = [AdminAlarmModel(.logFull)]
+        diagnosis.details?.warnings = [NodeWarning(.revoked, "excluded")]
+        #expect(
+            levels() == [
+                "members-outdated": .problem, "secret-not-rotated": .note, "node-pending": .problem,
+                "admin-log-full": .problem,
+            ])
+        #expect(!diagnosis.report.findings.contains { $0.code == "node-revoked" })
+    }
+
     @Test("A node of an earlier release gets no command that would replace an unknown list")
     func earlierRelease() throws {
         var diagnosis = try diagnosis(node: #", "warnings": ["w"]"#, ignoredRoute, details: nil)

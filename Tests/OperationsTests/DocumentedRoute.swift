@@ -44,6 +44,17 @@ extension DocumentedRoute {
             Self(
                 RevokeMembership.self, "revoke", "Publish a revocation",
                 "`entryBase64` is a ledger entry signed with the admin key."),
+            Self(
+                ShowTrust.self, "getTrust",
+                "Get the members, pending nodes, invitations and admin keys"),
+            Self(ShowAdminLog.self, "getAdminLog", "List and export the admin log"),
+            Self(
+                SubmitAdminEntries.self, "submitAdminEntries", "Apply a signed admin command",
+                "`revoke`, `token close`, `invite`, `admit`, `rotate`, `forget` and `admin` sign "
+                    + "entries and send them here. The node applies all entries or none."),
+            Self(
+                ImportAdminLog.self, "importAdminLog", "Import another node's admin log",
+                "The node keeps the valid entries and reports the others."),
             Self(ShowConfig.self, "getConfig", "Get each option's value and source"),
             Self(
                 ChangeConfig.self, "changeConfig", "Save or remove option values",

@@ -1,4 +1,6 @@
+import AdminLog
 import Consensus
+import Cryptography
 import Foundation
 import HTTPAPI
 import MeshBase
@@ -54,6 +56,26 @@ struct OperationTests {
                 "POST", "/v1/guests", #"{"name":"phone","publicKey":"\#(key)","allowExit":true}"#)
             #expect(exit.status == 400 && exit.text.contains("--offer-exit"), "\(exit.text)")
             #expect(await node.ask("GET", "/v1/guests").text == "[]")
+        }
+    }
+
+    @Test("The admin log rejects malformed entries, and entries that no admin signed")
+    func adminLog() async throws {
+        try await withNode { node in
+            let meshID = await node.runtime.status().meshID
+            let key = SigningKey(seed: SecretBytes(copying: [UInt8](repeating: 7, count: 32)))
+            let entry = try AdminEntry(
+                .admit([key.publicKey]), key: key, meshID: meshID, date: WallTime(seconds: 0))
+            let fields = #""entriesBase64":"\#(AdminEntry.encode(batch: [entry]).base64)""#
+            for (body, status) in [
+                ("{}", 400), (#"{"entriesBase64":"AAAA"}"#, 400),
+                (#"{\#(fields),"secretBase64":"AAAA"}"#, 400), ("{\(fields)}", 409),
+            ] {
+                #expect(await node.ask("POST", "/v1/admin-log", body).status == status, "\(body)")
+            }
+            let imported = await node.ask("POST", "/v1/admin-log/import", "{\(fields)}")
+            #expect(imported.text.contains(#""rejected":{"\#(entry.hash)":"#), "\(imported.text)")
+            #expect(await node.ask("GET", "/v1/admin-log").text.contains(#""entries":[]"#))
         }
     }
 

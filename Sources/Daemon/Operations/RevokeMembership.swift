@@ -15,12 +15,12 @@ package struct RevokeMembership: NodeOperation, Codable {
     package func perform(on node: RunningNode) async throws(APIError) -> EmptyAnswer {
         guard let bytes = decodeBase64(entryBase64) else {
             throw APIError(
-                .invalid, "entryBase64 is not base64", fix: "use `edgevpn-swift revoke`")
+                .invalid, "entryBase64 is not base64", fix: "use `edgevpn-swift withdraw`")
         }
         guard let entry = try? LedgerEntry(decoding: bytes) else {
             throw APIError(
                 .invalid, "entryBase64 is not a valid ledger entry",
-                fix: "use `edgevpn-swift revoke`")
+                fix: "use `edgevpn-swift withdraw`")
         }
         try await node.write { state, now, actions throws(Refusal) in
             if let reason = state.adopt(entry, at: now, into: &actions) {
@@ -53,7 +53,7 @@ package struct RevokeMembership: NodeOperation, Codable {
                     .unavailable, "the ledger cannot accept more revocations",
                     fix: "revoke several machines in one command, or revoke the issuer")
             case .policy, .signature, .malformed, .certificate, .noCertificate, .stranger, .busy,
-                .unexpected:
+                .unexpected, .forgotten:
                 APIError(
                     .refused, "the entry is not signed with this mesh's admin key",
                     fix: "pass the --admin-key file that `token new` wrote for this mesh")

@@ -95,6 +95,11 @@ extension Node {
     /// All other nodes with a verified certificate.
     package var members: [NodeID: Member] { membership.known }
 
+    /// The highest version among a machine's ledger entries, which a `forget` entry specifies.
+    package func ledgerVersion(of machine: NodeID) -> UInt64 {
+        records.ledger.version(of: machine)
+    }
+
     /// The members with which this node keeps permanent sessions.
     package var wantedSessions: Set<NodeID> { membership.wantedSessions }
 

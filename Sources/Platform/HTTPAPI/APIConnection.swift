@@ -37,9 +37,10 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
             head = received
             body = []
         case .body(let buffer):
-            guard body.count + buffer.readableBytes <= Routes.bodyLimit else {
+            let limit = Routes.bodyLimit(for: head?.uri ?? "")
+            guard body.count + buffer.readableBytes <= limit else {
                 let failure = APIError(
-                    .invalid, "the request body is larger than \(Routes.bodyLimit) bytes",
+                    .invalid, "the request body is larger than \(limit) bytes",
                     fix: "send a smaller body")
                 return write(APIResponse(failure), keepAlive: false)
             }

@@ -75,6 +75,12 @@ package struct Endpoint: Sendable {
 package struct Routes: Sendable {
     /// A ledger value has at most 4 KiB; base64 and JSON escapes fit well into this.
     package static let bodyLimit = 65_536
+    /// Holds the largest entry of the admin log, 512 KiB, in base64.
+    package static let adminLogBodyLimit = 1_048_576
+
+    static func bodyLimit(for target: String) -> Int {
+        target.hasPrefix("/v1/admin-log") ? adminLogBodyLimit : bodyLimit
+    }
 
     private let endpoints: [Endpoint]
 

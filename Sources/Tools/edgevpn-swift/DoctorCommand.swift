@@ -1,3 +1,4 @@
+import Administration
 import ArgumentParser
 import Daemon
 import Operations
@@ -17,9 +18,10 @@ struct DoctorCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let report = await Doctor.report(
-            client: try node.client(timeout: .seconds(3)),
-            slowClient: try node.client(timeout: Doctor.diagnosisTimeout))
+        let client = try node.client(timeout: .seconds(3))
+        var report = await Doctor.report(
+            client: client, slowClient: try node.client(timeout: Doctor.diagnosisTimeout))
+        report.findings += await AdminKeyStore.current.findings(for: client)
         let problems = report.findings.count { $0.level == .problem }
         try output.show(report.findings, isProse: true) {
             let verdict = problems == 0 ? "is healthy" : "has \(counted(problems, "problem"))"

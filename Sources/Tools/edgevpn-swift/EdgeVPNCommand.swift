@@ -50,7 +50,12 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 name: "Network",
                 subcommands: [
                     DNSCommand.self, ExposeCommand.self, ExitCommand.self, GuestCommand.self,
-                    RevokeCommand.self,
+                ]),
+            CommandGroup(
+                name: "Membership",
+                subcommands: [
+                    InviteCommand.self, AdmitCommand.self, RevokeCommand.self, ForgetCommand.self,
+                    AuditCommand.self, AdminCommand.self, RotateCommand.self, WithdrawCommand.self,
                 ]),
             CommandGroup(
                 name: "Cluster",

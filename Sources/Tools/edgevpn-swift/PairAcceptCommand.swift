@@ -12,6 +12,8 @@ struct PairAcceptCommand: AsyncParsableCommand {
             With a short code, both machines show four words, and you confirm that they match. \
             Without a terminal, enter the four words that the new machine shows. The long code \
             in the QR code identifies the new machine's key, so it needs no confirmation.
+
+            If the token is closed, the command sends a new invitation, which requires the admin key.
             """)
 
     @Argument(help: "The short code, or the long code from the new machine's QR code.")
@@ -46,12 +48,14 @@ struct PairAcceptCommand: AsyncParsableCommand {
             valueName: "host[:port]"))
     var address: String?
 
+    @OptionGroup var key: AdminKeyOptions
     @OptionGroup var node: APIOptions
 
     func run() async throws {
-        let offer = try PairingOffer(code: code, tokenFile: tokenFile, config: config, grow: grow)
+        var offer = try PairingOffer(code: code, tokenFile: tokenFile, config: config, grow: grow)
         // Without a local node, the new machine uses ordinary discovery.
         let status = try? await node.client(timeout: .seconds(2)).ask(ShowStatus())
+        if status != nil { try await offer.inviteIfNeeded(node.client(), keyFile: key.adminKey) }
         try offer.send(to: address, nodePort: status?.node.port)
     }
 }

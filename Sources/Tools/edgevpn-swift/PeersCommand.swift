@@ -1,7 +1,9 @@
+import Administration
 import ArgumentParser
 import Glibc
 import NodeClient
 import Operations
+import ProcessSupport
 
 struct PeersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -17,9 +19,19 @@ struct PeersCommand: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
     @Flag(name: .long, help: "Refresh the list every second until interrupted.")
     var watch = false
+    @Flag(name: .long, help: "List the nodes that tried to join but are not members.")
+    var pending = false
 
     func run() async throws {
         let client = try node.client()
+        if pending {
+            guard !watch else {
+                throw CommandFailure.usageError(
+                    "--watch", "this option does not apply to --pending", fix: "remove it")
+            }
+            let nodes = try await client.trust().pending
+            return try output.show(nodes) { pendingTable(nodes) }
+        }
         if watch {
             return try await PeersWatch(client: client, json: output.json).run()
         }

@@ -12,7 +12,7 @@ struct TokenCommand: AsyncParsableCommand {
               edgevpn-swift token new --nodes 3 > token
               edgevpn-swift token show --token-file token
             """,
-        subcommands: [TokenNewCommand.self, Show.self, Grow.self, Voter.self])
+        subcommands: [TokenNewCommand.self, Show.self, Grow.self, Voter.self, Close.self])
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(

@@ -99,8 +99,12 @@ struct TokenNewCommand: ParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "Save the admin key to this new file (mode 0600).", valueName: "file"))
+            "Save the admin key to this new file. (default: a file in ~/.config/edgevpn)",
+            valueName: "file"))
     var adminKey: String?
+
+    @Flag(name: .long, help: "Discard the admin key instead of saving it.")
+    var noSaveKey = false
 
     @Option(
         name: .long,
@@ -125,6 +129,7 @@ struct TokenNewCommand: ParsableCommand {
         new.dht = dht.lowercased()
         new.peer = peer
         new.adminKey = adminKey
+        new.savesKey = !noSaveKey
         new.edgevpnToken = edgevpnToken
         print(try new.create().text)
     }

@@ -45,7 +45,8 @@ final class LabProcess: Sendable {
         posix_spawnattr_setsigdefault(&attributes, &signals)
         posix_spawnattr_setflags(
             &attributes, Int16(POSIX_SPAWN_SETSIGMASK) | Int16(POSIX_SPAWN_SETSIGDEF))
-        var environment = ["PATH=\(path)", "HOME=/root", "LC_ALL=C"]
+        // XDG_CONFIG_HOME keeps `token new` from leaving admin keys in root's home directory.
+        var environment = ["PATH=\(path)", "HOME=/root", "LC_ALL=C", "XDG_CONFIG_HOME=/dev/null"]
         if let libraries = getenv("LD_LIBRARY_PATH") {
             environment.append("LD_LIBRARY_PATH=\(String(cString: libraries))")
         }

@@ -159,6 +159,7 @@ private struct TutorialMachine {
         try await host.attempt(
             [
                 "nsenter", "--mount", "--uts", "--target", "\(keeper.identifier)", "env",
+                "--unset=XDG_CONFIG_HOME",
                 "HOME=\(directory)/home", "TEST_K3S=\(standInK3s)", "sh", "-c", "cd; \(text)",
             ], within: .seconds(240))
     }

@@ -28,6 +28,8 @@ package struct Diagnosis: Sendable {
     package var status: StatusModel
     /// `nil` for a node of an earlier release.
     package var details: NodeDetails?
+    /// `nil` for a node of an earlier release.
+    package var trust: TrustModel?
     package var names: [NameModel] = []
     /// `nil` if the node's DNS server is not running.
     package var dnsUpstreams: [String]?
@@ -43,7 +45,7 @@ package struct Diagnosis: Sendable {
         let sections: [[DoctorFinding]] = [
             pathFindings, routeFindings, exitFindings, podFindings, guestFindings, proxyFindings,
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
-            dnsFindings, dhtFindings, clusterFindings, etcdFindings,
+            dnsFindings, dhtFindings, clusterFindings, etcdFindings, trustFindings,
         ]
         // A section is not reported as good if the host contradicts what the node intends.
         let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))
@@ -79,7 +81,9 @@ package struct Diagnosis: Sendable {
         let reload =
             details.reloadFailure.map { [DoctorFinding(.reloadFailed, .problem, $0)] } ?? []
         return reload
-            + details.warnings.map { warning in
+            // A pending node has its own finding.
+            + details.warnings.filter { $0.kind != .revoked || trust?.status != .pending }
+            .map { warning in
                 DoctorFinding(
                     DoctorCode(warning.kind), .problem, warning.text,
                     fix: warning.kind == .differentMesh ? tokenAdvice : nil)

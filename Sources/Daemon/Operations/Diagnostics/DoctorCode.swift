@@ -27,6 +27,19 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case reloadFailed = "reload-failed"
     case nodeWarning = "node-warning"
 
+    case nodePending = "node-pending"
+    case peersPending = "peers-pending"
+    case membersOutdated = "members-outdated"
+    case tokenOpen = "token-open"
+    case secretNotRotated = "secret-not-rotated"
+    case ownerKeyOnMember = "owner-key-on-member"
+    case rivalTransfer = "rival-transfer"
+    case revocationVoided = "revocation-voided"
+    case closingVoided = "closing-voided"
+    case adminQuotaExceeded = "admin-quota-exceeded"
+    case adminLogFull = "admin-log-full"
+    case awaitingOwner = "awaiting-owner"
+
     case hostChangeFailed = "host-change-failed"
     case hostUnreadable = "host-unreadable"
     case ipv6Disabled = "ipv6-disabled"
@@ -119,6 +132,10 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
             .nodeWarning:
             "node"
+        case .nodePending, .peersPending, .membersOutdated, .tokenOpen, .secretNotRotated,
+            .ownerKeyOnMember, .rivalTransfer, .revocationVoided, .closingVoided,
+            .adminQuotaExceeded, .adminLogFull, .awaitingOwner:
+            "membership"
         case .hostChangeFailed, .hostUnreadable, .ipv6Disabled, .forwardingBlocked, .hostFinding:
             "interface"
         case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,

@@ -61,6 +61,7 @@ extension Diagnosis {
         collectingFrom node: some OperationTarget, status: StatusModel, details: NodeDetails?
     ) async {
         self.init(status: status, details: details)
+        trust = await node.result(of: ShowTrust())
         names = await node.result(of: ListNames()) ?? []
         dnsUpstreams = await node.result(of: ShowDNSCounters())?.upstreams
         hasOtherEtcd = await node.result(of: ShowEtcdClient())?.hasOtherLocalEtcd ?? false

@@ -83,7 +83,7 @@ func requireUserWritable(into bucket: String) throws(APIError) {
     case .root:
         throw APIError(
             .refused, "writing to the bucket \(bucket) requires the admin key",
-            fix: "use `edgevpn-swift revoke --admin-key FILE`")
+            fix: "use `edgevpn-swift revoke MACHINE`")
     }
 }
 

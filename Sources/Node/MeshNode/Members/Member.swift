@@ -8,7 +8,7 @@ package struct Member: Sendable {
     package var certificate: MembershipCertificate
     package var state: MemberState = .unknown
     /// When the member was last known to be present, or was first learned.
-    var lastPresent = BootInstant.zero
+    package internal(set) var lastPresent = BootInstant.zero
 
     // From the member's ledger entries
     package var record: MachineRecord?

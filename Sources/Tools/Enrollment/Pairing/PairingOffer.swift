@@ -1,6 +1,8 @@
+import Administration
 import Configuration
 import Daemon
 import Glibc
+import HTTPAPI
 import LinuxIO
 import MeshBase
 import MeshNode
@@ -11,7 +13,7 @@ import ProcessSupport
 /// The token and the mesh-wide options that a member sends to a new machine.
 package struct PairingOffer {
     private let code: PairingCode
-    private let token: NetworkToken
+    private var token: NetworkToken
     package let options: [PairingPackage.Option]
 
     /// - Parameter tokenFile: `nil` for `EDGEVPN_TOKEN` or the service's token.
@@ -28,6 +30,20 @@ package struct PairingOffer {
         let token = try Self.readToken(tokenFile)
         self.token = grow ? token.grown() : token
         options = try Self.sharedOptions(in: config)
+    }
+
+    /// Replaces the token with a new invitation if the token admits no machine: it is closed, or it
+    /// is this machine's own invitation. Without a local node, the token is assumed to be open.
+    package mutating func inviteIfNeeded(_ client: APIClient, keyFile: String?) async throws {
+        guard let trust = try? await client.trustIfSupported(), trust.meshID == token.meshID.hex
+        else { return }
+        let own = trust.members.first { $0.id == trust.node }?.credential
+        let isSpent = token.invitationIssuer.map { "\($0)" == own } ?? !trust.tokenOpen
+        guard isSpent else { return }
+        say("this token admits no more machines, so an admin key must sign an invitation")
+        let invitation = try await AdminSession(client, keyFile: keyFile)
+            .invite(from: token, uses: 1, lifetime: .seconds(3_600), sponsors: [])
+        token = try parseToken(invitation.token, path: "invitation")
     }
 
     /// Returns when the new machine has received the offer.
@@ -53,7 +69,7 @@ package struct PairingOffer {
         try dialogue.run()
     }
 
-    private static func readToken(_ tokenFile: String?) throws(CommandFailure) -> NetworkToken {
+    package static func readToken(_ tokenFile: String?) throws(CommandFailure) -> NetworkToken {
         let given = ProcessInput.current.environment["EDGEVPN_TOKEN"] ?? ""
         if tokenFile == nil, !given.isEmpty { return try parseToken(given, path: "EDGEVPN_TOKEN") }
         return try parseToken(inFile: tokenFile ?? InstalledService.tokenFile, path: "--token-file")

@@ -1,3 +1,4 @@
+import Administration
 import MeshBase
 import MeshNode
 import ProcessSupport
@@ -21,7 +22,7 @@ extension NetworkToken {
         let admin = try AdminKeyFile.read(adminKeyFile)
         let granted: NetworkToken
         do throws(TokenProblem) {
-            granted = try granting(voter: voter, rootKey: admin.rootKey)
+            granted = try granting(voter: voter, rootKey: admin.signingKey)
         } catch .badField {
             throw CommandFailure.refused(
                 "the token already lists the maximum number of voters",

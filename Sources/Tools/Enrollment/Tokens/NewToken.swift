@@ -1,3 +1,4 @@
+import Administration
 import Configuration
 import Cryptography
 import Daemon
@@ -21,6 +22,7 @@ package struct NewToken {
     package var dht = "public"
     package var peer: [String] = []
     package var adminKey: String?
+    package var savesKey = true
     package var edgevpnToken: String?
 
     package init() {}
@@ -37,6 +39,12 @@ package struct NewToken {
                     path: "--admin-key",
                     message: "a mesh derived from an edgevpn token has no admin key",
                     fix: "remove either --admin-key or --edgevpn-token"))
+        }
+        if !savesKey, adminKey != nil {
+            problems.append(
+                ConfigError(
+                    path: "--no-save-key", message: "this option contradicts --admin-key",
+                    fix: "remove one of the two"))
         }
         guard problems.isEmpty else { throw CommandFailure.mistakes(problems) }
         if let edgevpnToken {
@@ -56,7 +64,7 @@ package struct NewToken {
             throw CommandFailure.usageError(
                 "token new", "\(error)", fix: "see `edgevpn-swift token new --help`")
         }
-        try keep(made.rootKey, of: made.token)
+        try save(AdminKey(made.rootKey, meshID: made.token.meshID))
         if let founder { try announce(founder, of: made.token) }
         return made.token
     }
@@ -116,29 +124,20 @@ package struct NewToken {
                 + "image, create the token with --nodes COUNT")
     }
 
-    /// Saves the admin key to `--admin-key`, or warns that it is discarded.
-    private func keep(_ rootKey: SigningKey, of token: NetworkToken) throws {
-        guard let adminKey else {
+    /// Saves the admin key to `--admin-key` or the key directory. Only the former must succeed.
+    private func save(_ key: AdminKey) throws(CommandFailure) {
+        if let adminKey { return try AdminKeyFile.create(adminKey, with: key) }
+        guard savesKey else { return }
+        do throws(CommandFailure) {
+            let path = try AdminKeyStore.current.save(key)
             printError(
-                "warning: the admin key is not saved without --admin-key; to reset the "
-                    + "cluster or revoke a machine or an issuer, you will have to create a new "
-                    + "mesh")
-            return
-        }
-        let descriptor = open(adminKey, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else {
-            throw CommandFailure.operating(
-                "\(adminKey) cannot be created: \(String(cString: strerror(errno)))",
-                fix: "specify a file that does not exist yet, in a directory that you can write to")
-        }
-        defer { close(descriptor) }
-        var text = Array(AdminKeyFile.text(rootKey: rootKey, meshID: token.meshID).utf8)
-        defer { zeroize(&text) }
-        write(bytes: text, to: descriptor)
-        guard fsync(descriptor) == 0 else {
-            throw CommandFailure.operating(
-                "\(adminKey) cannot be written: \(String(cString: strerror(errno)))",
-                fix: "choose another disk")
+                "note: the admin key is saved in \(path); back it up, because you need it to "
+                    + "revoke a machine or reset the cluster")
+        } catch {
+            printError(
+                "warning: the admin key is not saved: \(error.problems.first?.message ?? ""); "
+                    + "to be able to revoke a machine, create the token again with --admin-key FILE"
+            )
         }
     }
 }

@@ -1,5 +1,5 @@
+import Administration
 import ArgumentParser
-import Enrollment
 import Operations
 
 extension ClusterCommand {
@@ -22,18 +22,13 @@ extension ClusterCommand {
                 valueName: "founder"))
         var founder: String
 
-        @Option(
-            name: .long,
-            help: ArgumentHelp(
-                "Read the admin key from this file, which `token new --admin-key` created.",
-                valueName: "file"))
-        var adminKey: String
+        @OptionGroup var key: AdminKeyOptions
 
         @OptionGroup var node: APIOptions
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let admin = try AdminKeyFile.read(adminKey)
+            let admin = try await AdminKey.owner(in: key.adminKey, of: node.client())
             let client = try node.client()
             let status = try await client.ask(ShowStatus())
             let cluster = try await client.ask(ShowCluster())

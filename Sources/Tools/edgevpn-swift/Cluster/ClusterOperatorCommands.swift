@@ -1,5 +1,5 @@
+import Administration
 import ArgumentParser
-import Enrollment
 import NodeClient
 import Operations
 
@@ -66,12 +66,7 @@ extension ClusterCommand {
                 admin key signs the request locally and is never transmitted.
                 """)
 
-        @Option(
-            name: .long,
-            help: ArgumentHelp(
-                "Read the admin key from this file, which `token new --admin-key` created.",
-                valueName: "file"))
-        var adminKey: String
+        @OptionGroup var key: AdminKeyOptions
 
         @Flag(name: .long, help: "Reset even if the cluster is ready.")
         var evenIfReady = false
@@ -80,7 +75,7 @@ extension ClusterCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let admin = try AdminKeyFile.read(adminKey)
+            let admin = try await AdminKey.owner(in: key.adminKey, of: node.client())
             let status = try await node.ask(ShowCluster())
             let reset = try admin.reset(status, evenIfReady: evenIfReady)
             try await give(CommandFounding(signedReset: reset.encoded), to: node, output)

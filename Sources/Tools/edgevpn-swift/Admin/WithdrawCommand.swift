@@ -1,30 +1,42 @@
+import Administration
 import ArgumentParser
-import Enrollment
-import Operations
 import ProcessSupport
 
-/// Revokes membership with the admin key that `token new --admin-key` saved.
-struct RevokeCommand: AsyncParsableCommand {
+struct WithdrawCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "revoke",
-        abstract: "Revoke machines, issuers or earlier epochs. Requires the admin key.",
+        commandName: "withdraw",
+        abstract: "Revoke certificates without closing the token. Requires the admin key.",
         discussion: """
             Every node that receives the revocation closes its sessions with the machine, deletes \
             the machine's ledger entries and DNS name, and forwards the revocation to its peers. \
-            You cannot undo a revocation.
+            The command asks no questions, and you cannot undo it.
 
-            A stolen machine that also has the token can create a new identity. In that case, \
-            revoke the token's issuer as well.
+            A machine that has the token can return with a new identity. To lock out a stolen \
+            machine, use `revoke`.
 
             Example:
 
-              edgevpn-swift revoke laptop --admin-key admin.key
-            """,
-        aliases: ["withdraw"])
+              edgevpn-swift withdraw laptop
+            """)
 
     @Argument(help: "The machines to revoke, by hostname, node ID or node ID prefix.")
     var machines: [String] = []
 
+    @OptionGroup var certificates: CertificateSelection
+
+    @Flag(
+        name: .long, help: "Confirm --issuer or --before-epoch, which can lock out every machine.")
+    var force = false
+
+    @OptionGroup var admin: AdminOptions
+
+    func run() async throws {
+        try await certificates.withdraw(machines, force: force, admin)
+    }
+}
+
+/// The options of `withdraw` that select certificates.
+struct CertificateSelection: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
@@ -46,24 +58,12 @@ struct RevokeCommand: AsyncParsableCommand {
             "Revoke all certificates from epochs before this one.", valueName: "number"))
     var beforeEpoch: UInt32?
 
-    @Option(
-        name: .long,
-        help: ArgumentHelp(
-            "Read the admin key from this file, which `token new --admin-key` created.",
-            valueName: "file"))
-    var adminKey: String
+    var isEmpty: Bool { serial == nil && issuer.isEmpty && beforeEpoch == nil }
 
-    @Flag(
-        name: .long, help: "Confirm --issuer or --before-epoch, which can lock out every machine.")
-    var force = false
-
-    @OptionGroup var node: APIOptions
-    @OptionGroup var output: OutputOptions
-
-    func run() async throws {
+    func withdraw(_ machines: [String], force: Bool, _ admin: AdminOptions) async throws {
         guard !machines.isEmpty || !issuer.isEmpty || beforeEpoch != nil else {
             throw CommandFailure.usageError(
-                "revoke", "nothing to revoke is specified",
+                "withdraw", "nothing to revoke is specified",
                 fix: "specify machines, --issuer ID or --before-epoch NUMBER")
         }
         guard force || (issuer.isEmpty && beforeEpoch == nil) else {
@@ -71,13 +71,9 @@ struct RevokeCommand: AsyncParsableCommand {
                 "revoking an issuer or an epoch can lock out every machine, including this one",
                 fix: "add --force to revoke it anyway")
         }
-        let key = try AdminKeyFile.read(adminKey)
-        let client = try node.client()
-        let status = try await client.ask(ShowStatus())
-        let revocation = try Revocation(
+        let withdrawal = try await Withdrawal.perform(
             machines: machines, throughSerial: serial, issuers: issuer, beforeEpoch: beforeEpoch,
-            status: status)
-        _ = try await client.ask(RevokeMembership(signedEntry: revocation.signed(with: key)))
-        try output.show(revocation) { revocation.text }
+            keyFile: admin.key.adminKey, client: admin.node.client())
+        try admin.output.show(withdrawal) { withdrawal.text }
     }
 }

@@ -1,13 +1,27 @@
 import Consensus
 import Cryptography
+import LinuxIO
 import MeshBase
 import Operations
 import ProcessSupport
 
 /// A mesh's admin key. It signs requests locally and is never transmitted.
 package struct AdminKey {
-    package let rootKey: SigningKey
+    package let signingKey: SigningKey
     package let meshID: [UInt8]
+
+    package init(_ signingKey: SigningKey, meshID: [UInt8]) {
+        self.signingKey = signingKey
+        self.meshID = meshID
+    }
+
+    /// Generates a key.
+    init(newIn meshID: [UInt8]) {
+        self.init(SigningKey(seed: SecretBytes(SystemRandom.bytes32())), meshID: meshID)
+    }
+
+    /// The public key.
+    package var id: NodeID { signingKey.publicKey }
 
     /// Signs the decision to keep the cluster of `name` after a split brain.
     package func keep(founder name: String, status: StatusModel, cluster: ClusterStatusModel) throws
@@ -17,7 +31,7 @@ package struct AdminKey {
         return SplitBrainChoice(
             generation: generation, founder: try founder(name, in: status), meshID: meshID,
             policyHash: policyHash
-        ) { rootKey.sign($0).bytes }
+        ) { signingKey.sign($0).bytes }
     }
 
     /// Signs the request to discard the cluster.
@@ -32,7 +46,7 @@ package struct AdminKey {
                 fix: "pass --even-if-ready to reset it anyway")
         }
         return FoundingReset(generation: generation + 1, meshID: meshID, policyHash: policyHash) {
-            rootKey.sign($0).bytes
+            signingKey.sign($0).bytes
         }
     }
 
@@ -40,11 +54,7 @@ package struct AdminKey {
     private func policy(of status: ClusterStatusModel, fix: String) throws(CommandFailure) -> (
         hash: Bytes32, generation: UInt32
     ) {
-        guard status.meshID == meshID.hex else {
-            throw .usageError(
-                "--admin-key", "this admin key belongs to a different mesh",
-                fix: "use the admin key that was created with this mesh's token")
-        }
+        try require(meshID: status.meshID)
         guard let digits = status.policyHash, let bytes = [UInt8](hex: digits),
             let hash = Bytes32(bytes), let generation = status.cluster.generation
         else { throw .refused("this mesh has no bootstrap policy", fix: fix) }

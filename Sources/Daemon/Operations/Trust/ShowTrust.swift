@@ -1,0 +1,84 @@
+import AdminLog
+import ClusterPlan
+import HTTPAPI
+import LinuxIO
+import MeshBase
+import MeshNode
+
+/// Shows the members, pending nodes, invitations and admin keys.
+package struct ShowTrust: NodeOperation {
+    package static let route: Route = "GET /v1/trust"
+
+    package init(_ arguments: Arguments = Arguments()) {}
+
+    package func perform(on node: RunningNode) async -> TrustModel {
+        await node.runtime.read { TrustModel($0, at: SystemClock.now()) }
+    }
+}
+
+extension TrustModel {
+    fileprivate init(_ node: Node, at now: Now) {
+        let (report, log, view) = (node.trustReport, node.adminLog.state, node.status(at: now.boot))
+        self.init(
+            meshID: view.meshID.hex, node: "\(view.id)", root: "\(node.configuration.token.root)",
+            owner: "\(log.owner)")
+        status =
+            switch report.ownStatus {
+            case .member: .member
+            case .pending, .unknownInvitation: .pending
+            case .revoked: .revoked
+            }
+        admins = log.admins.sorted().map { "\($0)" }
+        tokenOpen = log.isTokenOpen
+        needsRotation = log.rotation == nil && !log.closings.isEmpty
+        members = Self.members(of: node, report, view, at: now)
+        pending = report.pending.map {
+            PendingNodeModel(
+                id: "\($0.id)", credential: $0.credential?.text,
+                endpoint: $0.address.map { "\($0)" },
+                firstSeenSeconds: max(0, now.wall.seconds &- $0.firstSeen.seconds),
+                lastSeenSeconds: max(0, now.wall.seconds &- $0.lastSeen.seconds))
+        }
+        invitations = log.history.compactMap { log.invitations[$0.hash] }
+            .map { InvitationModel($0, in: log, at: now.wall) }
+        alarms = report.alarms.map(AdminAlarmModel.init)
+        for case .awaitingOwner(let key) in report.alarms { awaitedOwner = "\(key)" }
+        datastoreServers = view.cluster.members.map(\.name).sorted()
+        datastoreAgents = view.cluster.agents.map(\.name).sorted()
+        ownerObjects = report.ownerObjects.sorted().map { "\($0)" }
+        for role in [DatastoreRole.server, .agent] {
+            datastoreSecrets[role == .server ? "server" : "agent"] =
+                node.configuration.clusterKind.exposedSecrets(of: role).map(ExposedSecretModel.init)
+        }
+    }
+
+    private static func members(
+        of node: Node, _ report: TrustReport, _ view: NodeStatus, at now: Now
+    ) -> [TrustMemberModel] {
+        var places: [NodeID: (role: TrustMemberModel.Role, name: String)] = [:]
+        for agent in view.cluster.agents { places[agent.node] = (.agent, agent.name) }
+        for server in view.cluster.members {
+            if let id = server.node { places[id] = (.server, server.name) }
+        }
+        return report.members.map { member in
+            var model = TrustMemberModel(id: "\(member.id)", hostname: view.names[member.id])
+            var requested: String? = node.configuration.hostname
+            if let peer = node.members[member.id] {
+                requested = peer.record?.hostname
+                model.online = peer.state == .alive || peer.state == .suspect
+                if peer.state == .dead || peer.state == .left {
+                    model.lastSeenSeconds = (now.boot - peer.lastPresent).components.seconds
+                }
+            }
+            if requested != model.hostname { model.requestedHostname = requested }
+            model.credential = member.credential.text
+            model.role = places[member.id]?.role
+            model.datastoreName = places[member.id]?.name
+            model.firstContactUnixSeconds = member.firstContact.seconds
+            model.outdated = member.release < .hasAdminLog
+            model.confirmed = member.confirmedDigest == node.adminLog.state.digest
+            model.ledgerVersion = node.ledgerVersion(of: member.id)
+            return model
+        }
+    }
+}

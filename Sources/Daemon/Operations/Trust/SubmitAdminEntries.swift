@@ -1,0 +1,95 @@
+import AdminLog
+import Cryptography
+import HTTPAPI
+import MeshBase
+import MeshNode
+
+/// Applies the signed entries of one command, all or none, and replicates them.
+package struct SubmitAdminEntries: NodeOperation, Codable {
+    package static let route: Route = "POST /v1/admin-log"
+
+    private let entriesBase64: String
+    /// The new discovery secret, if there is a `rotate` entry.
+    private let secretBase64: String?
+
+    package init(_ command: AdminCommand) {
+        entriesBase64 = AdminEntry.encode(batch: command.entries).base64
+        secretBase64 = command.secret?.exposedCopy().base64
+    }
+
+    package func perform(on node: RunningNode) async throws(APIError) -> AdminImportModel {
+        let command = AdminCommand(entries: try decodeEntries(entriesBase64), secret: try secret())
+        let result = try await node.change { $0.submit(command, at: $1, into: &$2) }
+        // The later entries of a command fail because the first did.
+        if let reason = command.entries.lazy.compactMap({ result.rejected[$0.hash] }).first {
+            throw APIError(
+                .refused, "the node rejected an entry: \(reason)", fix: "nothing was changed")
+        }
+        return AdminImportModel(result)
+    }
+
+    private func secret() throws(APIError) -> SecretBytes? {
+        guard let secretBase64 else { return nil }
+        guard let bytes = decodeBase64(secretBase64), bytes.count == SecretBytes.count else {
+            throw APIError(
+                .invalid, "secretBase64 is not 32 bytes in base64",
+                fix: "use `edgevpn-swift rotate`")
+        }
+        return SecretBytes(copying: bytes)
+    }
+}
+
+/// Applies the valid ones among entries that another node exported.
+package struct ImportAdminLog: NodeOperation, Codable {
+    package static let route: Route = "POST /v1/admin-log/import"
+
+    private let entriesBase64: String
+
+    package init(_ entries: [AdminEntry]) {
+        entriesBase64 = AdminEntry.encode(batch: entries).base64
+    }
+
+    package func perform(on node: RunningNode) async throws(APIError) -> AdminImportModel {
+        let entries = try decodeEntries(entriesBase64)
+        return AdminImportModel(
+            try await node.change { $0.importEntries(entries, at: $1, into: &$2) })
+    }
+}
+
+/// The result of storing entries, by entry hash.
+package struct AdminImportModel: Codable, Hashable, Sendable {
+    package var added: [String] = []
+    /// The entries that the node had already.
+    package var known: [String] = []
+    /// The reason for each rejection.
+    package var rejected: [String: String] = [:]
+
+    package init() {}
+
+    fileprivate init(_ result: AdminImport) {
+        added = result.added.map { "\($0)" }
+        known = result.known.map { "\($0)" }
+        for (hash, reason) in result.rejected { rejected["\(hash)"] = "\(reason)" }
+    }
+}
+
+private func decodeEntries(_ text: String) throws(APIError) -> [AdminEntry] {
+    guard let bytes = decodeBase64(text), let entries = try? AdminEntry.decode(batch: bytes) else {
+        throw APIError(
+            .invalid, "entriesBase64 is not a list of admin log entries in base64",
+            fix: "send the entriesBase64 of GET /v1/admin-log, or use a command that signs entries")
+    }
+    return entries
+}
+
+extension RunningNode {
+    fileprivate func change(
+        _ body: @Sendable (inout Node, Now, inout [NodeAction]) -> AdminImport
+    ) async throws(APIError) -> AdminImport {
+        try await write { state, now, actions throws(APIError) in
+            body(&state, now, &actions)
+        } refusing: {
+            $0
+        }
+    }
+}

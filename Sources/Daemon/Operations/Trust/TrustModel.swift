@@ -1,0 +1,217 @@
+import AdminLog
+import ClusterPlan
+import MeshBase
+
+/// Which nodes are members and which keys are admins, according to one node. Keys and node IDs have
+/// 64 hexadecimal digits.
+package struct TrustModel: Codable, Hashable, Sendable {
+    package enum Status: String, Codable, Hashable, Sendable, CaseIterable {
+        case member, pending, revoked
+    }
+
+    package var meshID: String
+    /// The responding node's ID.
+    package var node: String
+    package var status: Status = .member
+    /// The key that created the token.
+    package var root: String
+    package var owner: String
+    /// The value of the `owner` option, until the node receives the transfer to that key.
+    package var awaitedOwner: String?
+    /// The admin keys other than the owner's.
+    package var admins: [String] = []
+    package var tokenOpen: Bool = true
+    /// Whether a credential is closed, but no rotated discovery secret is current.
+    package var needsRotation: Bool = false
+    /// The responding node and every other member, by ID.
+    package var members: [TrustMemberModel] = []
+    package var pending: [PendingNodeModel] = []
+    package var invitations: [InvitationModel] = []
+    package var alarms: [AdminAlarmModel] = []
+    /// The names of the datastore's servers and agents, including revoked ones not yet removed.
+    package var datastoreServers: [String] = []
+    package var datastoreAgents: [String] = []
+    /// The secrets that a `server` and an `agent` hold. Empty if this node runs no datastore.
+    package var datastoreSecrets: [String: [ExposedSecretModel]] = [:]
+    /// The hashes of the owner's delegations, ledger entries and cluster resets and choices, which
+    /// a transfer of ownership must list.
+    package var ownerObjects: [String] = []
+
+    package init(meshID: String, node: String, root: String, owner: String) {
+        self.meshID = meshID
+        self.node = node
+        self.root = root
+        self.owner = owner
+    }
+}
+
+package struct TrustMemberModel: Codable, Hashable, Sendable {
+    package enum Role: String, Codable, Hashable, Sendable, CaseIterable {
+        case server, agent
+    }
+
+    package var id: String
+    /// The name in the mesh's DNS zone.
+    package var hostname: String?
+    /// The name that the machine requested, if another machine has that name too.
+    package var requestedHostname: String?
+    /// `token`, or the ID of an invitation. Absent for a node that is not a member.
+    package var credential: String? = "token"
+    /// The role and the name in the datastore.
+    package var role: Role?
+    package var datastoreName: String?
+    package var online: Bool = true
+    /// Absent if the machine is online, or has not been seen since the responding node started.
+    package var lastSeenSeconds: Int64?
+    /// When the responding node first learned of the member.
+    package var firstContactUnixSeconds: Int64?
+    /// Whether the member runs a release that ignores the admin log.
+    package var outdated: Bool = false
+    /// Whether the member has reported the same admin log as the responding node.
+    package var confirmed: Bool = true
+    /// The highest version of the member's ledger entries, which a `forget` entry specifies.
+    package var ledgerVersion: UInt64 = 0
+
+    package init(id: String, hostname: String?) {
+        self.id = id
+        self.hostname = hostname
+    }
+
+    /// The hostname, or else the start of the ID.
+    package var label: String { hostname ?? String(id.prefix(8)) }
+}
+
+/// A datastore secret that a revocation does not invalidate.
+package struct ExposedSecretModel: Codable, Hashable, Sendable {
+    package struct RemedyStep: Codable, Hashable, Sendable {
+        package var text: String
+        package var command: String?
+    }
+
+    /// A stable code, such as `ca-keys` or `server-token`.
+    package var kind: String
+    package var summary: String
+    /// What an attacker can still do with the secret.
+    package var risk: String
+    /// How to replace it. Empty if nothing needs to be done.
+    package var steps: [RemedyStep]
+
+    init(_ secret: ExposedSecret) {
+        kind = secret.kind.rawValue
+        summary = secret.summary
+        risk = secret.risk
+        steps = secret.steps.map { RemedyStep(text: $0.text, command: $0.command) }
+    }
+}
+
+/// A node with a certificate that is neither a member nor revoked.
+package struct PendingNodeModel: Codable, Hashable, Sendable {
+    package var id: String
+    /// `token`, or the ID of an invitation. Absent if the invitation is unknown.
+    package var credential: String?
+    /// The source of its last hello, as `address:port`.
+    package var endpoint: String?
+    package var firstSeenSeconds: Int64
+    package var lastSeenSeconds: Int64
+}
+
+package struct InvitationModel: Codable, Hashable, Sendable {
+    package enum State: String, Codable, Hashable, Sendable, CaseIterable {
+        case open, used, expired, closed
+    }
+
+    /// The public key of the invitation's issuer.
+    package var id: String
+    package var state: State
+    package var uses: Int
+    package var remainingUses: Int
+    /// Absent if the invitation never expires.
+    package var expiresUnixSeconds: Int64?
+    package var sponsors: [String]
+    /// The key that signed the invitation.
+    package var admin: String
+
+    init(_ invitation: Invitation, in log: AdminState, at now: WallTime) {
+        let terms = invitation.terms
+        let end = terms.validity.upperBound
+        id = "\(terms.issuer)"
+        uses = terms.uses
+        remainingUses = log.remainingUses(of: invitation)
+        state =
+            if !invitation.isOpen { .closed } else if remainingUses == 0 {
+                .used
+            } else if now.seconds > end { .expired } else { .open }
+        expiresUnixSeconds = end == .max ? nil : end
+        sponsors = terms.sponsors.keys.sorted().map { "\($0)" }
+        admin = "\(invitation.admin)"
+    }
+}
+
+/// A condition of the admin log that needs an operator.
+package struct AdminAlarmModel: Codable, Hashable, Sendable {
+    /// The code of the matching `doctor` finding.
+    package var code: String
+    package var text: String
+    package var fix: String
+
+    private init(_ code: DoctorCode, _ text: String, fix: String) {
+        self.code = code.rawValue
+        self.text = text
+        self.fix = fix
+    }
+
+    package init(_ alarm: AdminAlarm) {
+        switch alarm {
+        case .rivalTransfer(let previous, let rival):
+            self.init(
+                .rivalTransfer,
+                "the previous owner key \(previous.short) also transferred the mesh to key "
+                    + "\(rival.short), so it may have been stolen",
+                fix: "check the owner with `edgevpn-swift audit`; on each node that shows the "
+                    + "wrong one, run `edgevpn-swift set --owner KEY` and restart the node")
+        case .revocationVoided(let node):
+            self.init(
+                .revocationVoided,
+                "node \(node.short) is no longer revoked, because the key that revoked it was "
+                    + "dismissed or replaced",
+                fix: "run `edgevpn-swift revoke \(node)`, or `edgevpn-swift admit \(node)` to "
+                    + "keep the node")
+        case .closingVoided(let credential):
+            let isToken = credential == .token
+            self.init(
+                .closingVoided,
+                "\(isToken ? "the token" : "an invitation") is open again, because the key that "
+                    + "closed it was dismissed or replaced",
+                fix: isToken
+                    ? "run `edgevpn-swift token close`"
+                    : "run `edgevpn-swift invite close \(credential.text)`")
+        case .quotaExceeded(let admin):
+            self.init(
+                .adminQuotaExceeded,
+                "admin key \(admin.short) has exceeded its quota, so nodes may hold different "
+                    + "entries", fix: "run `edgevpn-swift admin dismiss \(admin)`")
+        case .logFull:
+            self.init(
+                .adminLogFull, "the admin log is full and rejects new entries",
+                fix: "run `edgevpn-swift admin move FILE --keep ENTRIES` with only the entries "
+                    + "that you need")
+        case .awaitingOwner(let owner):
+            self.init(
+                .awaitingOwner,
+                "this node accepts no revocations until it receives the transfer to its "
+                    + "configured owner, \(owner.short)",
+                fix: "run `edgevpn-swift admin new` on the machine that has this key, or correct "
+                    + "the owner option")
+        }
+    }
+}
+
+extension Credential {
+    /// The form in API responses.
+    package var text: String {
+        switch self {
+        case .token: "token"
+        case .invitation(let issuer): "\(issuer)"
+        }
+    }
+}

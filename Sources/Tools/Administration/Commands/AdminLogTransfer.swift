@@ -1,0 +1,72 @@
+import AdminLog
+import HTTPAPI
+import Operations
+import ProcessSupport
+
+/// Carries the admin log in a file, to a node that no informed member can reach.
+extension APIClient {
+    /// In base64, a request of this size stays below the API's limit.
+    private static let importSize: Int = Routes.adminLogBodyLimit / 2
+
+    /// Returns the number of entries.
+    package func exportAdminLog(to file: String) async throws -> Int {
+        _ = try await trust()
+        let entries = try await ask(ShowAdminLog()).decoded()
+        try createFile(file, contents: AdminEntry.encode(batch: entries))
+        return entries.count
+    }
+
+    package func importAdminLog(from file: String) async throws -> AdminImportModel {
+        let batches = Self.batches(of: try Self.entries(in: file))
+        _ = try await trust()
+        var total = AdminImportModel()
+        for batch in batches {
+            let result = try await ask(ImportAdminLog(batch))
+            total.added += result.added
+            total.known += result.known
+            total.rejected.merge(result.rejected) { first, _ in first }
+        }
+        return total
+    }
+
+    private static func entries(in file: String) throws(CommandFailure) -> [AdminEntry] {
+        let bytes: [UInt8]
+        do throws(ReadFailure) {
+            bytes = try readFile(file, limit: 2 * AdminLimits.logSize)
+        } catch {
+            throw .usageError(
+                "FILE", "\(file) cannot be read: \(error.reason)", fix: "specify a readable file")
+        }
+        guard let entries = try? AdminEntry.decode(batch: bytes) else {
+            throw .usageError(
+                "FILE", "\(file) is not an exported admin log, or is truncated",
+                fix: "create it with `edgevpn-swift admin export FILE`")
+        }
+        return entries
+    }
+
+    /// Keeps the exported order, in which no entry depends on a later one.
+    private static func batches(of entries: [AdminEntry]) -> [[AdminEntry]] {
+        var batches: [[AdminEntry]] = []
+        var (batch, size): ([AdminEntry], Int) = ([], 0)
+        for entry in entries {
+            if size + entry.bytes.count > importSize {
+                batches.append(batch)
+                (batch, size) = ([], 0)
+            }
+            batch.append(entry)
+            size += entry.bytes.count
+        }
+        return batches + [batch]
+    }
+}
+
+extension AdminImportModel {
+    package var text: String {
+        let counts =
+            "added \(counted(added.count, "entry", "entries")); the node already had \(known.count)"
+        let reasons = rejected.sorted { $0.key < $1.key }
+            .map { "rejected entry \(shortID($0.key)): \($0.value)" }
+        return ([counts] + reasons).joined(separator: "\n")
+    }
+}

@@ -1,0 +1,137 @@
+import AdminLog
+import MeshBase
+import MeshNode
+import Operations
+import ProcessSupport
+
+/// A new invitation, as `invite` prints it.
+package struct NewInvitation: Encodable {
+    package let id: String
+    /// The secret that the new machine uses as its token.
+    package let token: String
+    /// Messages for the operator.
+    package let notes: [String]
+}
+
+extension AdminSession {
+    static let invitationAdvice: String = "to add a machine, run `edgevpn-swift invite`"
+
+    /// Closes the token, or else an invitation. Its members stay, unless `keep` omits them.
+    package func close(invitation: String?, keep: [String]?, prompt: Prompt) async throws
+        -> AdminOutcome
+    {
+        var (credential, name) = ("token", "the token")
+        if let invitation {
+            credential = try resolve(
+                invitation, among: trust.invitations.map(\.id), "ID", noun: "invitation")
+            name = "invitation \(shortID(credential))"
+        }
+        let holders = trust.members.filter { $0.credential == credential }
+        let excluded = try trust.deselect(from: holders, keep: keep, verb: "exclude", prompt)
+        try prompt.confirm(
+            "Close \(name), keeping \(holders.count - excluded.count) of its "
+                + "\(counted(holders.count, "member"))?")
+        let (closed, kept) = (try Credential(credential), try trust.credentials(without: excluded))
+        let entries = try await submit { try $0.close(closed, keeping: kept, secret: $1) }
+        var outcome = try await outcome("closed \(name)", entries: entries)
+        if !excluded.isEmpty { outcome.notes.append("excluded \(list(excluded))") }
+        if invitation == nil { outcome.notes.append(Self.invitationAdvice) }
+        return outcome
+    }
+
+    /// - Parameter token: supplies the mesh's secrets, which the API never returns.
+    /// - Parameter lifetime: `nil` for an invitation that never expires.
+    /// - Parameter sponsors: empty for the node that the session is connected to.
+    package func invite(
+        from token: NetworkToken, uses: Int, lifetime: Duration?, sponsors names: [String]
+    ) async throws -> NewInvitation {
+        guard token.meshID == key.meshID else {
+            throw CommandFailure.usageError(
+                "--token-file", "this token belongs to a different mesh",
+                fix: "pass the token that the node was started with")
+        }
+        var sponsors: Set<NodeID> = []
+        for name in names.isEmpty ? [trust.node] : listed(in: names) {
+            let member = try trust.member(name, "--sponsor")
+            guard !member.outdated else {
+                throw CommandFailure.usageError(
+                    "--sponsor", "\(member.label) runs a release without invitations",
+                    fix: "upgrade it, or select another member")
+            }
+            sponsors.insert(try nodeID(member.id, "--sponsor"))
+        }
+        let issuer = AdminKey(newIn: key.meshID)
+        let text = token.invitation(issuerKey: issuer.signingKey, owner: state.owner).text
+        let entries = try await submit { signer, _ in
+            try signer.invite(issuer: issuer.id, uses: uses, lifetime: lifetime, sponsors: sponsors)
+        }
+        let outcome = try await outcome("", entries: entries)
+        let expiry = try await client.trust().invitations.first { $0.id == "\(issuer.id)" }?
+            .expiresUnixSeconds
+        var notes = [
+            "note: invitation \(issuer.id.short) admits \(counted(uses, "machine")) and "
+                + (expiry.map { "expires at \(date($0))" } ?? "never expires")
+                + "; use it as the new machine's token"
+        ]
+        if trust.tokenOpen {
+            notes.append(
+                "note: the mesh's token is still open; to admit only invited machines, run "
+                    + "`edgevpn-swift token close`")
+        }
+        if !outcome.outdated.isEmpty { notes.append(outdatedWarning(outcome.outdated)) }
+        return NewInvitation(id: "\(issuer.id)", token: text, notes: notes)
+    }
+
+    /// Parses `ever`, which gives `nil`, or a number with the unit `s`, `m`, `h` or `d`.
+    package static func lifetime(_ text: String) throws(CommandFailure) -> Duration? {
+        guard text.lowercased() != "ever" else { return nil }
+        let units: [Character: Int64] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
+        guard let unit = text.lowercased().last.flatMap({ units[$0] }),
+            let count = Int32(text.dropLast()), count > 0
+        else {
+            throw .usageError(
+                "--for", "this is not a duration",
+                fix: "use a value such as 30m, 12h or 7d, or ever")
+        }
+        return .seconds(Int64(count) * unit)
+    }
+
+    /// Requires full IDs, because an attacker can generate an identity that matches a prefix.
+    package func admit(_ ids: [String]) async throws -> AdminOutcome {
+        let nodes = Set(try ids.map { try nodeID($0, "ID") })
+        let entries = try await submit { signer, _ in try signer.admit(nodes) }
+        let names = nodes.sorted().map(\.short).joined(separator: ", ")
+        return try await outcome("admitted \(names)", entries: entries)
+    }
+
+    package func rotate() async throws -> AdminOutcome {
+        let entries = try await submit { try $0.rotate(to: $1) }
+        var outcome = try await outcome("rotated the discovery secret", entries: entries)
+        if trust.tokenOpen || trust.invitations.contains(where: { $0.state == .open }) {
+            outcome.notes.append(
+                "while the token or an invitation is open, members can still be located with the "
+                    + "token")
+        }
+        return outcome
+    }
+
+    /// Hides a machine that is gone from lists and DNS, until it returns.
+    package func forget(_ machine: String) async throws -> AdminOutcome {
+        let member = try trust.member(machine, "forget")
+        guard !member.online else {
+            throw CommandFailure.refused(
+                "\(member.label) is online",
+                fix: "stop its node first, or lock it out with `edgevpn-swift revoke \(member.id)`")
+        }
+        if let name = member.datastoreName {
+            throw CommandFailure.refused(
+                "\(member.label) is still in the datastore",
+                fix: "run `edgevpn-swift cluster remove \(name.printable)` on a server first")
+        }
+        let node = try nodeID(member.id, "forget")
+        let entries = try await submit { signer, _ in
+            try signer.forget(node, through: member.ledgerVersion)
+        }
+        return try await outcome("forgot \(list([member]))", entries: entries)
+    }
+}

@@ -1,0 +1,60 @@
+import AdminLog
+import Configuration
+import HTTPAPI
+import MeshBase
+import Operations
+import ProcessSupport
+
+extension AdminSession {
+    /// Gives a mesh a new owner without the previous owner's key.
+    ///
+    /// A node accepts such a transfer only with the `owner` option, which it reads at startup. So
+    /// the first call saves a key and sets that option, and the call after the restart signs.
+    package static func newOwner(_ client: APIClient, force: Bool, prompt: Prompt) async throws
+        -> AdminOutcome
+    {
+        let trust = try await client.trust()
+        let store = AdminKeyStore.current
+        if let present = try? store.find(meshID: trust.meshBytes, accepted: [trust.owner]) {
+            throw CommandFailure.refused(
+                "the mesh's owner key is already in \(present.path)",
+                fix: "to replace it, run `edgevpn-swift admin move FILE`")
+        }
+        try requireUpdatedMembers(in: trust, force: force)
+        let option = NodeOption.owner.rawValue
+        let configured = try await client.ask(ShowConfig()).options.first { $0.name == option }
+        let (key, path): (AdminKey, String)
+        if let saved = try? store.find(meshID: trust.meshBytes, accepted: configured?.values ?? [])
+        {
+            (key, path) = (saved.key, saved.path)
+        } else {
+            try prompt.confirm(
+                "Replace the mesh's owner and all its admins? You must then set an option on "
+                    + "every machine.")
+            key = AdminKey(newIn: trust.meshBytes)
+            path = try store.save(key)
+            _ = try await client.ask(ChangeConfig(OptionChange(set: [option: ["\(key.id)"]])))
+        }
+        let step = "run `edgevpn-swift set --owner \(key.id)` and restart the node"
+        var outcome: AdminOutcome
+        if trust.awaitedOwner == "\(key.id)" {
+            let session = try await AdminSession(client, trust: trust, key: key)
+            let entries = try await session.submit {
+                try $0.takeOwnership(
+                    from: nil, keeping: try session.ownerObjects(), appointing: [], secret: $1)
+            }
+            outcome = try await session.outcome(
+                "the mesh's owner is the key in \(path); back it up", entries: entries)
+            if !outcome.unconfirmed.isEmpty { outcome.notes = ["on those members, \(step)"] }
+        } else {
+            outcome = AdminOutcome("saved the new owner key in \(path)")
+            outcome.notes = [
+                "To finish:", "1. On every other machine, \(step).",
+                "2. On this machine, \(ServiceCommands.current.restartAdvice).",
+                "3. Run `edgevpn-swift admin new` here again.",
+            ]
+        }
+        (outcome.key, outcome.keyFile) = ("\(key.id)", path)
+        return outcome
+    }
+}

@@ -1,0 +1,49 @@
+import HTTPAPI
+import MeshBase
+import Operations
+import ProcessSupport
+
+extension AdminKey {
+    /// Reads `file`, or else finds the owner key of the node's mesh in the key store.
+    package static func owner(in file: String?, of client: APIClient) async throws -> AdminKey {
+        if let file { return try AdminKeyFile.read(file) }
+        return try await stored(for: client) { [$0.owner] }
+    }
+
+    /// Finds one of the `accepted` keys in the key store, also for a node of an earlier release.
+    static func stored(for client: APIClient, accepted: (TrustModel) -> [String]) async throws
+        -> AdminKey
+    {
+        let store = AdminKeyStore.current
+        if let trust = try await client.trustIfSupported() {
+            return try store.find(meshID: trust.meshBytes, accepted: accepted(trust)).key
+        }
+        let meshID = try await client.ask(ShowCluster()).meshID ?? ""
+        return try store.find(meshID: [UInt8](hex: meshID) ?? [], accepted: nil).key
+    }
+
+    func require(meshID other: String?) throws(CommandFailure) {
+        guard other == meshID.hex else {
+            throw .usageError(
+                "--admin-key", "this admin key belongs to a different mesh",
+                fix: "use the admin key that was created with this mesh's token")
+        }
+    }
+}
+
+extension AdminKeyStore {
+    /// Reports the owner key if it is on the same machine as the node. The node cannot check this,
+    /// because it never reads the key store.
+    package func findings(for client: APIClient) async -> [DoctorFinding] {
+        if case .tcp(let address) = client.address, !address.ip.isLoopback { return [] }
+        guard let trust = try? await client.trustIfSupported(),
+            let owner = try? find(meshID: trust.meshBytes, accepted: [trust.owner])
+        else { return [] }
+        return [
+            DoctorFinding(
+                .ownerKeyOnMember, .note,
+                "the owner key is in \(owner.path), so a thief of this machine would own the mesh",
+                fix: "move it to removable storage with `edgevpn-swift admin move FILE`")
+        ]
+    }
+}

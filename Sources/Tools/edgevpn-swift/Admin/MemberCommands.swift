@@ -1,0 +1,59 @@
+import Administration
+import ArgumentParser
+
+struct AdmitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "admit", abstract: "Make a pending node a member. Requires the admin key.",
+        discussion: """
+            A node is pending if its token or invitation no longer admits machines. Compare its ID \
+            in `peers --pending` with the output of `edgevpn-swift id` on that machine first.
+            """)
+
+    @Argument(help: ArgumentHelp("The full IDs of the nodes.", valueName: "id"))
+    var ids: [String]
+
+    @OptionGroup var admin: AdminOptions
+
+    func run() async throws { try await admin.run { try await $0.admit(ids) } }
+}
+
+struct ForgetCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "forget",
+        abstract: "Remove a retired machine from lists and DNS. Requires the admin key.",
+        discussion: "The machine reappears if its node starts again. To lock it out, use `revoke`.")
+
+    @Argument(help: "The machine's hostname, node ID or node ID prefix.")
+    var machine: String
+
+    @OptionGroup var admin: AdminOptions
+
+    func run() async throws { try await admin.run { try await $0.forget(machine) } }
+}
+
+struct RotateCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rotate", abstract: "Replace the discovery secret. Requires the admin key.",
+        discussion: """
+            Members use this secret to find each other on the DHT and on local networks. `revoke` \
+            and `token close` rotate it too. Connections and token files are not affected.
+            """)
+
+    @OptionGroup var admin: AdminOptions
+
+    func run() async throws { try await admin.run { try await $0.rotate() } }
+}
+
+struct AuditCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "audit",
+        abstract: "Show the admin keys and every revocation, invitation and admission.")
+
+    @OptionGroup var node: APIOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let report = try await AuditReport(from: node.client())
+        try output.show(report) { report.text }
+    }
+}
