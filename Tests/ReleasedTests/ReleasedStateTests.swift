@@ -53,7 +53,8 @@ struct ReleasedStateTests {
         let store = try NodeStore(StateDirectory(StateLocation(path: url.path)))
         #expect(store.notes.isEmpty && !store.hasLostVotes && !store.enablesDNSIntegrationByDefault)
         let identity = try store.identity()
-        let certificate = try store.certificate(for: identity, wantsVoter: true, token: token)
+        let certificate = try store.certificate(
+            for: identity, wantsVoter: true, token: token, restored: store.restored)
         #expect(certificate.roles.contains(.voter) && certificate.serial == 1)
         var configuration = NodeParameters(
             token: token, identity: identity, certificate: certificate, hostname: "n1",

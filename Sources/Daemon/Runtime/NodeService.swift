@@ -111,9 +111,14 @@ package final class NodeService: Service {
             config.clusterKind != .none
             && (config.clusterRole == .auto || config.clusterRole == .server)
         let certificate: MembershipCertificate
+        var restored = store.restored
         do {
+            // Another mesh's directory must not be reported as a damaged log.
+            _ = try store.storedCertificate(in: token)
+            restored.adminLog = try store.adminLog.restore(
+                token.adminLogConfiguration(owner: config.choices.owner))
             certificate = try store.certificate(
-                for: identity, wantsVoter: isParticipating, token: token)
+                for: identity, wantsVoter: isParticipating, token: token, restored: restored)
             if savedPort != port { store.savePort(port) }
         } catch let error as StorageError {
             throw NodeServiceError.storage(error)
@@ -148,12 +153,6 @@ package final class NodeService: Service {
                 "\(store.directory.path) is not persistent storage: this node will not vote")
         }
 
-        var restored = store.restored
-        do throws(StorageError) {
-            restored.adminLog = try store.adminLog.restore(configuration.adminLogConfiguration)
-        } catch {
-            throw NodeServiceError.storage(error)
-        }
         var actions: [NodeAction] = []
         let node = Node(
             configuration: configuration, restored: restored, seed: SystemRandom.bytes32(),

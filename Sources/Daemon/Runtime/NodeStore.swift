@@ -299,27 +299,35 @@ package final class NodeStore {
         return NodeIdentity(signingSeed: fresh.signingSeed, staticSecret: fresh.tunnelSecret)
     }
 
+    /// - Throws: `otherMesh` if the state directory belongs to another mesh than the token's.
+    func storedCertificate(in token: NetworkToken) throws -> MembershipCertificate? {
+        guard let stored = try membership.load()?.payload,
+            let known = try? MembershipCertificate(decoding: stored)
+        else { return nil }
+        guard (try? known.verifyIssuance(meshID: token.meshID)) != nil else {
+            throw NodeServiceError.otherMesh(path: directory.path)
+        }
+        return known
+    }
+
     /// Returns the certificate of `identity` in the token's mesh, and reissues it only if it is
     /// outdated.
     ///
     /// A node that the admin key designates as a voter has that role from the start. Other nodes
     /// become voters at run time, when the bootstrap needs them.
     package func certificate(
-        for identity: NodeIdentity, wantsVoter: Bool, token: NetworkToken
+        for identity: NodeIdentity, wantsVoter: Bool, token: NetworkToken,
+        restored: RestoredState
     ) throws -> MembershipCertificate {
         let key = identity.signingKey
         let mayVote =
             wantsVoter && !token.grantsVoters
             && token.issuer(for: [.member, .voter], of: key) != nil
         var serial: UInt64 = 1
-        if let stored = try membership.load()?.payload,
-            let known = try? MembershipCertificate(decoding: stored)
-        {
-            guard (try? known.verify(meshID: token.meshID, root: token.root)) != nil else {
-                throw NodeServiceError.otherMesh(path: directory.path)
-            }
+        if let known = try storedCertificate(in: token) {
             let hasRoles = known.roles.contains(.voter) || !mayVote
-            if known.nodeID == identity.node, hasRoles { return known }
+            let isCurrent = hasRoles && !token.supersedes(known, restored: restored)
+            if known.nodeID == identity.node, isCurrent { return known }
             serial = known.serial + 1
         }
         let roles: MembershipRoles = mayVote ? [.member, .voter] : .member

@@ -25,7 +25,12 @@ extension Node {
         case .messageReceived(let body, let member):
             [{ $0.membership.receiveMessage(body, from: member, &$0.context) }]
         case .frame(let frame, let member):
-            [{ $0.membership.send(frame, to: member, &$0.context) }]
+            [
+                {
+                    $0.membership.send(frame, to: member, &$0.context)
+                    $0.sendRestricted(frame, to: member)
+                }
+            ]
         case .frameReceived(let frame, let member):
             [frame.receiver(from: member)]
         case .handshake(let datagram, let source):
@@ -44,6 +49,7 @@ extension Node {
             [
                 { $0.membership.follow(change, &$0.context) },
                 { $0.guests.follow(change, &$0.context) },
+                { $0.followRestrictedTunnel(change) },
             ]
         case .sessionUsable(let member):
             [{ $0.compareAdminLogs(with: member) }, { $0.membership.connect(member, &$0.context) }]
@@ -156,6 +162,8 @@ extension Node {
                 { $0.reachability.admit(certificate) },
                 { $0.records.memberAdmitted(certificate.nodeID, isHeard: isHeard) },
                 { $0.updateGuestKeys() },
+                { $0.joins.memberAdmitted(certificate.nodeID) },
+                { $0.liftRestriction(for: certificate) },
                 {
                     guard certificate.roles.contains(.voter) else { return }
                     $0.cluster.stepFounding(.voterSeen(certificate.nodeID), &$0.context)
@@ -225,6 +233,19 @@ extension Node {
             [{ $0.noteRejected(certificate, at: address) }]
         case .memberRegained(let member, let address):
             [{ $0.recall(member, at: address) }]
+
+        // Joins
+        case .helloRejected(let hello):
+            [{ $0.helloRejected(hello) }]
+        case .welcomeRejected(let welcome):
+            [{ $0.welcomeRejected(welcome) }]
+        case .joinNotice(let notice):
+            [{ $0.joins.receive(notice, &$0.context) }]
+        case .restrictedFrameReceived(let payload, let key):
+            [
+                { $0.receiveRestricted(payload, from: key) },
+                { $0.closeFinishedRestrictedSessions() },
+            ]
 
         // Settings
         case .settingsChanged:

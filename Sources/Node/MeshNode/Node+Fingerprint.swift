@@ -13,6 +13,8 @@ extension Node {
         cluster.coordinator.fingerprint(into: &fingerprint)
         routes.fingerprint(into: &fingerprint)
         guests.fingerprint(into: &fingerprint)
+        joins.fingerprint(into: &fingerprint)
+        restricted.fingerprint(into: &fingerprint)
         reachability.localDiscovery?.fingerprint(into: &fingerprint)
         reachability.dht?.agent.fingerprint(into: &fingerprint)
         reachability.portMapper?.fingerprint(into: &fingerprint)

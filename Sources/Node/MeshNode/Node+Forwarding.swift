@@ -9,14 +9,14 @@ import WireGuard
 extension Node {
     /// The forwarding entries for all members and for the guests served here.
     package var forwarding: [ForwardingPeer] {
-        members.keys.sorted().compactMap(forwarding(to:)) + guestForwarding
+        members.keys.sorted().compactMap(forwarding(to:)) + guestForwarding + restrictedForwarding
     }
 
     /// Returns the ``forwarding`` entry of the member or guest that owns a session.
     package func forwarding(ofSession localIndex: UInt32) -> ForwardingPeer? {
         if let member = membership.member(ofSession: localIndex) { return forwarding(to: member) }
-        return guestForwarding.first { guest in
-            guest.receiving.contains { $0.localIndex == localIndex }
+        return (guestForwarding + restrictedForwarding).first { peer in
+            peer.receiving.contains { $0.localIndex == localIndex }
         }
     }
 

@@ -88,6 +88,7 @@ extension Node {
         { $0.membership.runSegmentationTimers(&$0.context) },
         { $0.membership.runSearchTimer(&$0.context) },
         { $0.membership.expirePings(&$0.context) },
+        { $0.closeFinishedRestrictedSessions() },
         { $0.runRouteTimer() },
         { $0.runGuestTimer() },
         { $0.runExitTimer() },

@@ -27,6 +27,8 @@ package struct Node {
     var cluster: Cluster
     var routes: Routes
     var guests: Guests
+    var joins: Joins
+    var restricted = RestrictedSessions()
     var identityCheck: IdentityCheck
 
     /// Creates a node. Nothing is sent before its first input.
@@ -50,6 +52,7 @@ package struct Node {
         cluster = Cluster(configuration, restored: restored, at: now.boot)
         routes = Routes(configuration)
         guests = Guests(node: configuration.identity.node)
+        joins = Joins(at: now.boot)
         identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
         membership.election = cluster.election
         for next in Node.start(restored) { step(at: now, into: &actions) { next(&$0) } }
@@ -102,6 +105,8 @@ package struct Node {
             reachability.gatewayChanged(link, &context)
         case .gateway(let report):
             reachability.gatewayReported(report, &context)
+        case .controlFrame(let payload, let key) where restricted.tunnels[key] != nil:
+            context.emit(.restrictedFrameReceived(payload, from: key))
         case .controlFrame(let payload, let key):
             membership.receive(payload, from: key, &context)
         case .sessionWanted(let key):
@@ -150,7 +155,9 @@ package struct Node {
     package var deadline: BootInstant? {
         guard concededTo == nil else { return nil }
         return earlier(
-            earlier(earlier(reachability.deadline, identityCheckEnd), membership.deadline),
+            earlier(
+                earlier(reachability.deadline, identityCheckEnd),
+                earlier(membership.deadline, restricted.deadline)),
             earlier(
                 earlier(earlier(trust.deadline, records.deadline), cluster.deadline),
                 earlier(earlier(routes.deadline, routes.exit.deadline), guests.deadline)))

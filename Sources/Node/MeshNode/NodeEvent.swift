@@ -37,6 +37,11 @@ enum NodeEvent: Sendable {
     case messageReceived([UInt8], from: NodeID)
     /// A peer presented its certificate.
     case introduced(PeerIntroduction)
+    /// A node that this node does not accept sent a hello, or responded to one.
+    case helloRejected(RejectedContact)
+    case welcomeRejected(RejectedContact)
+    /// A member reported why this node has not joined yet.
+    case joinNotice(JoinNotice)
     /// A peer proved possession of the tunnel key in its certificate.
     case keyProven(NodeID)
     case pathSelected(SelectedPath, to: NodeID)
@@ -57,6 +62,8 @@ enum NodeEvent: Sendable {
     /// A message for a member outside of its tunnel.
     case message([UInt8], to: NodeID)
     case frameReceived(ControlFrame, from: NodeID)
+    /// A payload arrived in a restricted session.
+    case restrictedFrameReceived([UInt8], from: StaticPublicKey)
     case memberAdmitted(MembershipCertificate, isHeard: Bool)
     case memberForgotten(NodeID)
     /// The failure detector changed a member's state.

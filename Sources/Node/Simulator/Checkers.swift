@@ -1,4 +1,3 @@
-import AdminLog
 import ClusterPlan
 import Ledger
 import MeshBase
@@ -245,9 +244,7 @@ extension Simulation {
     package func storedState(of index: Int) -> RestoredState {
         let machine = machines[index]
         return machine.disk.restored(
-            AdminLogConfiguration(
-                meshID: machine.token.meshID, root: machine.token.root,
-                owner: machine.settings.owner))
+            machine.token.adminLogConfiguration(owner: machine.settings.owner))
     }
 
     /// Returns the current time on the machine's clocks.

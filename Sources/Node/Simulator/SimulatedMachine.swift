@@ -9,7 +9,7 @@ import WireGuard
 /// One simulated machine: its disk and, while it is up, its node.
 final class SimulatedMachine {
     let index: Int
-    let token: NetworkToken
+    var token: NetworkToken
     let role: RolePreference
     /// What the operator has configured. It survives restarts.
     var settings: NodeSettings

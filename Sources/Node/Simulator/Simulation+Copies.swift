@@ -21,6 +21,13 @@ extension Simulation {
         tell("\(machines[index].name) gets a disk image")
     }
 
+    /// Starts a machine that is down with another token, such as an invitation.
+    package func start(_ index: Int, with token: NetworkToken) {
+        precondition(!machines[index].isUp, "a running machine keeps its token")
+        machines[index].token = token
+        add(.start(machine: index), after: .zero)
+    }
+
     /// Restarts a machine with a new identity, as the daemon does when its node yields to a clone.
     func renewIdentity(of machine: SimulatedMachine, _ twin: Twin) {
         stop(machine)

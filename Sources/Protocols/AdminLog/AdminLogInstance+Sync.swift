@@ -48,11 +48,13 @@ extension AdminLogInstance {
     /// Starts an exchange. Call it on both sides whenever a session starts, also with a known peer.
     ///
     /// An empty log announces nothing, because a peer that has entries announces them itself.
+    /// Set `isForced` if the peer may not notice that the session is new.
     package mutating func connect(
-        _ peer: NodeID, at now: BootInstant, into actions: inout [AdminLogAction]
+        _ peer: NodeID, isForced: Bool = false, at now: BootInstant,
+        into actions: inout [AdminLogAction]
     ) {
         if peers[peer] == nil, peers.count < Self.peerLimit { peers[peer] = Peer() }
-        if !state.entries.isEmpty { announce(to: peer, at: now, into: &actions) }
+        if isForced || !state.entries.isEmpty { announce(to: peer, at: now, into: &actions) }
     }
 
     package mutating func disconnect(_ peer: NodeID) {

@@ -20,6 +20,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case duplicateAddress = "duplicate-address"
     case duplicateHostname = "duplicate-hostname"
     case dnsZoneFull = "dns-zone-full"
+    case notJoined = "not-joined"
     case differentMesh = "different-mesh"
     case peerUnresolved = "peer-unresolved"
     case stateNotSaved = "state-not-saved"
@@ -117,7 +118,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .configInvalid, .tokenMissing, .tokenInvalid, .serviceFailed, .nodeRevoked,
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
             .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
-            .nodeWarning:
+            .nodeWarning, .notJoined:
             "node"
         case .hostChangeFailed, .hostUnreadable, .ipv6Disabled, .forwardingBlocked, .hostFinding:
             "interface"
@@ -158,6 +159,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             case .duplicateHostname: .duplicateHostname
             case .recordLimit: .dnsZoneFull
             case .differentMesh: .differentMesh
+            case .notJoined: .notJoined
             case .unresolvedPeer: .peerUnresolved
             case .stateNotSaved: .stateNotSaved
             case .quarantine: .ledgerQuarantine

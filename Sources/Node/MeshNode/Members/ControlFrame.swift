@@ -24,6 +24,8 @@ package struct ControlFrame: Hashable, Sendable {
         case pathAnswer = 6
         case adminLog = 7
         case lease = 8
+        /// An invited node's signed hello, for its sponsor.
+        case join = 9
 
         /// The label in traffic statistics.
         var name: String {
@@ -37,6 +39,7 @@ package struct ControlFrame: Hashable, Sendable {
             case .pathAnswer: "path size answer"
             case .adminLog: "admin log"
             case .lease: "lease"
+            case .join: "join"
             }
         }
     }
@@ -58,6 +61,8 @@ package struct ControlFrame: Hashable, Sendable {
             { $0.trust.receive(body, from: sender, among: $0.members, &$0.context) }
         case .lease:
             { $0.cluster.receiveLease(body, from: sender, &$0.context) }
+        case .join:
+            { $0.receiveForwardedHello(body) }
         case .ping:
             { $0.membership.send(answer(.pong, body), to: sender, &$0.context) }
         case .pathProbe:

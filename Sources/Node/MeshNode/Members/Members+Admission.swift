@@ -74,11 +74,15 @@ extension Members {
     /// Sets the pre-shared key and cipher suite of a member's tunnel.
     mutating func configureTunnel(with member: NodeID) {
         guard let member = known[member] else { return }
-        let key = member.certificate.staticKey
+        configureTunnel(
+            with: member.certificate.staticKey, supporting: member.suites ?? .chaCha20Poly1305)
+    }
+
+    mutating func configureTunnel(with key: StaticPublicKey, supporting theirs: PacketSuites) {
         tunnels.setPeer(
             TunnelPeerConfiguration(
                 publicKey: key, presharedKey: presharedKey(with: key),
-                suite: suites.chosen(with: member.suites ?? .chaCha20Poly1305)))
+                suite: suites.chosen(with: theirs)))
     }
 
     /// psk = HKDF(admission secret, "psk" | mesh id | epoch | smaller key | larger key).
@@ -155,9 +159,9 @@ extension Members {
         self.rules = rules
         for (member, found) in known.sorted(by: { $0.key < $1.key }) {
             let status = rules.status(of: found.certificate)
-            guard status != .member else { continue }
+            guard !rules.accepts(found.certificate) else { continue }
             let change = status == .revoked ? "was revoked with the admin key" : "is pending"
-            context.log(.notice, "member \(member.short) \(change)")
+            if status != .member { context.log(.notice, "member \(member.short) \(change)") }
             forget(member, &context)
             let address = found.endpoint.flatMap { $0.isVirtual ? nil : $0 }
             context.emit(.nodeRejected(found.certificate, at: address ?? found.candidates.first))

@@ -35,6 +35,12 @@ extension Reachability {
                 guard let certificate = try? MembershipCertificate(decoding: bytes) else { break }
                 let address = paths.remote(of: source)
                 context.emit(.nodeRejected(certificate, at: address.isVirtual ? nil : address))
+            case .helloRejected(let hello):
+                context.emit(.helloRejected(hello))
+            case .welcomeRejected(let welcome):
+                context.emit(.welcomeRejected(welcome))
+            case .joinNotice(let notice):
+                context.emit(.joinNotice(notice))
             case .keyProven(let member):
                 context.emit(.keyProven(member))
             case .message(let member, let body):

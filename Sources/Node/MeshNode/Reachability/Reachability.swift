@@ -43,6 +43,7 @@ struct Reachability {
             configuration: PathConfiguration(
                 configuration, rules: rules, bootNonce: random.next() | 1))
         paths.setCanOpenSockets(configuration.canOpenSockets)
+        paths.isJoining = rules.isJoining
         if configuration.usesLocalDiscovery {
             localDiscovery = LocalDiscovery(token, port: listenPort, random: &random)
         }

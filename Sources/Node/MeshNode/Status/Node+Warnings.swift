@@ -10,6 +10,7 @@ extension Node {
             if let text { result.append(NodeWarning(kind, text)) }
         }
         warn(.revoked, exclusionWarning)
+        warn(.notJoined, joinWarning)
         warn(.duplicateIdentity, twinWarning)
         warn(.addressRange, records.addressProblem(mesh))
         if let rival = records.conflictingClaimant(in: members), let ipv4 {

@@ -2,7 +2,7 @@
 package struct NodeWarning: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         case revoked, duplicateIdentity, addressRange, duplicateAddress, duplicateHostname
-        case recordLimit, differentMesh, unresolvedPeer, stateNotSaved, quarantine
+        case recordLimit, differentMesh, unresolvedPeer, stateNotSaved, quarantine, notJoined
     }
 
     package var kind: Kind

@@ -20,6 +20,8 @@ package struct StartupProgress: Sendable {
     package enum Wait: Hashable, Sendable {
         /// No peer responds. `known` is the number of known members.
         case members(known: Int)
+        /// This node was invited and has not joined, for this reason.
+        case join(String)
         case cluster(ClusterView.Phase, [ClusterFinding.Issue])
     }
 
@@ -154,6 +156,9 @@ package struct StartupProgress: Sendable {
     }
 
     private func wait(_ status: NodeStatus) -> Wait {
+        if let problem = status.problems.first(where: { $0.kind == .notJoined }) {
+            return .join(problem.text)
+        }
         if status.respondingPeers.isEmpty, !wantsCluster || status.needsOthers {
             return .members(known: status.peers.count)
         }
@@ -177,6 +182,8 @@ package struct StartupProgress: Sendable {
                 "  check that they are running and outbound UDP is allowed (port "
                     + "\(status.port))",
             ]
+        case .join(let reason):
+            return ["waiting to join the mesh", "  \(reason)"]
         case .cluster:
             let reason = status.cluster.reason
             return ["waiting for the cluster" + (reason.isEmpty ? "" : ": \(reason)")]

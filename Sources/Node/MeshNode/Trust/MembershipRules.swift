@@ -11,6 +11,8 @@ import PathDiscovery
 struct MembershipRules: Sendable {
     private let node: NodeID
     private let meshID: [UInt8]
+    /// This node's certificate, if an invitation issued it.
+    private var invited: MembershipCertificate?
     /// Every pinned owner, from the root key to the current owner.
     private(set) var owners: [NodeID]
     private(set) var state: AdminState
@@ -28,6 +30,9 @@ struct MembershipRules: Sendable {
         isAwaitingOwner = log.awaitedOwner != nil
         remember(configuration.certificate.delegation)
         for issuer in configuration.token.issuers { remember(issuer.delegation) }
+        if isInvitation(configuration.certificate.delegation) {
+            invited = configuration.certificate
+        }
     }
 
     mutating func follow(_ log: AdminLogInstance) {
@@ -67,7 +72,19 @@ struct MembershipRules: Sendable {
         origin(of: delegation).flatMap(state.credential)
     }
 
+    /// Whether the issuer signed its own delegation. The log need not contain the invitation.
+    func isInvitation(_ delegation: IssuerDelegation) -> Bool {
+        origin(of: delegation)?.delegator == delegation.issuer
+            && !owners.contains(delegation.issuer)
+    }
+
     // MARK: - Certificates
+
+    /// Whether this node was invited, and its log does not make it a member yet. It then accepts no
+    /// peer, because the log may also lack that peer's revocation.
+    var isJoining: Bool {
+        invited.map { [.pending, .unknownInvitation].contains(status(of: $0)) } ?? false
+    }
 
     /// Decodes a certificate and verifies its signatures. Its holder need not be a member.
     func authenticate(_ bytes: [UInt8]) -> MembershipCertificate? {
@@ -92,7 +109,7 @@ struct MembershipRules: Sendable {
     /// Whether to deal with the holder of an authenticated certificate. A node always accepts
     /// itself, so that its ledger entries are complete when it becomes a member.
     func accepts(_ certificate: MembershipCertificate) -> Bool {
-        certificate.nodeID == node || status(of: certificate) == .member
+        certificate.nodeID == node || !isJoining && status(of: certificate) == .member
     }
 
     /// Returns the certificate if it is authentic and accepted.

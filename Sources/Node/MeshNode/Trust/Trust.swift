@@ -187,6 +187,6 @@ struct Trust: Sendable {
 
 extension NodeParameters {
     package var adminLogConfiguration: AdminLogConfiguration {
-        AdminLogConfiguration(meshID: token.meshID, root: token.root, owner: choices.owner)
+        token.adminLogConfiguration(owner: choices.owner)
     }
 }

@@ -22,6 +22,7 @@ package enum EnvelopeKind: UInt8, Sendable {
     /// An ``IdentityClaim``. Kind 4 is a ``RelayFrame``.
     case claim = 5
     case claimRequest = 6
+    case joinNotice = 7
 }
 
 package enum EnvelopeFormat {

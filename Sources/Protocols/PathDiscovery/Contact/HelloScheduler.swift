@@ -24,6 +24,8 @@ struct HelloScheduler {
     private var helloLimiter = AddressRateLimiter(burst: 64, perSecond: 8)
     /// The recent latency of welcomes, capped at ``maximumWelcomeLatency``.
     private var welcomeLatency = Duration.zero
+    /// Lifts the limit on hellos to LAN addresses; see ``PathFinder/isJoining``.
+    var isJoining = false
 
     /// More addresses than any site announces.
     private static let targetLimit = 512
@@ -90,9 +92,18 @@ struct HelloScheduler {
         if targets[address]?.source == .configured { targets[address]?.source = .member }
     }
 
+    /// Treats an address that responded with a ``JoinNotice`` like one on the LAN.
+    mutating func promote(_ address: SocketAddress) {
+        if let source = targets[address]?.source { targets[address]?.source = max(source, .lan) }
+    }
+
     /// Makes the next hello to every target due immediately.
     mutating func retryNow(at now: BootInstant) {
         for address in targets.keys { targets[address]?.nextHello = now }
+    }
+
+    mutating func retryNow(_ address: SocketAddress, at now: BootInstant) {
+        targets[address]?.nextHello = now
     }
 
     // MARK: - Hellos and welcomes
@@ -104,7 +115,9 @@ struct HelloScheduler {
         to address: SocketAddress, at now: BootInstant, random: inout SeededGenerator
     ) -> [UInt8]? {
         guard var target = targets[address] else { return nil }
-        if let limit = target.source.helloLimit, target.hellos >= limit {
+        if let limit = target.source.helloLimit, target.hellos >= limit,
+            !isJoining || target.source < .lan
+        {
             targets[address] = nil
             return nil
         }

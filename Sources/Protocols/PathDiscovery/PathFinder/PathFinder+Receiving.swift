@@ -28,6 +28,8 @@ extension PathFinder {
                 try receiveHello(datagram, from: source, at: now, random: &random, into: &actions)
             case .welcome:
                 try receiveWelcome(datagram, from: source, at: now, random: &random, into: &actions)
+            case .joinNotice:
+                try receiveJoinNotice(datagram, into: &actions)
             case .member:
                 try receiveMessage(
                     datagram, from: source, at: now, random: &random, into: &actions)
@@ -50,6 +52,10 @@ extension PathFinder {
         else { throw .unauthenticated }
         guard contact.credential.isMember else {
             actions.append(.rejected(credential: contact.message.credential, from: source))
+            report(
+                RejectedContact(
+                    peer: contact.credential, address: source, body: body,
+                    message: contact.message), kind, into: &actions)
             throw .unauthenticated
         }
         return contact
@@ -116,6 +122,17 @@ extension PathFinder {
         guard !defersContact(from: source, at: now) else { return }
         try addUnadmittedPeer(credential, into: &actions)
         let roundTrip = firstContact.finish(target, at: now)
+        apply(
+            welcome, of: credential, from: source, roundTrip: roundTrip, at: now, random: &random,
+            into: &actions)
+    }
+
+    mutating func apply(
+        _ welcome: ContactMessage, of credential: PeerCredential, from source: SocketAddress,
+        roundTrip: Duration?, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [PathAction]
+    ) {
+        let node = credential.node
         peers[node]?.capabilities = welcome.capabilities
         requestClaimsIfReplaced(
             welcome.bootNonce, of: node, at: source, random: &random, into: &actions)

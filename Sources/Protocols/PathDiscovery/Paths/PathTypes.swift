@@ -104,6 +104,12 @@ package enum PathAction: Sendable {
     case introduced(PeerIntroduction)
     /// A node that is not a member signed a hello or a welcome, which gets no response.
     case rejected(credential: [UInt8], from: SocketAddress)
+    /// Follows `rejected` for a hello.
+    case helloRejected(RejectedContact)
+    /// Follows `rejected` for a welcome that responds to this node's hello.
+    case welcomeRejected(RejectedContact)
+    /// A member reported why this node has not joined yet.
+    case joinNotice(JoinNotice)
     /// A peer proved possession of the tunnel key in its certificate for the first time.
     case keyProven(NodeID)
     /// A member's sealed message, authenticated and not a replay.

@@ -1,0 +1,108 @@
+import AdminLog
+import Cryptography
+import MeshBase
+import PathDiscovery
+
+/// The state of joins by invitation, for this node and for the nodes that send it hellos.
+struct Joins: Sendable {
+    /// When this node first handled each invited node's request while a sponsor was online.
+    private var applicants: [NodeID: BootInstant] = [:]
+    /// Limits the hellos of each open invitation, so that one invitation cannot block the others.
+    private var hellos: [NodeID: RateLimit] = [:]
+    private var forwardedHellos = RateLimit()
+    /// The latest notice that a member sent to this node.
+    private var latest: (notice: JoinNotice, at: BootInstant)?
+    private var logged: Set<JoinNotice> = []
+    let startedAt: BootInstant
+
+    /// More machines than boot at once. An evicted one only restarts its waits.
+    private static let applicantLimit = 1_024
+    /// A rack of 100 machines that boot together is handled at once.
+    private static let helloInterval = Duration.milliseconds(20)
+    private static let helloBurst = 100
+    /// Each forwarded hello costs three signature checks.
+    private static let forwardedInterval = Duration.milliseconds(5)
+    private static let forwardedBurst = 200
+    /// Three hellos at their longest interval.
+    private static let noticeLifetime = Duration.seconds(35)
+
+    init(at now: BootInstant) {
+        startedAt = now
+    }
+
+    // MARK: - Other nodes
+
+    /// - Parameter issuer: the issuer of an invitation in the log, which bounds the table.
+    mutating func allowsHello(of issuer: NodeID, at now: BootInstant) -> Bool {
+        if hellos[issuer] == nil { hellos = hellos.filter { !$0.value.isEmpty(at: now) } }
+        return hellos[issuer, default: RateLimit()]
+            .spend(at: now, interval: Self.helloInterval, burst: Self.helloBurst)
+    }
+
+    mutating func allowsForwardedHello(at now: BootInstant) -> Bool {
+        forwardedHellos.spend(at: now, interval: Self.forwardedInterval, burst: Self.forwardedBurst)
+    }
+
+    /// Returns the time since the first call for `node`.
+    mutating func timeWaited(by node: NodeID, at now: BootInstant) -> Duration {
+        if let since = applicants[node] { return now - since }
+        if applicants.count >= Self.applicantLimit,
+            let oldest = applicants.min(by: { ($0.value, $0.key) < ($1.value, $1.key) })
+        {
+            applicants[oldest.key] = nil
+        }
+        applicants[node] = now
+        return .zero
+    }
+
+    mutating func memberAdmitted(_ node: NodeID) { applicants[node] = nil }
+
+    // MARK: - This node
+
+    /// Logs each reason once, because members can report different ones.
+    mutating func receive(_ notice: JoinNotice, _ context: inout StepContext) {
+        latest = (notice, context.now.boot)
+        guard logged.insert(notice).inserted else { return }
+        context.log(notice == .forwarded ? .debug : .warning, Self.explain(notice))
+    }
+
+    /// Why this node has not joined yet, and the fix.
+    func explanation(at now: BootInstant) -> String {
+        Self.explain(latest.flatMap { now - $0.at < Self.noticeLifetime ? $0.notice : nil })
+    }
+
+    private static func explain(_ notice: JoinNotice?) -> String {
+        let replace = "create a new one with `edgevpn-swift invite` and restart this node with it"
+        return switch notice {
+        case nil:
+            "no member has responded to this machine's invitation: if members are online, set "
+                + "`--peer HOST:PORT`; if the invitation was closed, \(replace)"
+        case .forwarded?:
+            "a sponsor has not accepted this machine's invitation yet: if this persists, check "
+                + "the sponsor's clock and log"
+        case .noSponsor?:
+            "no sponsor of this machine's invitation is online: start one, by default the node on "
+                + "which the invitation was created"
+        case .notYetValid?:
+            "this machine's invitation is not valid yet: correct the clocks of its sponsor and of "
+                + "the machine that created it"
+        case .expired?: "this machine's invitation has expired: \(replace)"
+        case .usedUp?: "this machine's invitation has no uses left: \(replace)"
+        }
+    }
+
+    func fingerprint(into fingerprint: inout Fingerprint) {
+        fingerprint.mix(applicants.count)
+        forwardedHellos.fingerprint(into: &fingerprint)
+        fingerprint.mix(latest?.at)
+    }
+}
+
+extension RateLimit {
+    /// Counts an event if it is allowed.
+    mutating func spend(at now: BootInstant, interval: Duration, burst: Int) -> Bool {
+        guard allows(at: now, interval: interval, burst: burst) else { return false }
+        charge(at: now, interval: interval)
+        return true
+    }
+}

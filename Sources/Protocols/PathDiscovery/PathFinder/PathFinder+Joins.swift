@@ -1,0 +1,108 @@
+import MeshBase
+import NetAddress
+
+/// A hello or a welcome with valid signatures, from a node that is not accepted as a member.
+package struct RejectedContact: Sendable {
+    package let peer: PeerCredential
+    /// The datagram's source, which only a welcome proves.
+    package let address: SocketAddress
+    /// The signed bytes, which any member can verify.
+    package let body: [UInt8]
+    let message: ContactMessage
+
+    /// The encoded certificate.
+    package var credential: [UInt8] { message.credential }
+    package var suites: UInt8 { message.suites }
+}
+
+/// A member's response to the hello of an invited node that has not joined yet.
+///
+/// It is only for display: any token holder that sees the hello can forge it.
+///
+///     size  field
+///     16    the hello's transaction ID
+///     1     reason
+package enum JoinNotice: UInt8, Sendable, CaseIterable {
+    /// A sponsor has the request, or it was forwarded to one.
+    case forwarded = 1
+    case noSponsor = 2
+    case notYetValid = 3
+    case expired = 4
+    case usedUp = 5
+}
+
+/// First contact between nodes of which one cannot accept the other yet.
+extension PathFinder {
+    func report(_ contact: RejectedContact, _ kind: EnvelopeKind, into actions: inout [PathAction])
+    {
+        guard twins.quietUntil == nil else { return }
+        if kind == .hello {
+            actions.append(.helloRejected(contact))
+        } else if firstContact.target(of: contact.message.transaction) != nil {
+            actions.append(.welcomeRejected(contact))
+        }
+    }
+
+    /// Returns the certificate in a hello that a member forwarded, if all signatures are valid.
+    package func credential(inHello body: [UInt8]) -> [UInt8]? {
+        ContactMessage.decode(
+            body, kind: .hello, meshID: configuration.meshID, verify: configuration.verifyCredential
+        )?.message.credential
+    }
+
+    /// Responds to a hello with a datagram that is much smaller than the hello.
+    package mutating func send(
+        _ notice: JoinNotice, for hello: RejectedContact, random: inout SeededGenerator,
+        into actions: inout [PathAction]
+    ) {
+        let body = hello.message.transaction + [notice.rawValue]
+        let datagram = configuration.keys.sealContact(.joinNotice, body, random: &random)
+        sentBytes["join notice", default: 0] += UInt64(datagram.count)
+        actions.append(.send(datagram, to: hello.address))
+    }
+
+    mutating func receiveJoinNotice(
+        _ datagram: [UInt8], into actions: inout [PathAction]
+    ) throws(PathDropReason) {
+        guard let body = configuration.keys.openContact(datagram) else { throw .unauthenticated }
+        var reader = ByteReader(body)
+        guard let transaction = try? reader.readBytes(ContactMessage.transactionCount),
+            let notice = (try? reader.readByte()).flatMap(JoinNotice.init)
+        else { throw .malformed }
+        guard firstContact.isJoining, let target = firstContact.target(of: transaction) else {
+            throw .unexpected
+        }
+        firstContact.promote(target)
+        actions.append(.joinNotice(notice))
+    }
+
+    /// While this is set, the hellos to LAN addresses and to members that sent a notice continue
+    /// indefinitely, because a sponsor may return at any time.
+    package var isJoining: Bool {
+        get { firstContact.isJoining }
+        set { firstContact.isJoining = newValue }
+    }
+
+    /// Sends hellos to the source of a rejected hello.
+    ///
+    /// - Parameter isUrgent: skips the backoff. Two nodes must never set it for each other.
+    package mutating func greet(_ hello: RejectedContact, isUrgent: Bool, at now: BootInstant) {
+        retryHello(to: hello.address, at: now)
+        if isUrgent { firstContact.retryNow(hello.address, at: now) }
+    }
+
+    /// Completes first contact with a node that has become a member since it sent `welcome`.
+    package mutating func accept(
+        _ welcome: RejectedContact, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [PathAction]
+    ) {
+        guard peers[welcome.peer.node] != nil else { return }
+        if let target = firstContact.target(of: welcome.message.transaction) {
+            firstContact.remove(target)
+        }
+        let peer = PeerCredential(node: welcome.peer.node, staticKey: welcome.peer.staticKey)
+        apply(
+            welcome.message, of: peer, from: welcome.address, roundTrip: nil, at: now,
+            random: &random, into: &actions)
+    }
+}
