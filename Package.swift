@@ -307,7 +307,7 @@ let package = Package(
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(
             "KairosTests",
-            ["Kairos", "MeshBase", "Configuration", "ClusterPlan", "Consensus", "MeshNode"]),
+            values + ["Kairos", "Configuration", "ClusterPlan", "Consensus", "MeshNode"]),
         .executableTarget(
             name: "ClusterHostProbe", dependencies: values + ["ClusterHost", "ClusterPlan"],
             path: "Tests/ClusterHostTests/Probe", swiftSettings: settings),

@@ -1,6 +1,7 @@
 import ClusterPlan
 import Configuration
 import Consensus
+import Cryptography
 import Kairos
 import MeshBase
 import MeshNode
@@ -51,6 +52,26 @@ extension KairosSettings {
 
 @Suite("Kairos cloud-configs")
 struct CloudConfigTests {
+    @Test("A cloud-config can hold an invitation and the owner's key")
+    func invitation() throws {
+        var random = SeededGenerator(seed: 1)
+        let (mesh, key) = try NetworkToken.make(TokenRequest(), random: &random)
+        let invitation = mesh.invitation(issuerKey: key, owner: mesh.root)
+        var settings = try settings(
+            """
+            p2p:
+              network_token: \(invitation.text)
+              vpn:
+                env:
+                  EDGEVPN_OWNER: \(mesh.root)
+            """)
+        #expect(settings.said(.owner) == ["\(mesh.root)"] && settings.said(.cluster) == ["k3s"])
+        #expect(settings.warnings.isEmpty)
+        #expect(settings.token?.text == invitation.text)
+        settings.withholdVotes()
+        #expect(settings.token?.text == invitation.text)
+    }
+
     @Test("A minimal p2p section selects K3s with two voters and one server")
     func usual() throws {
         let settings = try settings(
