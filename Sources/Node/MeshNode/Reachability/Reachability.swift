@@ -45,6 +45,7 @@ struct Reachability {
             configuration: PathConfiguration(
                 configuration, rules: rules, bootNonce: random.next() | 1))
         paths.setCanOpenSockets(configuration.canOpenSockets)
+        paths.isJoining = rules.isJoining
         if configuration.usesLocalDiscovery {
             localDiscovery = LocalDiscovery(secrets, port: listenPort, random: &random)
         }
