@@ -7,7 +7,7 @@ import Testing
 
 /// The K3s driver, with a shell script that simulates K3s' files and output.
 @Suite("K3s driver", .serialized) struct K3sDriverTests {
-    private final class Machine {
+    final class Machine {
         let scratch = ScratchDirectory()
         private let box = ReportBox()
         let daemon: ClusterExecutor
@@ -37,7 +37,9 @@ import Testing
                     ;;
                 agent*) exec sleep 600 ;;
                 *--raw=/readyz*) echo ok ;;
-                *'get secrets'* | *'get configmap'* | *'delete secret'*) ;;
+                *'create configmap'*) echo "$*" | sed 's/.*=/uid /' >lock ;;
+                *'get configmap'*) [ ! -e lock ] || cat lock ;;
+                *'get secrets'* | *'delete secret'*) ;;
                 *'delete node'*) sed -i '2s/<none>/2026-12-18T17:00:00Z/' nodes ;;
                 *'patch node'*) sed -i 2d nodes ;;
                 *finalizers*) echo '[wrangler.cattle.io/node]' ;;

@@ -36,6 +36,49 @@ import Testing
         }
     }
 
+    @Test("Every write succeeds while a revoked leader is cut off and removed")
+    func revokedLeaderBlocksNoWrite() throws {
+        let mesh = LiveMesh(roles: [.auto, .auto, .auto], firstHost: 61)
+        try #require(found(mesh), "\(mesh.story)")
+        try #require(
+            mesh.run {
+                isComplete($0, servers: 3, agents: 0)
+                    && $0.members[1].coordinator.readyServers.count == 3
+            }, "\(mesh.story)")
+        let isLeader = { (index: Int) in
+            mesh.etcdctl(as: index, at: index, ["endpoint", "status"]).1.split(separator: ",")
+                .dropFirst(4).first == " true"
+        }
+        let leader = try #require(mesh.members.indices.first(where: isLeader))
+        let others = mesh.members.indices.filter { $0 != leader }
+        let revoked = testNode(UInt64(leader + 1))
+        #expect(
+            mesh.run { mesh in
+                mesh.apply(others[0]) {
+                    $0.moveLeader(from: [revoked], at: $1, random: &$2, into: &$3)
+                }
+                return mesh.members[others[0]].coordinator.isLeaderMoved
+            })
+        #expect(isLeader(others[0]))
+
+        let frozen = try #require(etcdProcess(in: mesh.members[leader].directory))
+        kill(frozen, SIGSTOP)
+        defer { kill(frozen, SIGKILL) }
+        mesh.setCut(leader, true)
+        for index in others {
+            mesh.apply(index) { $0.revocationsChanged([revoked], at: $1, random: &$2, into: &$3) }
+        }
+        var failures: [String] = []
+        let isRemoved = mesh.run { mesh in
+            let (status, output) = mesh.etcdctl(
+                as: others[1], at: others[1], ["put", "key", "value"])
+            if status != 0 { failures.append(output) }
+            return others.allSatisfy { mesh.view($0).members.count == 2 }
+        }
+        #expect(isRemoved, "\(mesh.story)")
+        #expect(failures == [])
+    }
+
     @Test("Three servers and an agent form one cluster that survives a frozen leader")
     func threeServersAndAnAgentFormOneCluster() throws {
         let mesh = LiveMesh(roles: [.auto, .auto, .auto, .auto], firstHost: 21)

@@ -17,7 +17,10 @@ import Testing
     func k3sTokenIsRotatedFirst() {
         let token = DatastoreKind("k3s").exposedSecrets(of: .server)
             .first { $0.kind == .serverToken }
-        #expect(token?.steps.map(\.command) == ["k3s token rotate", "systemctl restart k3s"])
+        #expect(
+            token?.steps.map(\.command) == [
+                "k3s token rotate", "systemctl restart k3s", "k3s etcd-snapshot save",
+            ])
     }
 
     @Test("An external driver gets general advice, and a mesh without a datastore gets none")

@@ -49,6 +49,7 @@ struct SimulatedHost {
     var facts = GenesisFacts()
     /// The facts that this host proposes as the founder.
     var genesis = GenesisFacts()
+    var rotatedSecret: [UInt8]?
 }
 
 /// An unencrypted grant with the real one's fields, padded so that it needs two parts.
@@ -90,6 +91,8 @@ struct SimulatedGrant {
 }
 
 extension SimulatedMesh {
+    func address(_ index: Int) -> IPAddress { .v4(0x0A01_0001 + UInt32(index)) }
+
     /// Runs one command on node `index` to completion.
     mutating func execute(_ command: HostCommand, on index: Int) -> HostReport? {
         switch command {
@@ -127,7 +130,28 @@ extension SimulatedMesh {
             guard store.hasQuorum else { return .unobservable(reason: "no quorum") }
             if hosts[index].isSlow { return .unobservable(reason: "connection refused") }
             let members = store.members + staleMembers.filter { !store.members.contains($0) }
-            return .observed(Observation(isHealthy: true, members: members, agents: store.agents))
+            let clients = store.agents.map { agent in
+                DatastoreClient(
+                    name: agent.name,
+                    ipv4: nodes.indices.first { node($0) == agent.node }.map(address))
+            }
+            return .observed(
+                Observation(
+                    isHealthy: true, members: members, agents: listsClients ? [] : store.agents,
+                    clients: listsClients ? clients : []))
+        case .moveLeader: return .leaderMoved
+        case .shareSecret(let recipients):
+            guard let secret = hosts[index].rotatedSecret else { return nil }
+            for recipient in recipients {
+                apply(index) {
+                    $0.hostReported(
+                        .secretSealed(secret, for: recipient.node), at: $1, random: &$2, into: &$3)
+                }
+            }
+            return nil
+        case .acceptSecret(let secret):
+            hosts[index].rotatedSecret = secret
+            return nil
         case .evict(let memberID):
             remove(memberID, why: "evicted")
             return .evicted(memberID: memberID)

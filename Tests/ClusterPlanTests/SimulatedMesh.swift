@@ -39,6 +39,8 @@ struct SimulatedMesh {
     var duplicatePercent: UInt64 = 0
     /// Nodes whose release does not support pod routes.
     var withoutPodRoutes: Set<Int> = []
+    /// Nodes that the others do not know, such as pending ones.
+    var nonMembers: Set<Int> = []
     /// Malicious members whose messages the test injects.
     var maliciousPeers: [ClusterPeer] = []
     var longestDelay = Duration.milliseconds(200)
@@ -65,7 +67,12 @@ struct SimulatedMesh {
     /// Members that probes list until they are removed, as an old K3s lists Nodes after a restore.
     var staleMembers: [DatastoreMember] = []
 
-    init(roles: [RolePreference], serverLimit: Int = 3, seed: UInt64 = 1) {
+    /// Whether probes list agents by name and address only, as Kubernetes does.
+    var listsClients = false
+
+    init(
+        roles: [RolePreference], serverLimit: Int = 3, seed: UInt64 = 1, kind: DatastoreKind = .etcd
+    ) {
         random = SeededGenerator(seed: seed)
         self.serverLimit = serverLimit
         for index in roles.indices {
@@ -73,7 +80,7 @@ struct SimulatedMesh {
                 Node(
                     coordinator: ClusterCoordinator(
                         configuration: ClusterConfiguration(
-                            kind: .etcd, role: roles[index], node: node(index),
+                            kind: kind, role: roles[index], node: node(index),
                             staticPublicKey: key(index), serverLimit: serverLimit,
                             hostname: "n\(index)", zone: "mesh.internal")),
                     random: SeededGenerator(seed: seed &* 100 &+ UInt64(index))))
@@ -275,10 +282,10 @@ struct SimulatedMesh {
     }
 
     mutating func reportMembership(_ index: Int) {
-        let peers = nodes.indices.map { other in
+        let peers = nodes.indices.filter { $0 == index || !nonMembers.contains($0) }.map { other in
             let isUnheard = nodes[index].unheard.contains(other)
             return ClusterPeer(
-                id: node(other), staticKey: key(other), ipv4: .v4(0x0A01_0001 + UInt32(other)),
+                id: node(other), staticKey: key(other), ipv4: address(other),
                 ipv6: .v6(0xFD00 << 48, UInt64(other)), hostname: hostnames[other] ?? "n\(other)",
                 isAlive: nodes[other].isUp || isUnheard, isObserved: !isUnheard,
                 routesPods: !withoutPodRoutes.contains(other))

@@ -38,6 +38,12 @@ protocol DatastoreHost: AnyObject {
     func evict(_ memberID: UInt64)
     /// Removes a server or an agent by name or address. Succeeds if it is already gone.
     func expel(_ identity: HostIdentity, reason: String) throws(HostFailure)
+    /// Tries to transfer the leadership to this server.
+    func moveLeader(_ move: LeaderMove)
+    /// Follows a rotation of the servers' secret, and seals a rotated secret to each recipient.
+    func shareSecret(with recipients: [SecretRecipient])
+    /// Considers a secret that another server sealed to this machine.
+    func acceptSecret(_ sealed: [UInt8])
     /// The last lines that the datastore's etcd wrote, with their timestamps.
     func recentOutput() -> String
     /// Whether a service in this record's phase must stop when the daemon exits.
@@ -45,6 +51,10 @@ protocol DatastoreHost: AnyObject {
 }
 
 extension DatastoreHost {
+    func moveLeader(_ move: LeaderMove) {}
+    func shareSecret(with recipients: [SecretRecipient]) {}
+    func acceptSecret(_ sealed: [UInt8]) {}
+
     /// Processes commands until the daemon exits.
     func run(_ rollback: RollbackDetector) {
         while true {
@@ -94,6 +104,11 @@ extension DatastoreHost {
             case .expel(let leaver, let nonce, let reason):
                 try expel(leaver, reason: reason)
                 report(.expelled(leaver.node, nonce: nonce))
+            case .moveLeader(let move):
+                moveLeader(move)
+                report(.leaderMoved)
+            case .shareSecret(let recipients): shareSecret(with: recipients)
+            case .acceptSecret(let sealed): acceptSecret(sealed)
             case .retire(let generation):
                 isExpectedToRun = false
                 // Write the marker first, so that a machine that crashes here does not rejoin.

@@ -260,6 +260,7 @@ extension Node {
             [{ $0.membership.addressAssigned(address, to: member, &$0.context) }]
         case .machinesChanged:
             [
+                { $0.cluster.followRevocations($0.trust.rules.state.revoked, &$0.context) },
                 {
                     let peers = $0.records.clusterPeers(among: $0.members)
                     $0.cluster.stepCoordinator(.peers(peers), &$0.context)

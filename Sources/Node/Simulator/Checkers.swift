@@ -95,7 +95,8 @@ extension Simulation {
                 report("\(machine.name) admits a machine without READY")
             }
         case .inspect, .extendDeadline, .stop, .setAside, .makeRequest, .startJoined, .startAgent,
-            .restartExisting, .probe, .evict, .expel, .retire:
+            .restartExisting, .probe, .evict, .expel, .retire, .moveLeader, .shareSecret,
+            .acceptSecret:
             break
         }
     }

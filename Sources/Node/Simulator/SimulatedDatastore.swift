@@ -45,8 +45,10 @@ package struct SimulatedDatastores {
             return found(
                 identity, generation: generation, of: node, data: &data, isRunning: &isRunning,
                 random: &random)
-        case .extendDeadline:
+        case .extendDeadline, .shareSecret, .acceptSecret:
             return nil
+        case .moveLeader:
+            return .leaderMoved
         case .release(let cluster):
             guard case .founding(cluster) = data else { return nil }
             clusters[cluster]?.isReleased = true

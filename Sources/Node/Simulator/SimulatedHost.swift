@@ -27,7 +27,7 @@ struct SimulatedHost {
         case .admit: .milliseconds(700)
         case .startAgent, .restartExisting: .milliseconds(300)
         case .inspect, .extendDeadline, .release, .stop, .setAside, .makeRequest, .probe, .evict,
-            .expel, .retire:
+            .expel, .retire, .moveLeader, .shareSecret, .acceptSecret:
             .milliseconds(20)
         }
     }
@@ -44,8 +44,9 @@ struct SimulatedHost {
             return .postponed(
                 joiner: admission.joiner.node, nonce: admission.nonce, .unhealthy)
         case .probe: return .unobservable(reason: reason)
-        case .makeRequest, .evict, .expel, .retire: return .failed(reason: reason)
-        case .inspect, .extendDeadline, .release, .stop, .setAside: return nil
+        case .makeRequest, .evict, .expel, .retire, .moveLeader: return .failed(reason: reason)
+        case .inspect, .extendDeadline, .release, .stop, .setAside, .shareSecret, .acceptSecret:
+            return nil
         }
     }
 }
@@ -84,9 +85,9 @@ extension Simulation {
                     .foundingFailed(generation: generation, reason: "interrupted"), on: machine)
             case .startJoined, .startAgent, .restartExisting:
                 schedule(.startFailed(.transient, reason: "interrupted"), on: machine)
-            case .admit, .inspect, .makeRequest, .probe, .evict, .expel, .retire:
+            case .admit, .inspect, .makeRequest, .probe, .evict, .expel, .retire, .moveLeader:
                 schedule(.failed(reason: "interrupted"), on: machine)
-            case .release, .setAside, .stop, .extendDeadline:
+            case .release, .setAside, .stop, .extendDeadline, .shareSecret, .acceptSecret:
                 if let report = perform(command, on: machine) { schedule(report, on: machine) }
             }
         }

@@ -84,6 +84,15 @@ protocol DatastoreDriver: AnyObject {
     /// Updates the credentials for the next start, in case the CA was rotated after this machine
     /// joined. `servers` are probably reachable.
     func followCARotation(_ record: HostRecord, servers: [IPAddress])
+    /// Adopts a rotated server secret for the next start and for grants.
+    ///
+    /// - Parameters:
+    ///   - received: another server's secret, which may be outdated.
+    ///   - isStarting: whether the datastore is about to start.
+    /// - Returns: whether the secret changed.
+    func followSecretRotation(received: [UInt8]?, isStarting: Bool) throws(HostFailure) -> Bool
+    /// The server secret, if it has been rotated since this machine joined.
+    var rotatedSecret: [UInt8]? { get }
     /// - Throws: if the running datastore is unhealthy.
     func checkHealth(_ record: HostRecord) throws(HostFailure)
     /// Lists all servers and agents. The read needs a quorum.
@@ -130,6 +139,10 @@ extension DatastoreDriver {
     func followCARotation(_ record: HostRecord, servers: [IPAddress]) {}
     func hash(of authority: [UInt8], _ record: HostRecord?) -> Bytes32 { sha256(authority) }
     func rotatedCAHash(_ record: HostRecord) -> Bytes32? { nil }
+    func followSecretRotation(received: [UInt8]?, isStarting: Bool) throws(HostFailure) -> Bool {
+        false
+    }
+    var rotatedSecret: [UInt8]? { nil }
     func hasJoined(_ record: HostRecord) -> Bool { record.role == .server }
     func mayHoldStaleGrant(_ record: HostRecord) -> Bool { false }
     func configure(_ record: HostRecord, servers: [IPAddress]) throws(HostFailure) {}

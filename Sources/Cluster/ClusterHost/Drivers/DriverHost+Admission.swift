@@ -84,6 +84,7 @@ extension DriverHost {
     private func grant(
         _ admission: Admission, _ role: DatastoreRole, _ record: HostRecord, _ nodes: [K3sNode]
     ) throws(HostFailure) -> HostReport? {
+        followSecretRotation()
         guard var secret = try driver.grant(record, to: admission.joiner, role: role) else {
             return nil
         }

@@ -61,6 +61,11 @@ struct EtcdControl {
         run(["member", "remove", String(id, radix: 16)], endpoints, limit: EtcdControl.limit)
     }
 
+    /// Makes `id` the leader. Fails if the member at `leader` is not the leader.
+    func moveLeader(from leader: IPAddress, to id: UInt64) -> CommandOutput {
+        run(["move-leader", String(id, radix: 16)], [leader], limit: 2_000)
+    }
+
     /// Saves a snapshot of the member at `endpoint`. A partial snapshot never appears under `path`.
     func saveSnapshot(to path: String, at endpoint: IPAddress) throws(HostFailure) {
         let result = run(["snapshot", "save", path], [endpoint], limit: 120_000)

@@ -132,6 +132,12 @@ extension EtcdHost {
         log("removed the agent \(identity.name) from etcd: \(reason)")
     }
 
+    func moveLeader(_ move: LeaderMove) {
+        for address in move.from where control.moveLeader(from: address, to: move.to).succeeded {
+            return log("took over etcd's leadership from \(address), which is about to be revoked")
+        }
+    }
+
     func evict(_ memberID: UInt64) {
         if let endpoint = try? [loadRecord().address],
             let member = try? control.members(at: endpoint).first(where: { $0.id == memberID }),

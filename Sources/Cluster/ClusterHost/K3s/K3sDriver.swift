@@ -9,6 +9,7 @@ extension Datastore {
         kind.options = ["k3s-binary", "k3s-data-dir", "k3s-config-dir", "init"]
         kind.isKubernetes = true
         kind.isRestorable = true
+        kind.rotatesSecret = true
         // Kubernetes copies a Node's name to the label `kubernetes.io/hostname` (at most 63
         // characters).
         kind.nameLimit = 63
@@ -41,6 +42,7 @@ final class K3sDriver: DatastoreDriver {
     let directory: String
     private let interrupt: Int32
     let place: any ServerJoinLock
+    private let serverToken: K3sServerToken
     private var heartbeats = KubeletHeartbeats()
 
     let name = "k3s"
@@ -54,10 +56,11 @@ final class K3sDriver: DatastoreDriver {
         self.k3s = k3s
         self.directory = directory
         self.interrupt = interrupt
+        serverToken = K3sServerToken(k3s: k3s, directory: directory)
         place = KubernetesJoinLock(K3sDriver.control(k3s, .server, interrupt))
     }
 
-    private var secretFile: String { directory + "/server-token" }
+    private var secretFile: String { serverToken.file }
     private var agentSecretFile: String { directory + "/agent-token" }
     var sharedSettings: K3sSharedSettings {
         K3sSharedSettings(k3s: k3s, directory: directory)
@@ -216,6 +219,13 @@ final class K3sDriver: DatastoreDriver {
             learnClusterConfig(record, servers: servers, secret: secret)
         }
     }
+
+    func followSecretRotation(received: [UInt8]?, isStarting: Bool) throws(HostFailure) -> Bool {
+        if let received { serverToken.receive(String(decoding: received, as: UTF8.self)) }
+        return try serverToken.follow(isStarting: isStarting)
+    }
+
+    var rotatedSecret: [UInt8]? { serverToken.rotated.map { Array($0.utf8) } }
 
     /// Writes the drop-in if it has changed.
     ///

@@ -43,6 +43,12 @@ package struct K3sRestore: DatastoreRestore {
                 throw HostFailure(
                     "\(snapshot) is a snapshot of another cluster: it lacks this cluster's CA")
             }
+            guard !K3sServerToken(k3s: k3s, directory: directory).isOutdated(snapshot: snapshot)
+            else {
+                throw HostFailure(
+                    "\(snapshot) was taken before the server token was rotated; use a later snapshot"
+                )
+            }
         } else if !fileExists(k3s.writeAheadLog) {
             throw HostFailure("this machine has no K3s data; specify a snapshot")
         }

@@ -52,7 +52,7 @@ struct SnapshotFile {
             left -= bytes.count
             if hasSignature { continue }
             kept += bytes
-            hasSignature = signatures.contains { contains(kept, $0) }
+            hasSignature = signatures.contains { !offsets(of: $0, in: kept).isEmpty }
             kept.removeFirst(max(0, kept.count - overlap))
         }
         let checksum = try next(descriptor, SnapshotFile.checksum)
@@ -75,23 +75,25 @@ struct SnapshotFile {
         }
         return bytes
     }
+}
 
-    private func contains(_ bytes: [UInt8], _ text: [UInt8]) -> Bool {
-        bytes.withUnsafeBytes { hay in
-            text.withUnsafeBytes { needle in
-                guard let start = hay.baseAddress, let word = needle.baseAddress,
-                    let first = needle.first
-                else { return false }
-                var offset = 0
-                while offset + needle.count <= hay.count,
-                    let found = memchr(
-                        start + offset, Int32(first), hay.count - needle.count + 1 - offset)
-                {
-                    if memcmp(found, word, needle.count) == 0 { return true }
-                    offset = UnsafeRawPointer(found) - start + 1
-                }
-                return false
+/// Returns every position at which `text` occurs in `bytes`.
+func offsets(of text: [UInt8], in bytes: [UInt8]) -> [Int] {
+    bytes.withUnsafeBytes { hay in
+        text.withUnsafeBytes { needle in
+            guard let start = hay.baseAddress, let word = needle.baseAddress,
+                let first = needle.first
+            else { return [] }
+            var (offsets, offset) = ([Int](), 0)
+            while offset + needle.count <= hay.count,
+                let found = memchr(
+                    start + offset, Int32(first), hay.count - needle.count + 1 - offset)
+            {
+                offset = UnsafeRawPointer(found) - start
+                if memcmp(found, word, needle.count) == 0 { offsets.append(offset) }
+                offset += 1
             }
+            return offsets
         }
     }
 }

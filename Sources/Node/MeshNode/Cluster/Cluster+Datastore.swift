@@ -39,6 +39,13 @@ extension Cluster {
         }
     }
 
+    /// Lets the servers remove the machines that the admin log revokes. A revocation that is only in
+    /// the ledger (`withdraw`) leaves that to `cluster remove`, as in earlier releases.
+    mutating func followRevocations(_ revoked: Set<NodeID>, _ context: inout StepContext) {
+        guard revoked != coordinator.revoked else { return }
+        stepCoordinator(.revoked(revoked), &context)
+    }
+
     mutating func runDatastoreTimers(_ context: inout StepContext) {
         guard let due = coordinator.deadline, due <= context.now.boot else { return }
         stepCoordinator(.timeout, &context)

@@ -61,6 +61,19 @@ extension Node {
         }
     }
 
+    /// Asks a server to take the datastore's leadership from `nodes`, before they are revoked.
+    ///
+    /// - Returns: whether there is nothing left to wait for. Repeat the call until then, with a time
+    ///   limit, because servers of earlier releases do not respond.
+    package mutating func moveDatastoreLeader(
+        from nodes: [NodeID], at now: Now, into actions: inout [NodeAction]
+    ) -> Bool {
+        step(at: now, into: &actions) {
+            $0.cluster.stepCoordinator(.moveLeader(from: nodes), &$0.context)
+            return $0.cluster.coordinator.isLeaderMoved
+        }
+    }
+
     /// Requests a lease for a session, or releases it if `isOver` is set.
     package mutating func lease(
         _ name: String, session: UInt64, isOver: Bool, at now: Now,

@@ -64,7 +64,8 @@ extension FoundingSimulation {
         for command in steps {
             switch command {
             case .found, .startJoined, .startAgent, .restartExisting, .admit, .inspect,
-                .makeRequest, .probe, .evict, .expel, .retire:
+                .makeRequest, .probe, .evict, .expel, .retire, .moveLeader, .shareSecret,
+                .acceptSecret:
                 if case .found = command, machine.random.next() & 1 == 0 {
                     // The interrupted start may already have written data to disk.
                     _ = perform(command, on: machine)

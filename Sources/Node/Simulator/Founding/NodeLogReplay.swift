@@ -269,7 +269,11 @@ extension NodeLogReplay {
         switch input {
         case .peers(let peers):
             for peer in peers { hostnames[peer.id] = peer.hostname }
-        case .report(.observed), .founding, .fact, .message, .timeout: break
+        case .report(.observed), .report(.secretSealed), .founding, .fact, .message, .moveLeader,
+            .timeout:
+            break
+        case .revoked(let nodes):
+            tell("the revoked nodes are " + nodes.sorted().map(name).joined(separator: ", "))
         case .report(let report): tell("from the host: " + NodeLogText.words(report))
         case .leave: tell("an operator runs `cluster leave`")
         case .rejoin: tell("an operator runs `cluster rejoin`")
@@ -279,7 +283,8 @@ extension NodeLogReplay {
 
     private mutating func tell(_ action: ClusterAction) {
         switch action {
-        case .host(.probe), .send, .publish, .dropped: break
+        case .host(.probe), .host(.shareSecret), .host(.acceptSecret), .send, .publish, .dropped:
+            break
         case .host(let command): tell("to the host: " + NodeLogText.words(command))
         case .foundingReady: tell("the datastore is running")
         case .foundingFailed(let reason): tell("the datastore did not start: \(reason)")

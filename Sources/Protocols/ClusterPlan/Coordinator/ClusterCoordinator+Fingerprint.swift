@@ -24,6 +24,11 @@ extension ClusterCoordinator {
         print.mix(promotion.isBeingPromoted)
         print.mix(UInt64(lifecycle.archivedInGeneration))
         print.mix(lifecycle.lastErrorMessage)
+        for node in handover.nodes { print.mix(node) }
+        print.mix(handover.nonce)
+        print.mix(handover.sentAt)
+        print.mix(handover.isDone)
+        lifecycle.receivedSecrets.fingerprint(into: &print)
         lifecycle.admissions.fingerprint(into: &print)
         lifecycle.observed.fingerprint(into: &print)
     }
@@ -47,6 +52,11 @@ extension MeshView {
             print.mix(livenessPeriods[id]?.until)
             print.mix(peer.mayServe)
             // Not `routesPods`: bootstrap logs do not record it, so a replay would differ.
+        }
+        for node in revoked.sorted() { print.mix(node) }
+        for (name, node) in owners.sorted(by: { $0.key < $1.key }) {
+            print.mix(name)
+            print.mix(node)
         }
         for owner in roleFacts.keys.sorted() {
             print.mix(owner)
@@ -167,6 +177,8 @@ extension AdmissionQueue {
             print.mix(leaver.nonce)
         }
         removals.fingerprint(into: &print)
+        print.mix(handover?.nonce ?? [])
+        handovers.fingerprint(into: &print)
         for visit in requestHistories + completedRemovals {
             print.mix(visit.joiner)
             for nonce in visit.nonces { print.mix(nonce) }
@@ -221,6 +233,9 @@ extension HostCommand {
         case .evict: 12
         case .expel: 13
         case .retire: 14
+        case .moveLeader: 15
+        case .shareSecret: 16
+        case .acceptSecret: 17
         }
     }
 }

@@ -16,7 +16,7 @@ import NetAddress
 ///
 /// The coordinator only connects its parts, each of which owns its state: ``MeshView``, ``Lifecycle``
 /// with its ``AdmissionQueue`` and ``ObservedDatastore``, ``HealthMonitor``, ``JoinProgress``,
-/// ``PromotionTimer`` and ``FactPublisher``.
+/// ``PromotionTimer``, ``LeaderHandover`` and ``FactPublisher``.
 ///
 /// The founder discloses nothing that lets another machine join (CA, address, grant) before `ready`
 /// is certified: only `running` servers of the certified cluster serve requests and publish facts.
@@ -26,6 +26,7 @@ package struct ClusterCoordinator: Sendable {
     private(set) var health = HealthMonitor()
     private(set) var promotion = PromotionTimer()
     private(set) var joinProgress = JoinProgress()
+    private(set) var handover = LeaderHandover()
     private(set) var publisher = FactPublisher()
 
     package init(configuration: ClusterConfiguration) {
@@ -41,6 +42,7 @@ package struct ClusterCoordinator: Sendable {
     ) {
         if summary.generation > mesh.founding.generation { lifecycle.resetBackoff() }
         mesh.founding = summary
+        mesh.owners = members.assignOwners()
         step(at: now, random: &random, into: &actions)
     }
 
@@ -50,6 +52,37 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) {
         mesh.replacePeers(with: list, at: now.boot)
+        mesh.owners = members.assignOwners()
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Replaces the set of revoked nodes. Ready servers remove these from the datastore, so the set
+    /// must not contain nodes that are only pending.
+    package mutating func revocationsChanged(
+        _ nodes: Set<NodeID>, at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        mesh.replaceRevoked(with: nodes, at: now.boot)
+        followRevocations()
+        step(at: now, random: &random, into: &actions)
+    }
+
+    /// Asks a server to take the datastore's leadership from `nodes`. Repeat the call until
+    /// ``isLeaderMoved`` is set.
+    package mutating func moveLeader(
+        from nodes: [NodeID], at now: Now, random: inout SeededGenerator,
+        into actions: inout [ClusterAction]
+    ) {
+        guard
+            let (server, message) = handover.advance(
+                from: nodes, members: members, at: now.boot, random: &random)
+        else { return }
+        guard server == configuration.node else {
+            return actions.append(.send(to: server, message.encoded))
+        }
+        _ = lifecycle.admissions.handleHandover(
+            handover.nonce, of: nodes, from: server, members: members,
+            pending: lifecycle.pending?.command, at: now.boot, into: &actions)
         step(at: now, random: &random, into: &actions)
     }
 
@@ -68,6 +101,7 @@ package struct ClusterCoordinator: Sendable {
             actions.append(.dropped(.malformed))
             return
         }
+        if key == ClusterFactKey.members { mesh.owners = members.assignOwners() }
         // An earlier run may have published a conflict that has been resolved since.
         if mesh.conflicts[configuration.node] != ownConflict, lifecycle.stage != .inspecting,
             !lifecycle.stage.isAlarmed
@@ -86,7 +120,7 @@ package struct ClusterCoordinator: Sendable {
             actions.append(.dropped(.malformed))
             return
         }
-        guard isParticipating else {
+        guard isParticipating || message == .handedOver(nonce: handover.nonce) else {
             actions.append(.dropped(.notTakingPart))
             return
         }
@@ -112,6 +146,14 @@ package struct ClusterCoordinator: Sendable {
                 lifecycle.admissions.handleLeave(
                     nonce, from: peer, members: members, pending: pending, into: &actions)
             case .left(let nonce): lifecycle.handleLeft(nonce, from: sender)
+            case .handOver(let nonce, let nodes):
+                lifecycle.admissions.handleHandover(
+                    nonce, of: nodes, from: sender, members: members, pending: pending,
+                    at: now.boot, into: &actions)
+            case .handedOver(let nonce): handover.finish(nonce, from: sender, at: now.boot)
+            case .secret(let sealed):
+                lifecycle.handleSecret(
+                    sealed, from: sender, mesh: mesh, at: now.boot, into: &actions)
             }
         if let refusal {
             actions.append(.dropped(refusal))
@@ -130,13 +172,15 @@ package struct ClusterCoordinator: Sendable {
     /// Handles the result of a host command, or an unsolicited datastore event.
     ///
     /// A report that matches no outstanding command belongs to an interrupted one and is dropped.
-    /// `exited` needs no command.
+    /// `exited` and `secretSealed` need no outstanding command.
     package mutating func hostReported(
         _ report: HostReport, at now: Now, random: inout SeededGenerator,
         into actions: inout [ClusterAction]
     ) {
         if case .exited(let reason) = report {
             handleExit(reason, at: now, random: &random, into: &actions)
+        } else if case .secretSealed(let sealed, let node) = report {
+            lifecycle.sendSecret(sealed, to: node, mesh: mesh, into: &actions)
         } else if let command = lifecycle.pending?.command, report.answers(command) {
             finishCommand(with: report, at: now, random: &random, into: &actions)
         } else {
@@ -185,9 +229,19 @@ package struct ClusterCoordinator: Sendable {
         into actions: inout [ClusterAction]
     ) {
         if case .startFailed(let failure, _) = report { health.noteStartFailure(failure) }
-        if lifecycle.finishCommand(
+        if case .moveLeader(let move) = lifecycle.pending?.command {
+            if move.requester == configuration.node {
+                _ = handover.finish(move.nonce, from: move.requester, at: now.boot)
+            } else {
+                lifecycle.admissions.answer(
+                    move.requester, .handedOver(nonce: move.nonce), into: &actions)
+            }
+        }
+        let isProbed = lifecycle.finishCommand(
             with: report, mesh: mesh, at: now, random: &random, into: &actions)
-        {
+        mesh.owners = members.assignOwners()
+        if isProbed {
+            followRevocations()
             publisher.publishProbeResult(members, into: &actions)
         }
         guard case .inspected(let local) = report else { return }
@@ -198,6 +252,11 @@ package struct ClusterCoordinator: Sendable {
         } else {
             publisher.clearConflict(mesh: mesh, into: &actions)
         }
+    }
+
+    private mutating func followRevocations() {
+        lifecycle.admissions.followRevocations(
+            members: members, pending: lifecycle.pending?.command)
     }
 
     private mutating func handleExit(
@@ -269,6 +328,12 @@ package struct ClusterCoordinator: Sendable {
 
     /// Whether this node participates in the cluster.
     package var isParticipating: Bool { mesh.isParticipating }
+
+    /// The nodes last passed to ``revocationsChanged(_:at:random:into:)``.
+    package var revoked: Set<NodeID> { mesh.revoked }
+
+    /// Whether the last call of ``moveLeader(from:at:random:into:)`` has nothing left to wait for.
+    package var isLeaderMoved: Bool { handover.isDone }
 
     /// The target number of servers.
     package var wantedServers: Int { mesh.wantedServers }

@@ -10,6 +10,8 @@ package enum ClusterInput: Hashable, Sendable {
     case leave
     case rejoin
     case remove(machine: String)
+    case revoked(Set<NodeID>)
+    case moveLeader(from: [NodeID])
     case timeout
 }
 
@@ -65,6 +67,10 @@ extension ClusterCoordinator {
             } catch {
                 throw .removing(error)
             }
+        case .revoked(let nodes):
+            revocationsChanged(nodes, at: now, random: &random, into: &actions)
+        case .moveLeader(let nodes):
+            moveLeader(from: nodes, at: now, random: &random, into: &actions)
         case .timeout: timeout(at: now, random: &random, into: &actions)
         }
         return nil
@@ -73,7 +79,7 @@ extension ClusterCoordinator {
 
 // MARK: - Redaction
 
-/// Sealed grants are secret. The coordinator uses only their length, so zeroing them does not
+/// Sealed grants and server secrets are secret. The coordinator uses only their length, so zeroing them does not
 /// affect a replay.
 extension ClusterInput {
     package var withoutSecrets: ClusterInput {
@@ -85,6 +91,8 @@ extension ClusterInput {
         case .report(.admitted(let joiner, let nonce, let role, let sealed)):
             .report(
                 .admitted(joiner: joiner, nonce: nonce, role: role, sealed: zeros(like: sealed)))
+        case .report(.secretSealed(let sealed, let node)):
+            .report(.secretSealed(zeros(like: sealed), for: node))
         default: self
         }
     }
@@ -92,6 +100,7 @@ extension ClusterInput {
 
 extension JoinMessage {
     package var withoutSecrets: JoinMessage {
+        if case .secret(let sealed) = self { return .secret(zeros(like: sealed)) }
         guard case .part(var part) = self else { return self }
         part.bytes = zeros(like: part.bytes)
         return .part(part)

@@ -19,7 +19,8 @@ struct FactPublisher: Sendable {
         }
         publish(ClusterFactKey.role, fact.encoded, into: &actions)
         if role == .server, let last = members.observed.last, last.isHealthy {
-            let list = MemberListFact(cluster: cluster, members: last.members)
+            let list = MemberListFact(
+                cluster: cluster, members: last.members, owners: members.publishedOwners)
             publish(ClusterFactKey.members, list.encoded, into: &actions)
         }
     }

@@ -18,6 +18,10 @@ package struct DatastoreKind: Hashable, Sendable {
     package var isExperimental = false
     /// Whether `cluster restore` supports it.
     package var isRestorable = false
+    /// Whether its host can transfer the leadership to another server.
+    package var movesLeader = false
+    /// Whether an operator can rotate the secret that its servers share.
+    package var rotatesSecret = false
     /// The maximum length of a machine's datastore name, including the suffix.
     package var nameLimit = EtcdPlan.nameLimit
     /// The TCP ports that servers and agents must expose, according to the datastore's manual.

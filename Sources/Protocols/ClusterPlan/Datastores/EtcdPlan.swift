@@ -6,6 +6,7 @@ extension DatastoreKind {
         var kind = DatastoreKind("etcd")
         kind.serverPorts = [UInt16(EtcdPlan.clientPort), UInt16(EtcdPlan.peerPort)]
         kind.isRestorable = true
+        kind.movesLeader = true
         return kind
     }()
 }

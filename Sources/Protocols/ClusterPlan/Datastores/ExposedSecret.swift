@@ -84,6 +84,9 @@ extension ExposedSecret {
                 text: "Wait a minute, then restart K3s on each server in turn. K3s accepts the "
                     + "previous token until then.",
                 command: "systemctl restart k3s"),
+            Step(
+                text: "Take a snapshot, because earlier ones need the previous token.",
+                command: "k3s etcd-snapshot save"),
         ])
 
     fileprivate static let k3sAgentToken = ExposedSecret(

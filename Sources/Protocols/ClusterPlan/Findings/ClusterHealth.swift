@@ -186,9 +186,8 @@ extension ClusterHealthState {
         // A member's name is `host-` plus six digits of its node ID.
         let digits = memberName.suffix(6)
         let isRevoked =
-            node.map(revoked.contains) ?? false
-            || memberName.utf8.count > 7
-                && revoked.contains { $0.description.hasPrefix(digits) }
+            node.map(revoked.contains)
+            ?? (memberName.utf8.count > 7 && revoked.contains { $0.description.hasPrefix(digits) })
         let host = memberName.utf8.count > 7 ? String(memberName.dropLast(7)) : memberName
         return ClusterFinding(
             issue: isRevoked ? .memberRevoked : .memberUnknown, machine: node, name: host,

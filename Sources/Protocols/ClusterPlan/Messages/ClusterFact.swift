@@ -55,18 +55,41 @@ package struct RoleFact: Hashable, Sendable {
     }
 }
 
+/// The node that a name in the datastore belongs to.
+package struct NameOwner: Hashable, Sendable {
+    package var name: String
+    package var node: NodeID
+
+    package init(name: String, node: NodeID) {
+        self.name = name
+        self.node = node
+    }
+}
+
 /// The members as one server or agent saw them in the datastore.
 package struct MemberListFact: Hashable, Sendable {
     package var cluster: ClusterIdentity
     package var members: [DatastoreMember]
+    /// A trailing field, which earlier releases neither write nor read.
+    package private(set) var owners: [NameOwner] = []
 
     /// 32 members of at most 91 bytes fit the ledger's 4 KiB value limit. etcd recommends at most
     /// seven.
     package static let memberLimit = 32
 
-    package init(cluster: ClusterIdentity, members: [DatastoreMember]) {
+    /// The ledger's limit for a value, in bytes.
+    private static let sizeLimit = 4096
+
+    /// - Parameter owners: most important first. Those that do not fit are omitted.
+    package init(cluster: ClusterIdentity, members: [DatastoreMember], owners: [NameOwner] = []) {
         self.cluster = cluster
         self.members = Array(members.prefix(MemberListFact.memberLimit))
+        var size = encoded.count + 1
+        for owner in owners {
+            size += 1 + owner.name.utf8.count + 32
+            guard size <= MemberListFact.sizeLimit else { break }
+            self.owners.append(owner)
+        }
     }
 
     package var encoded: [UInt8] {
@@ -81,6 +104,11 @@ package struct MemberListFact: Hashable, Sendable {
             writer.write(UInt8(flags))
             writer.write(short: member.ipv4?.bytes ?? [])
             writer.write(shortText: member.name, limit: EtcdPlan.nameLimit)
+        }
+        if !owners.isEmpty { writer.write(UInt8(clamping: owners.count)) }
+        for owner in owners {
+            writer.write(shortText: owner.name, limit: EtcdPlan.nameLimit)
+            writer.write(owner.node)
         }
         return writer.bytes
     }
@@ -103,7 +131,15 @@ package struct MemberListFact: Hashable, Sendable {
                     id: id, name: name, ipv4: address.count == 4 ? IPAddress(bytes: address) : nil,
                     isStarted: flags & 1 != 0, isLearner: flags & 2 != 0))
         }
+        var owners: [NameOwner] = []
+        for _ in 0..<((try? reader.readByte()) ?? 0) {
+            guard let name = try? reader.readShortText(), let node = try? reader.readNodeID(),
+                name.utf8.count <= EtcdPlan.nameLimit, node.matchesDigits(memberName: name)
+            else { break }
+            owners.append(NameOwner(name: name, node: node))
+        }
         self.init(
-            cluster: ClusterIdentity(generation: generation, caHash: caHash), members: members)
+            cluster: ClusterIdentity(generation: generation, caHash: caHash), members: members,
+            owners: owners)
     }
 }

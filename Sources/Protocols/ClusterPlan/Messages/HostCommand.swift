@@ -86,6 +86,27 @@ package struct GrantDelivery: Hashable, Sendable {
     }
 }
 
+/// A server that may receive the servers' secret.
+package struct SecretRecipient: Hashable, Sendable {
+    package var node: NodeID
+    package var key: StaticPublicKey
+
+    package init(node: NodeID, key: StaticPublicKey) {
+        self.node = node
+        self.key = key
+    }
+}
+
+/// A transfer of the datastore's leadership to this server.
+package struct LeaderMove: Hashable, Sendable {
+    /// The members that must not remain the leader.
+    package var from: [IPAddress]
+    /// This server's member ID.
+    package var to: UInt64
+    var requester: NodeID
+    var nonce: [UInt8]
+}
+
 /// An operation on this machine. Commands run sequentially, and `stop` also interrupts the running
 /// one.
 package enum HostCommand: Hashable, Sendable {
@@ -124,6 +145,13 @@ package enum HostCommand: Hashable, Sendable {
     /// Stops the datastore, renames its data and records that this machine has left. Reports
     /// `retired` or `failed`.
     case retire(generation: UInt32)
+    /// Tries once to transfer the leadership. Reports `leaderMoved`, whatever the outcome.
+    case moveLeader(LeaderMove)
+    /// Follows a rotation of the servers' secret. If there ever was one, reports `secretSealed` for
+    /// each recipient.
+    case shareSecret([SecretRecipient])
+    /// Considers another server's secret. No report.
+    case acceptSecret([UInt8])
 }
 
 /// A member as the datastore itself lists it.
@@ -283,6 +311,8 @@ package enum HostReport: Hashable, Sendable {
     case evicted(memberID: UInt64)
     case expelled(NodeID, nonce: [UInt8])
     case retired
+    case leaderMoved
+    case secretSealed([UInt8], for: NodeID)
     /// A command without a more specific failure report failed.
     case failed(reason: String)
     /// The datastore process exited unexpectedly.

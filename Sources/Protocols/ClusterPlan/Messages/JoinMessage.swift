@@ -9,6 +9,9 @@ import MeshBase
 ///     confirm   server -> joiner   a member has the joiner's name; confirm that it is lost
 ///     leave     leaver -> server   removal request; retransmitted until there is a response
 ///     left      server -> leaver   removal complete
+///     handOver  node -> server     take the leadership from these nodes; retransmitted
+///     handedOver  server -> node   the attempt is over
+///     secret    server -> server   the rotated server secret, sealed to the recipient
 ///
 /// Layout: version (1), type (1), nonce (16), then the type's fields. Trailing fields from later
 /// releases are ignored.
@@ -20,9 +23,16 @@ package enum JoinMessage: Hashable, Sendable {
     case confirm(nonce: [UInt8], memberID: UInt64)
     case leave(nonce: [UInt8])
     case left(nonce: [UInt8])
+    case handOver(nonce: [UInt8], from: [NodeID])
+    case handedOver(nonce: [UInt8])
+    case secret([UInt8])
 
     package static let version: UInt8 = 1
     package static let nonceCount = 16
+    /// For a message or a removal that responds to no request.
+    static let noNonce = [UInt8](repeating: 0, count: nonceCount)
+    /// The nodes in a handover request. etcd recommends at most seven servers.
+    static let handoverLimit = 16
     /// The size of a control frame's body.
     package static let limit = 1200
     /// A P-256 CSR with three names is about 300 bytes, and long hostnames may add 200.
@@ -109,6 +119,18 @@ extension JoinMessage {
         case .left(let nonce):
             writer.write(UInt8(7))
             writer.write(raw: nonce)
+        case .handOver(let nonce, let nodes):
+            writer.write(UInt8(8))
+            writer.write(raw: nonce)
+            writer.write(UInt8(clamping: nodes.count))
+            for node in nodes { writer.write(node) }
+        case .handedOver(let nonce):
+            writer.write(UInt8(9))
+            writer.write(raw: nonce)
+        case .secret(let sealed):
+            writer.write(UInt8(10))
+            writer.write(raw: JoinMessage.noNonce)
+            writer.write(long: sealed)
         }
         return writer.bytes
     }
@@ -130,6 +152,14 @@ extension JoinMessage {
         case 5: self = .confirm(nonce: nonce, memberID: try reader.readUInt64())
         case 6: self = .leave(nonce: nonce)
         case 7: self = .left(nonce: nonce)
+        case 8:
+            let count = try reader.readByte()
+            guard count <= JoinMessage.handoverLimit else { throw .field("nodes") }
+            var nodes: [NodeID] = []
+            for _ in 0..<count { nodes.append(try reader.readNodeID()) }
+            self = .handOver(nonce: nonce, from: nodes)
+        case 9: self = .handedOver(nonce: nonce)
+        case 10: self = .secret(try reader.readLongBytes(limit: JoinMessage.partSize))
         default: throw .field("type")
         }
     }

@@ -61,6 +61,9 @@ extension HostCommand {
         case .evict(let memberID): "evict \(memberID)"
         case .expel(let identity, let nonce, _): "expel \(identity.logText) \(word(nonce))"
         case .retire(let generation): "retire \(generation)"
+        case .moveLeader(let move): "move-leader \(words(move.from) { "\($0)" }) \(move.to)"
+        case .shareSecret(let recipients): "share-secret \(words(recipients) { "\($0.node)" })"
+        case .acceptSecret(let sealed): "accept-secret \(sealed.count)"
         }
     }
 }

@@ -102,6 +102,8 @@ extension ClusterInput {
         case .leave: "leave"
         case .rejoin: "rejoin"
         case .remove(let machine): "remove \(quoted(machine))"
+        case .revoked(let nodes): "revoked \(words(nodes.sorted()) { "\($0)" })"
+        case .moveLeader(let nodes): "move-leader \(words(nodes) { "\($0)" })"
         case .timeout: "timeout"
         }
     }
@@ -124,6 +126,11 @@ extension ClusterInput {
         case "leave": self = .leave
         case "rejoin": self = .rejoin
         case "remove": self = .remove(machine: try words.text())
+        case "revoked":
+            self = .revoked(Set(try words.list { words throws(LogParseError) in try words.node() }))
+        case "move-leader":
+            self = .moveLeader(
+                from: try words.list { words throws(LogParseError) in try words.node() })
         case "timeout": self = .timeout
         default: throw LogParseError()
         }

@@ -27,6 +27,8 @@ extension HostReport {
         case .evicted(let memberID): "evicted \(memberID)"
         case .expelled(let leaver, let nonce): "expelled \(leaver) \(word(nonce))"
         case .retired: "retired"
+        case .leaderMoved: "leader-moved"
+        case .secretSealed(let sealed, let node): "secret-sealed \(word(sealed)) \(node)"
         case .failed(let reason): "failed \(quoted(reason))"
         case .exited(let reason): "exited \(quoted(reason))"
         }
@@ -68,6 +70,8 @@ extension HostReport {
         case "evicted": self = .evicted(memberID: try words.number())
         case "expelled": self = .expelled(try words.node(), nonce: try words.bytes())
         case "retired": self = .retired
+        case "leader-moved": self = .leaderMoved
+        case "secret-sealed": self = .secretSealed(try words.bytes(), for: try words.node())
         case "failed": self = .failed(reason: try words.text())
         case "exited": self = .exited(reason: try words.text())
         default: throw LogParseError()

@@ -30,8 +30,14 @@ package enum ClusterRemoveError: Error, Hashable, Sendable {
 struct RemovalRequest: Hashable, Sendable {
     var identity: HostIdentity
     var nonce: [UInt8]
-    /// For the log.
-    var reason: String
+    var reason: Reason
+
+    /// The raw values are for the log.
+    enum Reason: String {
+        case leaving = "that node requested to leave or rejoin"
+        case command = "an operator ran `cluster remove`"
+        case revoked = "that node was revoked"
+    }
 }
 
 extension AdmissionQueue {
@@ -53,7 +59,7 @@ extension AdmissionQueue {
         guard pendingRemovals.count < AdmissionQueue.queueLimit else { return nil }
         pendingRemovals.append(
             RemovalRequest(
-                identity: identity, nonce: nonce, reason: "that node requested to leave or rejoin"))
+                identity: identity, nonce: nonce, reason: .leaving))
         return nil
     }
 
@@ -70,8 +76,10 @@ extension AdmissionQueue {
         let name = try resolve(text, among: names, renamed: members.renamedMachines)
         let member = last.members.first { $0.name == name }
         let currentName = members.renamedMachines[name] ?? name
+        let owner = members.mesh.owners[name]
         let matchingMachines = members.mesh.peers.values.filter { peer in
-            members.mesh.datastoreName(of: peer) == currentName
+            if let owner { return peer.id == owner }
+            return members.mesh.datastoreName(of: peer) == currentName
                 || peer.isAtAddress(member?.ipv4, of: name)
         }
         guard name != members.mesh.ownName,
@@ -93,7 +101,7 @@ extension AdmissionQueue {
         pendingRemovals.removeAll { $0.identity.name == name }
         let leaver = RemovalRequest(
             identity: identity, nonce: random.bytes(JoinMessage.nonceCount),
-            reason: "an operator ran `cluster remove`")
+            reason: .command)
         pendingRemovals.insert(leaver, at: 0)
         return (name, true)
     }

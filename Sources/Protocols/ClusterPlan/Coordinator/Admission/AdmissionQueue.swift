@@ -14,6 +14,9 @@ struct AdmissionQueue: Hashable, Sendable {
     /// Rate-limits removals: each spawns processes and writes to the datastore, and any member
     /// can request one.
     var removals = RateLimit()
+    /// The next transfer of the leadership. Further requests are retransmitted.
+    var handover: LeaderMove?
+    var handovers = RateLimit()
 
     /// The nonces of each joiner in the order of their first arrival, least recent joiner first.
     var requestHistories: [RequestHistory] = []
@@ -123,6 +126,7 @@ extension AdmissionQueue {
             cluster: cluster)
         let sameHostnameMachines = members.mesh.peers.values.filter {
             $0.id != peer.id && $0.hostname == peer.hostname
+                && members.mesh.owners[members.mesh.datastoreName(of: $0), default: $0.id] == $0.id
         }
         admission.liveSameHostnameMembers = Set(
             sameHostnameMachines.filter {

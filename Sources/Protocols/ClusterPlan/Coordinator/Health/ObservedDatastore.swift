@@ -54,7 +54,9 @@ struct ObservedDatastore: Hashable, Sendable {
         // A server that was an agent before may still be registered as one.
         let names = Set(bounded.members.filter(\.isStarted).map(\.name))
         bounded.agents.removeAll { names.contains($0.name) }
-        bounded.clients = []
+        bounded.clients = observation.clients.prefix(EtcdPlan.agentLimit).sorted {
+            $0.name < $1.name
+        }
         if bounded != last { changedAt = now }
         last = bounded
         failures = 0

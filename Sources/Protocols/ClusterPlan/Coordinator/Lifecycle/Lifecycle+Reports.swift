@@ -36,6 +36,8 @@ extension Lifecycle {
             }
             attempt.signingRequest = bytes
             stage = .requesting(attempt)
+        case .admitted(let joiner, _, _, _) where mesh.revoked.contains(joiner):
+            observed.noteChange(at: now.boot)
         case .admitted, .postponed, .refused, .mustConfirm, .expelled:
             if admissions.finish(report, at: now, into: &actions) {
                 observed.noteChange(at: now.boot)
@@ -60,7 +62,7 @@ extension Lifecycle {
         case .retired: enter(.retired, at: now)
         case .failed(let reason):
             handleFailure(reason, at: now, random: &random)
-        case .exited: break
+        case .exited, .leaderMoved, .secretSealed: break
         }
         return false
     }
@@ -174,7 +176,7 @@ extension HostReport {
         case (.evict(let ordered), .evicted(let memberID)): memberID == ordered
         case (.expel(let leaver, let nonce, _), .expelled(let node, let answered)):
             node == leaver.node && answered == nonce
-        case (.retire, .retired): true
+        case (.retire, .retired), (.moveLeader, .leaderMoved): true
         case (_, .failed): true
         default: false
         }

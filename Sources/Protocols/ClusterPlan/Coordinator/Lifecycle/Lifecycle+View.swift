@@ -80,9 +80,11 @@ extension Lifecycle {
     private func viewMembers(_ members: MemberView) -> [ClusterMember] {
         let list = members.knownMembers
         let byAddress = members.mesh.nodesByAddress
+        let owners = members.owners
         return list.map { member in
-            ClusterMember(
-                name: member.name, node: member.ipv4.flatMap { byAddress[$0] },
+            let node = owners[member.name] ?? member.ipv4.flatMap { byAddress[$0] }
+            return ClusterMember(
+                name: member.name, node: node.flatMap { members.mesh.peers[$0]?.id },
                 ipv4: member.ipv4, isVoter: !member.isLearner, isStarted: member.isStarted)
         }
     }

@@ -11,6 +11,8 @@ struct Lifecycle: Sendable {
     /// The generation in which older data was last archived.
     var archivedInGeneration: UInt32 = 0
     var lastErrorMessage = ""
+    /// Bounds the secrets that wait for the host.
+    var receivedSecrets = RateLimit()
     // These two last for one stage.
     var observed = ObservedDatastore()
     var admissions = AdmissionQueue()
@@ -86,6 +88,7 @@ struct Lifecycle: Sendable {
         case .restarting(let cluster, _):
             guard !supersede(cluster, mesh: mesh, at: now, into: &actions) else { return }
             if pending == nil, notBefore == nil {
+                shareSecret(mesh: mesh, into: &actions)
                 order(
                     .restartExisting(servers: members(in: mesh).serverAddresses), at: now,
                     into: &actions)
@@ -154,12 +157,15 @@ struct Lifecycle: Sendable {
         if isProbeDue, let last = observed.lastResponseAt,
             now.boot - last > ClusterTiming.silenceLimit
         {
-            order(.probe, at: now, into: &actions)
-            return
+            return probe(mesh: mesh, at: now, into: &actions)
+        }
+        if let move = admissions.handover.take() {
+            return order(.moveLeader(move), at: now, into: &actions)
         }
         if role == .server, let leaver = admissions.dequeueRemoval(at: now.boot) {
             order(
-                .expel(leaver.identity, nonce: leaver.nonce, reason: leaver.reason), at: now,
+                .expel(leaver.identity, nonce: leaver.nonce, reason: leaver.reason.rawValue),
+                at: now,
                 into: &actions)
             return
         }
@@ -174,7 +180,12 @@ struct Lifecycle: Sendable {
             order(.evict(memberID: stalled.id), at: now, into: &actions)
             return
         }
-        if isProbeDue { order(.probe, at: now, into: &actions) }
+        if isProbeDue { probe(mesh: mesh, at: now, into: &actions) }
+    }
+
+    private mutating func probe(mesh: MeshView, at now: Now, into actions: inout [ClusterAction]) {
+        shareSecret(mesh: mesh, into: &actions)
+        order(.probe, at: now, into: &actions)
     }
 
     /// Stops the datastore and moves its data to a backup directory.

@@ -44,9 +44,7 @@ extension MemberView {
     /// anything.
     func lists(_ node: NodeID, at address: IPAddress) -> Bool {
         guard node != mesh.configuration.node else { return stage.role == .server }
-        return listedMembers.contains {
-            $0.ipv4 == address && node.matchesDigits(memberName: $0.name)
-        }
+        return trustedList.contains(node, at: address)
     }
 
     /// Filters self-declared servers down to the founder and the listed members. If none remains,
@@ -54,18 +52,25 @@ extension MemberView {
     func trustedServers(among claimants: [NodeID]) -> [NodeID] {
         let allowed = claimants.filter { mesh.peers[$0]?.mayServe ?? true }.sorted()
         guard allowed.count > 1 else { return allowed }
-        let members = listedMembers
+        let list = trustedList
         let listed = allowed.filter { node in
             node == mesh.founding.owner || node == mesh.configuration.node
-                || members.contains { isMachine(node, listedAs: $0) }
+                || list.contains(node, at: mesh.peers[node]?.ipv4)
         }
         return listed.isEmpty ? allowed : listed
     }
 
-    /// Whether the datastore name of `peer` may belong to another machine. Six ID digits can be
-    /// brute-forced, so on a collision only the listed address identifies the member.
+    /// Whether a request from `peer` could remove or replace another machine.
     func isNameContested(of peer: ClusterPeer) -> Bool {
         let name = mesh.datastoreName(of: peer)
+        // The host also matches a renamed machine, by its digits and address.
+        let matched = listedAddresses.filter {
+            peer.id.matchesDigits(memberName: $0.name) && $0.ipv4 != nil && $0.ipv4 == peer.ipv4
+        }
+        let owners = ([name] + matched.map(\.name)).compactMap { mesh.owners[$0] }
+        guard owners.allSatisfy({ $0 == peer.id }) else { return true }
+        guard mesh.owners[name] == nil else { return false }
+        // Without an owner, only the listed address distinguishes two nodes of one name.
         let listedAddress = observed.last?.members.first { $0.name == name }?.ipv4
         guard listedAddress == nil || listedAddress != peer.ipv4 else { return false }
         return mesh.peers.values.contains { other in
@@ -75,37 +80,61 @@ extension MemberView {
         }
     }
 
-    /// Also checks the address, because the digits alone can be brute-forced.
-    private func isMachine(_ node: NodeID, listedAs member: DatastoreMember) -> Bool {
-        node.matchesDigits(memberName: member.name) && member.ipv4 == mesh.peers[node]?.ipv4
+    /// This server's own list, or else the founder's and those of the servers in it.
+    var trustedList: TrustedList {
+        var list = TrustedList(owners: stage.joinedRole == .server ? mesh.owners : [:])
+        if case .running(_, .server) = stage, let last = observed.last {
+            list.members = last.members
+            return list
+        }
+        guard let cluster = mesh.founding.readyCluster, let founder = mesh.founding.owner else {
+            return list
+        }
+        // An impostor shares its digits with a server. Such nodes are read last, when a list from
+        // an updated server has probably named the owner.
+        let publishers = mesh.memberFacts.keys.filter { mesh.peers[$0] != nil && $0 != founder }
+        let byDigits = Dictionary(grouping: publishers, by: \.nameDigits)
+        var waiting = publishers.sorted {
+            (byDigits[$0.nameDigits]?.count ?? 0, $0) < (byDigits[$1.nameDigits]?.count ?? 0, $1)
+        }
+        var next: NodeID? = founder
+        while let publisher = next, list.members.count < EtcdPlan.agentLimit {
+            if let fact = mesh.memberFacts[publisher], fact.cluster == cluster { list.add(fact) }
+            next = waiting.firstIndex { list.contains($0, at: mesh.peers[$0]?.ipv4) }
+                .map { waiting.remove(at: $0) }
+        }
+        return list
+    }
+}
+
+/// The members according to trusted servers.
+struct TrustedList {
+    var members: [DatastoreMember] = []
+    var owners: [String: NodeID]
+
+    /// The first statement about a name wins.
+    mutating func add(_ fact: MemberListFact) {
+        members += fact.members
+        for owner in fact.owners where owners[owner.name] == nil { owners[owner.name] = owner.node }
     }
 
-    private var listedMembers: [DatastoreMember] {
-        if case .running(_, .server) = stage, let last = observed.last { return last.members }
-        guard let cluster = mesh.founding.readyCluster, let founder = mesh.founding.owner else {
-            return []
-        }
-        var result: [DatastoreMember] = []
-        var seen: Set<NodeID> = [founder]
-        var waiting = [founder]
-        let publishers = mesh.memberFacts.keys.filter { mesh.peers[$0] != nil }.sorted()
-        while let publisher = waiting.popLast(), result.count < EtcdPlan.agentLimit {
-            guard let fact = mesh.memberFacts[publisher], fact.cluster == cluster else { continue }
-            result += fact.members
-            for member in fact.members {
-                for peer in publishers where isMachine(peer, listedAs: member) {
-                    if seen.insert(peer).inserted { waiting.append(peer) }
-                }
-            }
-        }
-        return result
+    func contains(_ node: NodeID, at address: IPAddress?) -> Bool {
+        members.contains { isOwner(node, of: $0, at: address) }
+    }
+
+    /// Servers of earlier releases publish no owners, which leaves the digits and the address.
+    private func isOwner(_ node: NodeID, of member: DatastoreMember, at address: IPAddress?) -> Bool
+    {
+        member.ipv4 == address
+            && (owners[member.name].map { $0 == node }
+                ?? node.matchesDigits(memberName: member.name))
     }
 }
 
 extension NodeID {
     /// Whether a datastore name ends in this node's ID digits. The hostname part may change.
     func matchesDigits(memberName name: String) -> Bool {
-        NodeID.digits(inMemberName: name) == bytes.prefix64 >> 40
+        NodeID.digits(inMemberName: name) == nameDigits
     }
 
     /// The six hex digits at the end of a name in the datastore; `nil` for a name of another form.

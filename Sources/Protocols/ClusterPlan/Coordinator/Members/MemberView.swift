@@ -70,7 +70,10 @@ struct MemberView {
         guard let last = observed.last else { return [:] }
         let byAddress = mesh.nodesByAddress
         let members = last.members.map { member in
-            (name: member.name, node: member.ipv4.flatMap { byAddress[$0] })
+            (
+                name: member.name,
+                node: mesh.owners[member.name] ?? member.ipv4.flatMap { byAddress[$0] }
+            )
         }
         let agents = last.agents.map { (name: $0.name, node: Optional($0.node)) }
         var renamed: [String: String] = [:]
@@ -126,8 +129,9 @@ struct MemberView {
     /// Whether another server that is alive reports a working datastore.
     var hasOtherReadyServer: Bool { readyServersMembers != nil }
 
-    /// The node that runs a member. Falls back to the name while the address is unsettled.
+    /// The peer that runs a member. Without a known owner, uses the address and then the name.
     func machine(behind member: DatastoreMember) -> NodeID? {
+        if let owner = owners[member.name] { return mesh.peers[owner]?.id }
         let atAddress = mesh.peers.values.filter { $0.isAtAddress(member.ipv4, of: member.name) }
         return atAddress.map(\.id).min()
             ?? mesh.peers.values.filter { mesh.datastoreName(of: $0) == member.name }.map(\.id)

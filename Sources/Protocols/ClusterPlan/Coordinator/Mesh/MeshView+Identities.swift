@@ -41,6 +41,7 @@ extension MeshView {
 
     /// Maps a datastore client to its node; `nil` for machines outside the mesh.
     func agent(of client: DatastoreClient) -> ClusterAgent? {
+        if let owner = owners[client.name] { return ClusterAgent(name: client.name, node: owner) }
         let known = peers.values.filter { peer in
             peer.isAtAddress(client.ipv4, of: client.name)
                 || datastoreName(of: peer) == client.name

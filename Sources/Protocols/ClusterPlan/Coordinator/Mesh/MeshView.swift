@@ -6,6 +6,10 @@ struct MeshView: Sendable {
     var founding = FoundingSummary(phase: .none)
     /// All nodes of the mesh. The caller bounds the count.
     private(set) var peers: [NodeID: ClusterPeer] = [:]
+    /// Nodes that the admin log revokes, which bounds the count. They are never peers.
+    private(set) var revoked: Set<NodeID> = []
+    /// On a server, the node behind each datastore name; see ``MemberView/assignOwners()``.
+    var owners: [String: NodeID] = [:]
     /// At most one per peer.
     private(set) var livenessPeriods: [NodeID: LivenessPeriod] = [:]
     /// One small fact per owner; the ledger bounds the owners.
@@ -25,7 +29,13 @@ struct MeshView: Sendable {
 
     mutating func replacePeers(with list: [ClusterPeer], at now: BootInstant) {
         peers = Dictionary(list.map { ($0.id, $0) }, uniquingKeysWith: { _, last in last })
+        for node in revoked where node != configuration.node { peers[node] = nil }
         updateLivenessPeriods(at: now)
+    }
+
+    mutating func replaceRevoked(with nodes: Set<NodeID>, at now: BootInstant) {
+        revoked = nodes
+        replacePeers(with: Array(peers.values), at: now)
     }
 
     private mutating func updateLivenessPeriods(at now: BootInstant) {

@@ -1,0 +1,72 @@
+import MeshBase
+import NetAddress
+
+/// What a server does about revoked machines.
+///
+/// 1. Before the revocation, the node that submits it asks a server to take over the leadership
+///    (``LeaderHandover``). A leader that is cut off would block writes until the next election.
+/// 2. The mesh cuts the machine off. That does not wait for the datastore.
+/// 3. Every ready server removes the machine, and retries after each probe that still lists it.
+extension AdmissionQueue {
+    /// A leadership transfer can drop a write, and any member can request one.
+    static let handoverBurst = 4
+    static let handoverInterval = Duration.seconds(15)
+
+    /// Drops the requests and grants of revoked nodes, and queues the removal of those that the
+    /// datastore lists. Only a full node ID counts, so a machine that is merely absent stays.
+    mutating func followRevocations(members: MemberView, pending: HostCommand?) {
+        let mesh = members.mesh
+        queue.removeAll { mesh.revoked.contains($0.joiner.node) }
+        grants.removeAll { mesh.revoked.contains($0.joiner) }
+        // A revocation can become void.
+        pendingRemovals.removeAll { $0.reason == .revoked }
+        guard !mesh.revoked.isEmpty, !mesh.revoked.contains(mesh.configuration.node),
+            members.isReadyServer, let last = members.observed.last
+        else { return }
+        let ownAddress = mesh.peers[mesh.configuration.node]?.ipv4
+        var machines = members.listedAddresses.filter { $0.ipv4 != ownAddress }
+            .compactMap { listed in mesh.owners[listed.name].map { (listed.name, $0) } }
+        // An etcd agent registers its full ID, but with a name of its own choice.
+        let clients = Set(last.clients.map(\.name))
+        machines += last.agents.filter { !clients.contains($0.name) }.map { agent in
+            (mesh.owners[agent.name] == agent.node ? agent.name : "\(agent.node)", agent.node)
+        }
+        for (name, node) in machines where mesh.revoked.contains(node) {
+            if case .expel(let current, _, _) = pending, current.node == node { continue }
+            guard pendingRemovals.count < AdmissionQueue.queueLimit else { return }
+            // The placeholder addresses match no machine.
+            let identity = HostIdentity(
+                name: name, node: node, ipv4: .v4(0), ipv6: .v6(0, 0), dnsName: "")
+            pendingRemovals.append(
+                RemovalRequest(identity: identity, nonce: JoinMessage.noNonce, reason: .revoked))
+        }
+    }
+
+    /// Queues a request to take the leadership from `nodes`, if one of them has it.
+    mutating func handleHandover(
+        _ nonce: [UInt8], of nodes: [NodeID], from requester: NodeID, members: MemberView,
+        pending: HostCommand?, at now: BootInstant, into actions: inout [ClusterAction]
+    ) -> ClusterDropReason? {
+        let mesh = members.mesh
+        let voters = (members.observed.last?.members ?? []).filter { $0.isStarted && !$0.isLearner }
+        guard mesh.configuration.kind.movesLeader else {
+            answer(requester, .handedOver(nonce: nonce), into: &actions)
+            return nil
+        }
+        if case .moveLeader = pending { return nil }
+        guard members.isReadyServer,
+            let own = voters.first(where: { members.machine(behind: $0) == mesh.configuration.node }
+            )
+        else { return .unexpected }
+        guard handover == nil,
+            handovers.allows(at: now, interval: Self.handoverInterval, burst: Self.handoverBurst)
+        else { return nil }
+        handovers.charge(at: now, interval: Self.handoverInterval)
+        let leaders = voters.filter { voter in
+            voter.id != own.id && members.machine(behind: voter).map(nodes.contains) == true
+        }
+        handover = LeaderMove(
+            from: leaders.compactMap(\.ipv4), to: own.id, requester: requester, nonce: nonce)
+        return nil
+    }
+}
