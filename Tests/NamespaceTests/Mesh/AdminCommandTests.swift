@@ -1,0 +1,138 @@
+import Foundation
+import Testing
+
+extension MeshTests {
+    @Suite("Admin commands") struct AdminCommandTests {
+        private let options: [String] = ["--interface", "none"]
+
+        /// Creates a token whose key is in the operator's key store, and machines on one LAN.
+        private func machines(_ names: [String], in mesh: MeshLab) async throws -> [MeshMachine] {
+            let new = try mesh.lab.operatorCommand([
+                "token", "new", "--no-bootstrap", "--dht", "off",
+            ])
+            let made = try await LabProcess.start(new, in: mesh.lab.directory)
+                .succeed(within: waitLimit)
+            var machines: [MeshMachine] = []
+            for name in names {
+                machines.append(try await mesh.machine(name, token: tokenLine(in: made)))
+            }
+            try await mesh.connect(machines)
+            return machines
+        }
+
+        @Test("After token close, machines join only with admit or an invitation")
+        func joining() async throws {
+            try await withMesh { mesh in
+                let all = try await machines(["anna", "bert", "carl"], in: mesh)
+                let (anna, bert, carl) = (all[0], all[1], all[2])
+                _ = try await anna.up(options)
+                try await anna.operate(["token", "close"], status: 3)
+                try await anna.operate(["token", "close", "--yes"])
+                let target = ["--peer", "192.168.60.1:\(try await anna.status().node.port ?? 0)"]
+                let bertsNode = try await bert.up(options + target)
+                let id = try await bert.status().node.id
+                try await eventually("bert is pending") {
+                    try await anna.operate(["peers", "--pending"]).contains(id)
+                }
+                #expect(try await anna.status().peers.isEmpty)
+                #expect(try await anna.doctorCodes().contains("peers-pending"))
+                try await anna.operate(["admit", String(id.prefix(8))], status: 2)
+                try await anna.operate(["admit", id])
+                try await anna.waitForPeer(bert, "alive")
+
+                let invite = ["invite", "--token-file", anna.tokenPath]
+                try await anna.operate(invite + ["--uses", "0"], status: 2)
+                let invitation = try jsonObject(
+                    in: await anna.operate(invite + ["--uses", "2", "--json"]))
+                _ = try mesh.lab.file("token-carl", try #require(invitation["token"] as? String))
+                _ = try await carl.up(options)
+                try await bert.waitForPeer(carl, "alive")
+                #expect(try await bert.operate(["invite", "list"]).contains("open   1 of 2"))
+                try await anna.operate([
+                    "invite", "close", try #require(invitation["id"] as? String), "--yes",
+                ])
+                #expect(try await anna.operate(["invite", "list"]).contains("closed"))
+                #expect(try await anna.operate(["rotate"]).contains("rotated"))
+                #expect(try await anna.state(of: "carl") == "alive")
+
+                try await anna.operate(["forget", "bert"], status: 3)
+                bertsNode.send(SIGTERM)
+                try await anna.waitForPeer(bert, "left")
+                try await anna.operate(["forget", "bert"])
+                for machine in [anna, carl] {
+                    try await eventually("\(machine.name) forgets bert") {
+                        try await machine.state(of: "bert") == nil
+                    }
+                }
+            }
+        }
+
+        @Test("The owner key can be moved, and can undo what a dismissed admin signed")
+        func keys() async throws {
+            try await withMesh { mesh in
+                let all = try await machines(["anna", "bert", "carl"], in: mesh)
+                let (anna, bert, carl) = (all[0], all[1], all[2])
+                for machine in [anna, bert] { _ = try await machine.up(options) }
+                try await anna.waitForPeer(bert, "alive")
+                let (files, directory) = (FileManager.default, mesh.lab.directory)
+                let (root, owner, admin) = (
+                    "\(directory)/root", "\(directory)/owner", "\(directory)/admin"
+                )
+                let stored = try #require(
+                    try files.contentsOfDirectory(atPath: mesh.lab.keyDirectory).first)
+                try files.copyItem(atPath: "\(mesh.lab.keyDirectory)/\(stored)", toPath: root)
+
+                try await anna.operate(["admin", "move", root], status: 1)
+                try await anna.operate(["admin", "move", owner])
+                #expect(
+                    try !files.contentsOfDirectory(atPath: mesh.lab.keyDirectory).contains(stored))
+                #expect(try await !anna.doctorCodes().contains("owner-key-on-member"))
+                try await anna.operate(["rotate", "--admin-key", root], status: 3)
+                try await anna.operate(["rotate"])
+                try await anna.operate(["admin", "add", admin], status: 3)
+                let added = try await anna.operate([
+                    "admin", "add", admin, "--admin-key", owner, "--json",
+                ])
+                let key = try #require(try jsonObject(in: added)["key"] as? String)
+
+                // Scripts that call `revoke` like `withdraw` close nothing.
+                let withdrawn = try await anna.operate(["revoke", "bert", "--admin-key", admin])
+                #expect(withdrawn.contains("acts like `withdraw`"))
+                #expect(try await anna.status().peers.isEmpty)
+                #expect(try await anna.operate(["audit"]).contains("token  open"))
+                let dismiss = ["admin", "dismiss", key, "--admin-key", owner, "--yes"]
+                try await anna.operate(dismiss, status: 2)
+                try await anna.operate(dismiss + ["--keep", "none"])
+                #expect(try await anna.doctorCodes().contains("revocation-voided"))
+                try await anna.operate(["rotate", "--admin-key", admin], status: 3)
+                try await anna.waitForPeer(bert, "alive")
+
+                // A node without a network gets the log from a file.
+                try await carl.host.ip("link set lan0 down")
+                _ = try await carl.up(options)
+                try await anna.operate(["admin", "export", "\(directory)/log"])
+                try await carl.operate(["admin", "import", admin], status: 2)
+                try await carl.operate(["admin", "import", "\(directory)/log"])
+                #expect(
+                    try await carl.operate(["audit"]).contains("dismiss admin \(key.prefix(8))"))
+            }
+        }
+    }
+}
+
+extension MeshMachine {
+    /// Runs a command as the user who created the token, and requires its exit status.
+    @discardableResult
+    fileprivate func operate(
+        _ words: [String], status: Int32 = 0, sourceLocation: SourceLocation = #_sourceLocation
+    ) async throws -> String {
+        let result = try await host.attempt(try host.lab.operatorCommand(words + ["--api", api]))
+        try #require(result.status == status, "\(result.output)", sourceLocation: sourceLocation)
+        return result.output
+    }
+
+    fileprivate func doctorCodes() async throws -> Set<String> {
+        let command = try host.lab.operatorCommand(["doctor", "--json", "--api", api])
+        return try findingCodes(in: await host.attempt(command, within: waitLimit).output)
+    }
+}
