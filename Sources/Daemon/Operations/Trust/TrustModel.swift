@@ -168,7 +168,7 @@ package struct AdminAlarmModel: Codable, Hashable, Sendable {
                 "the previous owner key \(previous.short) also transferred the mesh to key "
                     + "\(rival.short), so it may have been stolen",
                 fix: "check the owner with `edgevpn-swift audit`; on each node that shows the "
-                    + "wrong one, run `edgevpn-swift set --owner KEY` and restart the node")
+                    + "wrong one, set owner in the configuration file and restart the node")
         case .revocationVoided(let node):
             self.init(
                 .revocationVoided,

@@ -9,7 +9,7 @@ extension AdminSession {
     /// Gives a mesh a new owner without the previous owner's key.
     ///
     /// A node accepts such a transfer only with the `owner` option, which it reads at startup. So
-    /// the first call saves a key and sets that option, and the call after the restart signs.
+    /// the first call saves a key, and the call after the restart signs.
     package static func newOwner(_ client: APIClient, force: Bool, prompt: Prompt) async throws
         -> AdminOutcome
     {
@@ -33,9 +33,8 @@ extension AdminSession {
                     + "every machine.")
             key = AdminKey(newIn: trust.meshBytes)
             path = try store.save(key)
-            _ = try await client.ask(ChangeConfig(OptionChange(set: [option: ["\(key.id)"]])))
         }
-        let step = "run `edgevpn-swift set --owner \(key.id)` and restart the node"
+        let step = "add `owner: \(key.id)` to the configuration file and restart the node"
         var outcome: AdminOutcome
         if trust.awaitedOwner == "\(key.id)" {
             let session = try await AdminSession(client, trust: trust, key: key)
@@ -49,9 +48,8 @@ extension AdminSession {
         } else {
             outcome = AdminOutcome("saved the new owner key in \(path)")
             outcome.notes = [
-                "To finish:", "1. On every other machine, \(step).",
-                "2. On this machine, \(ServiceCommands.current.restartAdvice).",
-                "3. Run `edgevpn-swift admin new` here again.",
+                "To finish:", "1. On every machine that you trust, including this one, \(step).",
+                "2. Run `edgevpn-swift admin new` here again.",
             ]
         }
         (outcome.key, outcome.keyFile) = ("\(key.id)", path)
