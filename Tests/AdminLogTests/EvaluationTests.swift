@@ -134,6 +134,29 @@ struct EvaluationTests {
         #expect(status(adminX.publicKey, later) == .pending)
     }
 
+    @Test("Of two transfers to one owner, only the entries and objects that both list count")
+    func repeatedTransfers() throws {
+        let admissions = try [a, b].map { try sign(.admit([$0]), by: root) }
+        let transfers = try [admissions, [admissions[0]]].map { kept in
+            let hashes = Set(kept.map(\.hash))
+            let transfer = OwnerTransfer(previous: root.publicKey, entries: hashes, objects: hashes)
+            return try sign(.transfer(transfer), by: adminX)
+        }
+        let state = AdminState(entries: admissions + transfers, owner: adminX.publicKey)
+        #expect(state.admitted == [a] && state.keptObjects == [admissions[0].hash])
+    }
+
+    @Test("Of two current rotations with one version, the entry with the lower hash wins")
+    func tiedRotations() throws {
+        let digest = AdminState(owner: root.publicKey).revocationDigest
+        let entries = try [a, b].map {
+            try sign(
+                .rotate(SecretRotation(version: 1, secretHash: $0.bytes, digest: digest)), by: root)
+        }
+        let state = AdminState(entries: entries, owner: root.publicKey)
+        #expect(state.rotation.map(AdminBody.rotate) == entries.min { $0.hash < $1.hash }?.body)
+    }
+
     @Test("Builders reject a key without the right, and fields outside their bounds")
     func builderProblems() throws {
         var site = Site()

@@ -26,6 +26,14 @@ struct NodeConfigTests {
         #expect(config.dnsIntegration == .auto && config.logsDNSQueries)
     }
 
+    @Test("owner takes a whole public key, and `set` cannot store it")
+    func owner() throws {
+        let key = String(repeating: "ab", count: 32)
+        #expect(try resolve(file: "owner: \(key)").owner?.description == key)
+        #expect(problems(flags: [.owner: ["abababab"]]).first?.contains("64 hex digits") == true)
+        #expect(!NodeOption.owner.isSettable)
+    }
+
     @Test("Proxy, forward and serve options are validated and require --interface none")
     func aMachineWithoutADeviceHasAProxyAndPorts() throws {
         let config = try resolve(

@@ -17,8 +17,10 @@ struct LockoutTests {
         }
     }
 
-    @Test("A revocation removes a member everywhere at once, and the others keep their sessions")
-    func revocationTakesEffect() throws {
+    @Test(
+        "A revocation removes a member everywhere at once, and the others keep their sessions",
+        arguments: [false, true])
+    func revocationTakesEffect(isInLedger: Bool) throws {
         let subnet = try #require(IPPrefix(.v4(0xAC10_0700), length: 24))
         let mesh = try AdministeredMesh(seed: 1, machines: 4) {
             $0.offeredNetworks = [2: [subnet], 3: [subnet]]
@@ -41,14 +43,18 @@ struct LockoutTests {
         }
         #expect(try resolves())
 
-        try mesh.revoke(mesh.ids[stolen], on: 0)
+        if isInLedger {
+            try mesh.withdraw(mesh.ids[stolen], on: 0)
+        } else {
+            try mesh.revoke(mesh.ids[stolen], on: 0)
+        }
         #expect(try !mesh.knows(mesh.ids[stolen], on: [0]))
         #expect(try mesh.node(0).forwarding.count == 2)
         try mesh.expect(within: 1, "every member enforces and confirms the revocation") {
             let node = try mesh.node(1)
             return try !mesh.knows(mesh.ids[stolen], on: honest)
                 && node.trustReport.members.allSatisfy {
-                    $0.confirmedDigest == node.adminLog.state.digest && $0.holdsSecret
+                    $0.confirmedDigest == node.adminLog.state.digest && $0.holdsSecret != isInLedger
                 }
         }
         #expect(try router() == honest[2])
