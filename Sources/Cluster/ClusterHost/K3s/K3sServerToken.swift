@@ -16,7 +16,7 @@ final class K3sServerToken {
     /// Tokens from other servers, newest last. The senders repeat them, so memory is enough.
     private var received: [String] = []
     /// When to search the database again for the candidates that were rejected last.
-    private var retry: (candidates: Set<String>, at: BootInstant, interval: Duration)?
+    private var retry: (candidates: Set<String>, at: BootInstant, backoff: Duration)?
 
     /// More than the number of servers.
     private static let receivedLimit = 8
@@ -55,8 +55,8 @@ final class K3sServerToken {
             return false
         }
         let range = K3sServerToken.retryRange
-        let interval = last.map { min($0.interval * 2, range.upperBound) } ?? range.lowerBound
-        retry = (candidates, now + interval, interval)
+        let backoff = last.map { min($0.backoff * 2, range.upperBound) } ?? range.lowerBound
+        retry = (candidates, now + backoff, backoff)
         let revisions = creationRevisions(
             of: candidates.union([current]), in: k3s.serverDirectory + "/db/etcd/member/snap/db")
         guard let newest = revisions.max(by: { $0.value < $1.value }),
