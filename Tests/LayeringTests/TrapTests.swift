@@ -121,8 +121,18 @@ struct TrapTests {
         let key = "the key of a dictionary"
         let counted = "a local counter that starts at 1"
         let namesake = "a local value that has the same name"
+        let clamped = "conversions that clamp or keep the bit pattern, and compared counts"
         let numbers = try OutsideNumbers(in: TrapTests.sources)
         let allowed = [
+            Place("AdminLog/AdminBody.swift", "\(clamped); sums of 16-bit numbers", times: 4),
+            Place("AdminLog/AdminEntry.swift", clamped, times: 6),
+            Place("AdminLog/AdminLogFile.swift", clamped, times: 4),
+            Place("AdminLog/AdminLogMessage.swift", clamped, times: 4),
+            Place("AdminLog/AdminLogPull.swift", key),
+            Place("AdminLog/AdminReplica.swift", key),
+            Place("AdminLog/AdminSigner.swift", compared, times: 2),
+            Place("AdminLog/AdminState+Queries.swift", clamped),
+            Place("AdminLog/AdminState.swift", key, times: 2),
             Place("ClusterHost/SystemdService.swift", compared),
             Place("ClusterPlan/ObservedDatastore.swift", namesake),
             Place("ClusterPlan/MaintenanceReport.swift", widened),
@@ -149,6 +159,7 @@ struct TrapTests {
                 "Kademlia/Rendezvous.swift", "widened, compared before, or this machine's clock",
                 times: 4),
             Place("Kademlia/RendezvousSlot.swift", namesake),
+            Place("Ledger/LedgerState+Accepting.swift", key, times: 2),
             Place("Ledger/LedgerMessage.swift", compared),
             Place("MeshBase/Time.swift", compared, times: 2),
             Place("MeshNode/GuestEntry.swift", key),
@@ -184,6 +195,7 @@ struct TrapTests {
         try expect(
             #"\.(prefix|suffix|drop(First|Last)|remove(First|Last))\(([^()]|\([^()]*\))*(\w|\([^()]*\))\s[-*]\s"#,
             only: [
+                Place("AdminLog/AdminLogInstance.swift", "a positive constant"),
                 Place("Consensus/LeaseVoters.swift", lesser),
                 Place("DNS/DNSWriter.swift", lesser),
                 Place("Kademlia/RoutingTable.swift", lesser),

@@ -15,7 +15,7 @@ import Testing
     /// Names that only tests use, because they have no other access to that behavior.
     private static let forTests: Set<String> = [
         "knownSources", "knownOwners", "everyMemberSupports", "skipsUnknown", "enterNew", "inject",
-        "recordedDatagrams",
+        "recordedDatagrams", "isPulling", "confinesGuests",
     ]
 
     @Test("Every declaration in Sources is used")
