@@ -47,7 +47,7 @@ let arguments = Target.Dependency.product(
 
 let cores: [Target.Dependency] = [
     "WireGuard", "Kademlia", "PathDiscovery", "DNS", "Membership", "Ledger", "Consensus",
-    "ClusterPlan",
+    "ClusterPlan", "AdminLog",
 ]
 
 let package = Package(
@@ -100,6 +100,7 @@ let package = Package(
         module("Protocols/PathDiscovery", values),
         module("Protocols/DNS", ["MeshBase", "NetAddress"]),
         module("Protocols/Membership", values),
+        module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
         module("Protocols/Ledger", values),
         module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
         module("Protocols/ClusterPlan", values),
@@ -192,8 +193,16 @@ let package = Package(
                 "LinuxIO", "MeshBase", "MeshNode", "ProcessSupport", "Storage", "YAML",
             ]),
         module(
+            "Tools/Administration",
+            [
+                "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
+                "LinuxIO",
+                "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
+            ]),
+        module(
             "Tools/Enrollment",
             [
+                "Administration",
                 "CQRCode", "Configuration", "Consensus", "Cryptography", "DNS", "Daemon", "HTTPAPI",
                 "HostNetwork", "Installer", "Ledger", "LinuxIO", "Membership", "MeshBase",
                 "MeshNode", "NetAddress", "Operations", "Pairing", "ProcessSupport", "Runtime",
@@ -209,6 +218,7 @@ let package = Package(
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
+                "Administration",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "SimulationRunner", "Simulator",
@@ -246,6 +256,7 @@ let package = Package(
         fuzzing("Paths", values + ["PathDiscovery"]),
         fuzzing("Members", values + cores + ["MeshNode", "Simulator"]),
         fuzzing("Pairing", values + ["Pairing"]),
+        fuzzing("AdminLog", values + ["AdminLog", "MeshNode"]),
         fuzzing("Packets", values + ["DataPlane", "WireGuard", "LinuxIO"]),
         fuzzing(
             "Daemon",
@@ -260,13 +271,14 @@ let package = Package(
             "FuzzTests",
             [
                 "NamesFuzzing", "DHTFuzzing", "PathsFuzzing", "MembersFuzzing", "PairingFuzzing",
-                "PacketsFuzzing", "FuzzInput",
+                "PacketsFuzzing", "AdminLogFuzzing", "FuzzInput",
             ],
             exclude: [
                 "Input", "Names", "DHT", "Paths", "Members", "Pairing", "Packets", "Daemon",
-                "Replay", "Corpus", "Found", "isolated",
+                "Replay", "Corpus", "Found", "isolated", "AdminLog",
             ]),
         tests("MembershipTests", values + ["Membership"]),
+        tests("AdminLogTests", ["AdminLog", "Cryptography", "MeshBase"]),
         tests("PairingTests", values + ["Pairing"]),
         tests("ProxyTests", ["Proxy", "MeshBase", "NetAddress"]),
         tests("LedgerTests", values + ["Ledger"]),
@@ -291,6 +303,7 @@ let package = Package(
         tests(
             "OperationsTests",
             [
+                "AdminLog",
                 "Operations", "HTTPAPI", "Runtime", "Configuration", "Simulator", "Consensus",
                 "MeshNode", "MeshBase", "ClusterHost", "ClusterPlan", "Cryptography", "Ledger",
                 "Daemon", "ProcessSupport", logging,
@@ -304,7 +317,7 @@ let package = Package(
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(
             "KairosTests",
-            ["Kairos", "MeshBase", "Configuration", "ClusterPlan", "Consensus", "MeshNode"]),
+            values + ["Kairos", "Configuration", "ClusterPlan", "Consensus", "MeshNode"]),
         .executableTarget(
             name: "ClusterHostProbe", dependencies: values + ["ClusterHost", "ClusterPlan"],
             path: "Tests/ClusterHostTests/Probe", swiftSettings: settings),
@@ -325,7 +338,7 @@ let package = Package(
             "RuntimeTests",
             values + [
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
-                "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
+                "AdminLog", "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
             ]),
         tests("ProcessSupportTests", ["ProcessSupport"]),
         tests("EdgeVPNTests", ["EdgeVPN", "MeshNode"]),
@@ -350,6 +363,9 @@ let package = Package(
             ]),
         tests("SimulationRunnerTests", ["ProcessSupport", "SimulationRunner", "Simulator"]),
         tests("NodeClientTests", ["NodeClient", "Operations", "ProcessSupport"]),
+        tests(
+            "AdministrationTests",
+            ["Administration", "Cryptography", "MeshBase", "Operations", "ProcessSupport"]),
         tests("CommandTests", []),
         tests(
             "ReleasedTests",

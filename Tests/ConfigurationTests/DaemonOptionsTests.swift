@@ -26,6 +26,24 @@ struct DaemonOptionsTests {
         #expect(config.dnsIntegration == .auto && config.logsDNSQueries)
     }
 
+    @Test("ephemeral is read from every source, and excludes every cluster role")
+    func ephemeral() throws {
+        #expect(try !resolve().isEphemeral && resolve(file: "ephemeral: true").isEphemeral)
+        #expect(try resolve(environment: ["EDGEVPN_EPHEMERAL": "1"]).isEphemeral)
+        for role in ["auto", "server", "agent", "none"] {
+            let errors = problems(flags: [.ephemeral: ["true"], .cluster: ["k3s"], .role: [role]])
+            #expect(errors.count { $0.contains("an ephemeral node") } == (role == "none" ? 0 : 1))
+        }
+    }
+
+    @Test("owner takes a whole public key, and `set` cannot store it")
+    func owner() throws {
+        let key = String(repeating: "ab", count: 32)
+        #expect(try resolve(file: "owner: \(key)").owner?.description == key)
+        #expect(problems(flags: [.owner: ["abababab"]]).first?.contains("64 hex digits") == true)
+        #expect(!NodeOption.owner.isSettable)
+    }
+
     @Test("Proxy, forward and serve options are validated and require --interface none")
     func aMachineWithoutADeviceHasAProxyAndPorts() throws {
         let config = try resolve(

@@ -111,12 +111,20 @@ package final class NodeService: Service {
             config.clusterKind != .none
             && (config.clusterRole == .auto || config.clusterRole == .server)
         let certificate: MembershipCertificate
+        var restored = store.restored
         do {
+            // Another mesh's directory must not be reported as a damaged log.
+            _ = try store.storedCertificate(in: token)
+            restored.adminLog = try store.adminLog.restore(
+                token.adminLogConfiguration(owner: config.choices.owner))
             certificate = try store.certificate(
-                for: identity, wantsVoter: isParticipating, token: token)
+                for: identity, wantsVoter: isParticipating, token: token, restored: restored)
             if savedPort != port { store.savePort(port) }
         } catch let error as StorageError {
             throw NodeServiceError.storage(error)
+        }
+        if config.isEphemeral, certificate.roles.contains(.voter) || store.hasClusterData {
+            throw NodeServiceError.notEphemeral(path: store.directory.path)
         }
 
         var configuration = NodeParameters(
@@ -150,7 +158,7 @@ package final class NodeService: Service {
 
         var actions: [NodeAction] = []
         let node = Node(
-            configuration: configuration, restored: store.restored, seed: SystemRandom.bytes32(),
+            configuration: configuration, restored: restored, seed: SystemRandom.bytes32(),
             at: SystemClock.now(), into: &actions)
         first = FirstActions(actions: actions)
         thread = try wrapSystem { () throws(SystemCallError) in try ControlThread() }

@@ -16,6 +16,8 @@ import WireGuard
 ///     leases        the voter's lease state: two slots, written before a vote is sent
 ///     voters        the history of lease voters, starting with the founder
 ///     ledger        entries, append-only
+///     admin-log     and discovery-secret; see AdminLogStore
+///     contacts      when each member was first seen
 ///     timestamp     the newest handshake timestamp that may be used
 ///     peers, port   cached peer endpoints, and the UDP port
 ///     dht           cached DHT contacts
@@ -33,6 +35,8 @@ package final class NodeStore {
     private let leases: RegisterFile
     private let leaseVoters: AtomicFile
     private let ledger: LedgerFile
+    package let adminLog: AdminLogStore
+    private let firstContacts: AtomicFile
     private let timestamp: AtomicFile
     private let peers: AtomicFile
     private let dhtContacts: AtomicFile
@@ -104,6 +108,10 @@ package final class NodeStore {
             notes.append(
                 "truncated an incomplete write of \(recovery.truncatedBytes) bytes from the ledger")
         }
+        adminLog = try AdminLogStore(directory)
+        firstContacts = AtomicFile(
+            name: "contacts", kind: FileKind(tag: "EVco", version: 1), limit: 1 << 18,
+            in: directory)
         timestamp = AtomicFile(
             name: "timestamp", kind: FileKind(tag: "EVts", version: 1), limit: 64, in: directory)
         peers = AtomicFile(
@@ -130,6 +138,7 @@ package final class NodeStore {
             var reader = ByteReader(payload)
             restored.timestamp = try? TAI64N(from: &reader)
         }
+        restored.firstContacts = try? firstContacts.load()?.payload
         restored.peerCache = try peers.load()?.payload
         restored.dhtContacts = try? dhtContacts.load()?.payload
     }
@@ -157,6 +166,9 @@ package final class NodeStore {
             // The next compaction removes the dropped entries. A restart before that drops them
             // again.
             break
+        case .adminLog(let bytes, let isAppended): adminLog.write(bytes, isAppended: isAppended)
+        case .discoverySecret(let secret): adminLog.write(secret)
+        case .firstContacts(let bytes): replace(firstContacts, with: bytes)
         case .timestamp(let stamp): replace(timestamp, with: stamp.bytes)
         case .peerCache(let bytes): replace(peers, with: bytes)
         case .dhtContacts(let bytes): replace(dhtContacts, with: bytes)
@@ -243,13 +255,14 @@ package final class NodeStore {
 
     /// The error that blocks pending writes; `nil` if everything is saved.
     package var problem: StorageError? {
-        waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure
+        adminLog.problem ?? (waiting.isEmpty && !hasUnsavedLedger ? nil : lastFailure)
     }
 
     /// Retries the pending writes.
     ///
     /// - Parameter entries: all entries that the ledger file must contain.
     package func writePending(ledger entries: @autoclosure () -> some Sequence<[UInt8]>) {
+        adminLog.flush()
         for (file, bytes) in waiting.values { replace(file, with: bytes) }
         if hasUnsavedLedger { compactLedger(entries()) }
     }
@@ -286,27 +299,35 @@ package final class NodeStore {
         return NodeIdentity(signingSeed: fresh.signingSeed, staticSecret: fresh.tunnelSecret)
     }
 
+    /// - Throws: `otherMesh` if the state directory belongs to another mesh than the token's.
+    func storedCertificate(in token: NetworkToken) throws -> MembershipCertificate? {
+        guard let stored = try membership.load()?.payload,
+            let known = try? MembershipCertificate(decoding: stored)
+        else { return nil }
+        guard (try? known.verifyIssuance(meshID: token.meshID)) != nil else {
+            throw NodeServiceError.otherMesh(path: directory.path)
+        }
+        return known
+    }
+
     /// Returns the certificate of `identity` in the token's mesh, and reissues it only if it is
     /// outdated.
     ///
     /// A node that the admin key designates as a voter has that role from the start. Other nodes
     /// become voters at run time, when the bootstrap needs them.
     package func certificate(
-        for identity: NodeIdentity, wantsVoter: Bool, token: NetworkToken
+        for identity: NodeIdentity, wantsVoter: Bool, token: NetworkToken,
+        restored: RestoredState
     ) throws -> MembershipCertificate {
         let key = identity.signingKey
         let mayVote =
             wantsVoter && !token.grantsVoters
             && token.issuer(for: [.member, .voter], of: key) != nil
         var serial: UInt64 = 1
-        if let stored = try membership.load()?.payload,
-            let known = try? MembershipCertificate(decoding: stored)
-        {
-            guard (try? known.verify(meshID: token.meshID, root: token.root)) != nil else {
-                throw NodeServiceError.otherMesh(path: directory.path)
-            }
+        if let known = try storedCertificate(in: token) {
             let hasRoles = known.roles.contains(.voter) || !mayVote
-            if known.nodeID == identity.node, hasRoles { return known }
+            let isCurrent = hasRoles && !token.supersedes(known, restored: restored)
+            if known.nodeID == identity.node, isCurrent { return known }
             serial = known.serial + 1
         }
         let roles: MembershipRoles = mayVote ? [.member, .voter] : .member

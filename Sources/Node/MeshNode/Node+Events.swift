@@ -25,7 +25,12 @@ extension Node {
         case .messageReceived(let body, let member):
             [{ $0.membership.receiveMessage(body, from: member, &$0.context) }]
         case .frame(let frame, let member):
-            [{ $0.membership.send(frame, to: member, &$0.context) }]
+            [
+                {
+                    $0.membership.send(frame, to: member, &$0.context)
+                    $0.sendRestricted(frame, to: member)
+                }
+            ]
         case .frameReceived(let frame, let member):
             [frame.receiver(from: member)]
         case .handshake(let datagram, let source):
@@ -44,18 +49,22 @@ extension Node {
             [
                 { $0.membership.follow(change, &$0.context) },
                 { $0.guests.follow(change, &$0.context) },
+                { $0.followRestrictedTunnel(change) },
             ]
         case .sessionUsable(let member):
-            [{ $0.membership.connect(member, &$0.context) }]
+            [{ $0.compareAdminLogs(with: member) }, { $0.membership.connect(member, &$0.context) }]
         case .memberConnected(let member):
             [
                 { $0.reachability.connected.insert(member) },
+                { $0.updateDiscoverySecrets() },
+                { $0.trust.connect(member, &$0.context) },
                 { $0.records.connected(member, &$0.context) },
                 Node.connectionsChanged,
             ]
         case .memberDisconnected(let member):
             [
                 { $0.reachability.connected.remove(member) },
+                { $0.trust.disconnect(member, &$0.context) },
                 { $0.records.disconnected(member) },
                 Node.connectionsChanged,
             ]
@@ -109,6 +118,10 @@ extension Node {
                         at: now)
                 },
                 { $0.records.endAddressProbation($0.mesh, &$0.context) },
+                { $0.forgetting.isStale = true },
+                { $0.updateDiscoverySecrets() },
+                { $0.confirmAdminLog() },
+                { $0.saveFirstContacts() },
             ]
         case .interfacesChanged:
             [
@@ -147,16 +160,26 @@ extension Node {
             [{ $0.membership.admit(certificate, isHeard: isHeard, &$0.context) }]
         case .memberAdmitted(let certificate, let isHeard):
             [
+                { $0.trust.memberAdmitted(certificate, &$0.context) },
+                { $0.saveFirstContacts() },
                 { $0.reachability.admit(certificate) },
                 { $0.records.memberAdmitted(certificate.nodeID, isHeard: isHeard) },
+                { $0.records.reveal(certificate.nodeID, &$0.context) },
+                { $0.forgetting.isStale = true },
                 { $0.updateGuestKeys() },
+                { $0.joins.memberAdmitted(certificate.nodeID) },
+                { $0.liftRestriction(for: certificate) },
                 {
                     guard certificate.roles.contains(.voter) else { return }
                     $0.cluster.stepFounding(.voterSeen(certificate.nodeID), &$0.context)
                 },
             ]
         case .memberForgotten(let member):
-            [{ $0.reachability.forget(member, &$0.context) }, { $0.updateGuestKeys() }]
+            [
+                { $0.reachability.forget(member, &$0.context) },
+                { $0.updateGuestKeys() },
+                { $0.updateDiscoverySecrets() },
+            ]
         case .unadmittedNodeAlive(let stranger):
             [{ $0.records.findCertificate(of: stranger, &$0.context) }]
         case .memberStateChanged(let member, let state):
@@ -164,6 +187,7 @@ extension Node {
         case .presenceChanged(let member, let state):
             [
                 { $0.records.presenceChanged(of: member, to: state) },
+                { $0.forgetting.isStale = true },
                 { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
             ]
         case .keyProven(let member):
@@ -189,15 +213,6 @@ extension Node {
                 },
                 { $0.context.emit(.memberMissing(certificate.nodeID, isForced: true)) },
             ]
-        case .revoked(let list):
-            [{ $0.membership.revoke(list, &$0.context) }]
-        case .certificatesRevoked(let list):
-            [
-                { $0.reachability.revoke(list, &$0.context) },
-                { $0.records.revoke(list, &$0.context) },
-                { $0.records.resolveClaims($0.mesh, &$0.context) },
-                { $0.context.emit(.machinesChanged) },
-            ]
         case .certificateRenewed(let certificate):
             [
                 { $0.configuration.certificate = certificate },
@@ -209,6 +224,39 @@ extension Node {
                 { $0.reachability.stopPortMappingAndDHT(&$0.context) },
                 { $0.membership.announceDeparture(&$0.context) },
                 { $0.reachability.stopLocalDiscovery(&$0.context) },
+                { $0.saveFirstContacts(isForced: true) },
+            ]
+
+        // Trust
+        case .adminLogChanged:
+            [
+                { $0.trust.followLog(ledger: $0.records.ledger, &$0.context) },
+                { $0.confirmAdminLog() },
+                { $0.updateForgotten() },
+                { $0.updateDiscoverySecrets() },
+            ]
+        case .revoked(let list):
+            [{ $0.trust.addWithdrawals(list, &$0.context) }]
+        case .rulesChanged:
+            Node.followRules
+        case .ownerChanged:
+            [{ $0.followOwner() }]
+        case .nodeRejected(let certificate, let address):
+            [{ $0.noteRejected(certificate, at: address) }]
+        case .memberRegained(let member, let address):
+            [{ $0.recall(member, at: address) }]
+
+        // Joins
+        case .helloRejected(let hello):
+            [{ $0.helloRejected(hello) }]
+        case .welcomeRejected(let welcome):
+            [{ $0.welcomeRejected(welcome) }]
+        case .joinNotice(let notice):
+            [{ $0.joins.receive(notice, &$0.context) }]
+        case .restrictedFrameReceived(let payload, let key):
+            [
+                { $0.receiveRestricted(payload, from: key) },
+                { $0.closeFinishedRestrictedSessions() },
             ]
 
         // Settings
@@ -226,24 +274,32 @@ extension Node {
             [
                 { $0.updateGuests() },
                 { $0.records.updateStaleNames($0.mesh, &$0.context) },
+                { if !$0.adminLog.state.forgotten.isEmpty { $0.forgetting.isStale = true } },
             ]
+        case .forgottenByPeer(let machine):
+            [{ $0.peerForgot(machine) }]
         case .machineRecord(let member, let record):
             [{ $0.membership.recordChanged(of: member, record, &$0.context) }]
         case .machineFacts(let member, let facts):
             [
                 {
-                    let former = $0.members[member]?.facts.podNetworks
+                    let former = $0.members[member]?.facts
                     $0.membership.known[member]?.facts = facts
-                    $0.podClaimsChanged(from: former, to: facts.podNetworks)
+                    $0.podClaimsChanged(from: former?.podNetworks, to: facts.podNetworks)
+                    if former?.release != facts.release { $0.compareAdminLogs(with: member) }
                 },
                 { $0.records.updateAddressRange($0.mesh, &$0.context) },
                 { $0.routes.reconsider($0.settings, at: $0.context.now.boot) },
                 { if facts.release == .knowsGuests { $0.recordGuestRemovals() } },
+                { $0.membership.setEphemeral(facts.isEphemeral, member) },
+                { $0.forgetting.isStale = true },
+                { $0.updateDiscoverySecrets() },
             ]
         case .addressAssigned(let member, let address):
             [{ $0.membership.addressAssigned(address, to: member, &$0.context) }]
         case .machinesChanged:
             [
+                { $0.cluster.followRevocations($0.trust.rules.state.revoked, &$0.context) },
                 {
                     let peers = $0.records.clusterPeers(among: $0.members)
                     $0.cluster.stepCoordinator(.peers(peers), &$0.context)

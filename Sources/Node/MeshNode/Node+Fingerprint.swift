@@ -3,6 +3,7 @@ import MeshBase
 extension Node {
     /// Hashes all state that affects the node's future behavior.
     package func fingerprint(into fingerprint: inout Fingerprint) {
+        trust.fingerprint(into: &fingerprint)
         membership.tunnels.fingerprint(into: &fingerprint)
         reachability.paths.fingerprint(into: &fingerprint)
         records.ledger.fingerprint(into: &fingerprint)
@@ -12,6 +13,8 @@ extension Node {
         cluster.coordinator.fingerprint(into: &fingerprint)
         routes.fingerprint(into: &fingerprint)
         guests.fingerprint(into: &fingerprint)
+        joins.fingerprint(into: &fingerprint)
+        restricted.fingerprint(into: &fingerprint)
         reachability.localDiscovery?.fingerprint(into: &fingerprint)
         reachability.dht?.agent.fingerprint(into: &fingerprint)
         reachability.portMapper?.fingerprint(into: &fingerprint)
@@ -22,6 +25,8 @@ extension Node {
         fingerprint.mix(records.address.provenAt)
         fingerprint.mix(records.address.isSettled)
         for certificate in membership.keyClaimants { fingerprint.mix(certificate.nodeID) }
+        reachability.secrets.fingerprint(into: &fingerprint)
+        fingerprint.mix(forgetting.deadline)
         fingerprint.mix(membership.nextSearch)
         fingerprint.mix(membership.isLeaving)
         fingerprint.mix(identityCheckEnd)

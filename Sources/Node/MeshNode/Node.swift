@@ -2,10 +2,11 @@ import Cryptography
 import MeshBase
 import PathDiscovery
 
-/// The state machine of one mesh node: six components that own the protocol state machines.
+/// The state machine of one mesh node: seven components that own the protocol state machines.
 ///
 ///     NodeInput
 ///         |   handled by one component
+///     Trust          the admin log, and which nodes are members
 ///     Reachability   paths to members: first contact, probes, the DHT, port mapping
 ///     Members        membership, liveness, sessions and control frames
 ///     Records        the ledger, IPv4 addresses and DNS
@@ -19,13 +20,17 @@ import PathDiscovery
 package struct Node {
     package internal(set) var configuration: NodeParameters
     var context: StepContext
+    var trust: Trust
     var reachability: Reachability
     var membership: Members
     var records: Records
     var cluster: Cluster
     var routes: Routes
     var guests: Guests
+    var joins: Joins
+    var restricted = RestrictedSessions()
     var identityCheck: IdentityCheck
+    var forgetting = ForgettingSchedule()
 
     /// Creates a node. Nothing is sent before its first input.
     ///
@@ -39,14 +44,16 @@ package struct Node {
     ) {
         self.configuration = configuration
         var random = SeededGenerator(seed: seed)
+        trust = Trust(configuration, restored: restored, at: now)
         reachability = Reachability(
-            configuration, restored: restored, at: now.boot, random: &random)
+            configuration, restored: restored, rules: trust.rules, at: now.boot, random: &random)
         context = StepContext(now: now, random: random)
-        membership = Members(configuration, restored: restored, at: now.boot)
-        records = Records(configuration, restored: restored, at: now.boot)
+        membership = Members(configuration, restored: restored, rules: trust.rules, at: now.boot)
+        records = Records(configuration, restored: restored, rules: trust.rules, at: now.boot)
         cluster = Cluster(configuration, restored: restored, at: now.boot)
         routes = Routes(configuration)
         guests = Guests(node: configuration.identity.node)
+        joins = Joins(at: now.boot)
         identityCheck = IdentityCheck(configuration, previous: records.storedRecord, at: now.boot)
         membership.election = cluster.election
         for next in Node.start(restored) { step(at: now, into: &actions) { next(&$0) } }
@@ -68,6 +75,7 @@ package struct Node {
             step(at: now, into: &actions) { $0.handle(input) }
         }
         advanceIdentityCheck(at: now, into: &actions)
+        forgetIfDue(at: now, into: &actions)
         if records.zoneContent.membersChanged {
             step(at: now, into: &actions) { $0.records.updateMembers($0.mesh, &$0.context) }
         }
@@ -99,6 +107,8 @@ package struct Node {
             reachability.gatewayChanged(link, &context)
         case .gateway(let report):
             reachability.gatewayReported(report, &context)
+        case .controlFrame(let payload, let key) where restricted.tunnels[key] != nil:
+            context.emit(.restrictedFrameReceived(payload, from: key))
         case .controlFrame(let payload, let key):
             membership.receive(payload, from: key, &context)
         case .sessionWanted(let key):
@@ -147,9 +157,11 @@ package struct Node {
     package var deadline: BootInstant? {
         guard concededTo == nil else { return nil }
         return earlier(
-            earlier(earlier(reachability.deadline, identityCheckEnd), membership.deadline),
             earlier(
-                earlier(records.deadline, cluster.deadline),
+                earlier(reachability.deadline, identityCheckEnd),
+                earlier(membership.deadline, earlier(restricted.deadline, forgetting.deadline))),
+            earlier(
+                earlier(earlier(trust.deadline, records.deadline), cluster.deadline),
                 earlier(earlier(routes.deadline, routes.exit.deadline), guests.deadline)))
     }
 }

@@ -17,6 +17,18 @@ enum NodeEvent: Sendable {
     case memberMissing(NodeID, isForced: Bool = false)
     /// A member's certificate was found. `isHeard` means that some node has seen it running.
     case certificateFound(MembershipCertificate, isHeard: Bool)
+    /// A node that is not a member made contact, or a member lost its membership.
+    case nodeRejected(MembershipCertificate, at: SocketAddress?)
+
+    // From `Trust`
+    /// The admin log's state or the discovery secret changed.
+    case adminLogChanged
+    /// ``Trust/rules`` changed, so any node may have gained or lost its membership.
+    case rulesChanged
+    /// A transfer changed the owner, or what counts of the previous owners' signatures.
+    case ownerChanged
+    /// A rejected node has become a member.
+    case memberRegained(NodeID, at: SocketAddress?)
 
     // From `Reachability`
     /// A WireGuard handshake message.
@@ -25,6 +37,11 @@ enum NodeEvent: Sendable {
     case messageReceived([UInt8], from: NodeID)
     /// A peer presented its certificate.
     case introduced(PeerIntroduction)
+    /// A node that this node does not accept sent a hello, or responded to one.
+    case helloRejected(RejectedContact)
+    case welcomeRejected(RejectedContact)
+    /// A member reported why this node has not joined yet.
+    case joinNotice(JoinNotice)
     /// A peer proved possession of the tunnel key in its certificate.
     case keyProven(NodeID)
     case pathSelected(SelectedPath, to: NodeID)
@@ -45,6 +62,8 @@ enum NodeEvent: Sendable {
     /// A message for a member outside of its tunnel.
     case message([UInt8], to: NodeID)
     case frameReceived(ControlFrame, from: NodeID)
+    /// A payload arrived in a restricted session.
+    case restrictedFrameReceived([UInt8], from: StaticPublicKey)
     case memberAdmitted(MembershipCertificate, isHeard: Bool)
     case memberForgotten(NodeID)
     /// The failure detector changed a member's state.
@@ -71,8 +90,6 @@ enum NodeEvent: Sendable {
     case keyContested(MembershipCertificate, holder: NodeID)
     /// The contesting node proved possession of the key.
     case keyClaimProven(MembershipCertificate)
-    /// The cumulative revocation list changed.
-    case certificatesRevoked(RevocationList)
     /// This machine has a new certificate.
     case certificateRenewed(MembershipCertificate)
     case leaving
@@ -88,6 +105,8 @@ enum NodeEvent: Sendable {
     case entryErased(LedgerKey)
     /// All entries of an exchange have been applied.
     case entriesRead
+    /// A peer rejected this machine's entries because it has forgotten the machine.
+    case forgottenByPeer(NodeID)
     case clusterEntryChanged(LedgerEntry)
     case clusterEntryErased(LedgerKey)
     /// A revocation list was read from the ledger.

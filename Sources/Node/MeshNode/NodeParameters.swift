@@ -1,3 +1,4 @@
+import AdminLog
 import ClusterPlan
 import Consensus
 import Cryptography
@@ -25,6 +26,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var hostname: String
     /// A static IPv4 address. If `nil`, the address is derived from the key.
     package var fixedIPv4: IPAddress?
+    /// Whether the other nodes forget this one shortly after it stops.
+    package var isEphemeral = false
     /// Whether members on the LAN are found by multicast DNS.
     package var usesLocalDiscovery = true
     /// `nil` uses the token's mode.
@@ -57,6 +60,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// The exit node to use, as the operator specified it; `nil` for none.
     package var exitNode: String?
     package var exitFallback = ExitFallback.block
+    /// The public key of the mesh's owner. It overrules the pinned owner.
+    package var owner: NodeID?
 
     package init(hostname: String) {
         self.hostname = hostname
@@ -195,6 +200,9 @@ package struct RestoredState: Sendable {
     package var timestamp: TAI64N?
     package var peerCache: [UInt8]?
     package var dhtContacts: [UInt8]?
+    /// Restored with ``NodeParameters/adminLogConfiguration``; `nil` starts an empty log.
+    package var adminLog: AdminLogInstance?
+    package var firstContacts: [UInt8]?
 
     package init(
         founding: [UInt8]? = nil, ledgerEntries: [[UInt8]] = [], timestamp: TAI64N? = nil,

@@ -94,7 +94,8 @@ extension Simulation {
                 report("\(machine.name) admits a machine without READY")
             }
         case .inspect, .extendDeadline, .stop, .setAside, .makeRequest, .startJoined, .startAgent,
-            .restartExisting, .probe, .evict, .expel, .retire:
+            .restartExisting, .probe, .evict, .expel, .retire, .moveLeader, .shareSecret,
+            .acceptSecret:
             break
         }
     }
@@ -241,7 +242,11 @@ extension Simulation {
     package func node(of index: Int) -> Node? { machines[index].node }
 
     /// Returns the state that the machine would restore from disk if it started now.
-    package func storedState(of index: Int) -> RestoredState { machines[index].disk.restored }
+    package func storedState(of index: Int) -> RestoredState {
+        let machine = machines[index]
+        return machine.disk.restored(
+            machine.token.adminLogConfiguration(owner: machine.settings.owner))
+    }
 
     /// Returns the current time on the machine's clocks.
     package func clock(of index: Int) -> Now { machines[index].clock.now(now) }

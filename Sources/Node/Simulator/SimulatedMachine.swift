@@ -9,7 +9,7 @@ import WireGuard
 /// One simulated machine: its disk and, while it is up, its node.
 final class SimulatedMachine {
     let index: Int
-    let token: NetworkToken
+    var token: NetworkToken
     let role: RolePreference
     /// What the operator has configured. It survives restarts.
     var settings: NodeSettings
@@ -128,7 +128,9 @@ final class SimulatedMachine {
         configuration.keepsFoundingLog = keepsLog
         if keepsLog { foundingLogs.append("") }
         node = Node(
-            configuration: configuration, restored: disk.restored, seed: seed, at: clock.now(now),
+            configuration: configuration,
+            restored: disk.restored(configuration.adminLogConfiguration), seed: seed,
+            at: clock.now(now),
             into: &actions)
         isUp = true
     }

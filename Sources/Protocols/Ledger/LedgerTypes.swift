@@ -15,6 +15,9 @@ package struct LedgerConfiguration: Sendable {
     package var root: NodeID?
     /// Whether a policy entry with this key and value can be stored and forwarded. Must be pure.
     package var policyVerifier: @Sendable (String, [UInt8]) -> Bool
+    /// The SHA-256 hashes of the only policy entries that count, once `root` is no longer the
+    /// mesh's owner.
+    package var keptPolicies: Set<Bytes32>?
     /// SHA-256 hashes of entries to reject from any source.
     package var quarantine: Set<Bytes32> = []
 
@@ -57,6 +60,8 @@ package enum LedgerDropReason: Hashable, Sendable {
     case signature
     /// The entry crashed a previous run of this node.
     case quarantine
+    /// The certificate of an owner that is gone.
+    case forgotten
     /// The owner exceeded its write rate. Anti-entropy delivers the latest write later.
     case rate
     /// The owner's quota is full of higher-ranked entries.
@@ -103,6 +108,8 @@ package enum LedgerLimits {
     package static let userBytes = 3 << 19
     /// Twice the members that a node admits.
     static let seenAliveOwners = 8_192
+    /// More owners with a certificate and a record than fit in the ledger.
+    static let forgottenOwners = 8_192
     /// More than the number of nodes that can join between a rumor and the certificate's arrival.
     static let reportedAliveOwners = 64
     /// The limit on policy entries, whose summary must also fit in one message.

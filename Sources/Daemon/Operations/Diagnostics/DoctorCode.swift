@@ -20,12 +20,26 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case duplicateAddress = "duplicate-address"
     case duplicateHostname = "duplicate-hostname"
     case dnsZoneFull = "dns-zone-full"
+    case notJoined = "not-joined"
     case differentMesh = "different-mesh"
     case peerUnresolved = "peer-unresolved"
     case stateNotSaved = "state-not-saved"
     case ledgerQuarantine = "ledger-quarantine"
     case reloadFailed = "reload-failed"
     case nodeWarning = "node-warning"
+
+    case nodePending = "node-pending"
+    case peersPending = "peers-pending"
+    case membersOutdated = "members-outdated"
+    case tokenOpen = "token-open"
+    case secretNotRotated = "secret-not-rotated"
+    case ownerKeyOnMember = "owner-key-on-member"
+    case rivalTransfer = "rival-transfer"
+    case revocationVoided = "revocation-voided"
+    case closingVoided = "closing-voided"
+    case adminQuotaExceeded = "admin-quota-exceeded"
+    case adminLogFull = "admin-log-full"
+    case awaitingOwner = "awaiting-owner"
 
     case hostChangeFailed = "host-change-failed"
     case hostUnreadable = "host-unreadable"
@@ -117,8 +131,12 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .configInvalid, .tokenMissing, .tokenInvalid, .serviceFailed, .nodeRevoked,
             .duplicateIdentity, .addressRange, .duplicateAddress, .duplicateHostname, .dnsZoneFull,
             .differentMesh, .peerUnresolved, .stateNotSaved, .ledgerQuarantine, .reloadFailed,
-            .nodeWarning:
+            .nodeWarning, .notJoined:
             "node"
+        case .nodePending, .peersPending, .membersOutdated, .tokenOpen, .secretNotRotated,
+            .ownerKeyOnMember, .rivalTransfer, .revocationVoided, .closingVoided,
+            .adminQuotaExceeded, .adminLogFull, .awaitingOwner:
+            "membership"
         case .hostChangeFailed, .hostUnreadable, .ipv6Disabled, .forwardingBlocked, .hostFinding:
             "interface"
         case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,
@@ -158,6 +176,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             case .duplicateHostname: .duplicateHostname
             case .recordLimit: .dnsZoneFull
             case .differentMesh: .differentMesh
+            case .notJoined: .notJoined
             case .unresolvedPeer: .peerUnresolved
             case .stateNotSaved: .stateNotSaved
             case .quarantine: .ledgerQuarantine

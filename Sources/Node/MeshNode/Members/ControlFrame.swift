@@ -22,7 +22,10 @@ package struct ControlFrame: Hashable, Sendable {
         /// Padded to the datagram size under test. The response echoes the request ID.
         case pathProbe = 5
         case pathAnswer = 6
+        case adminLog = 7
         case lease = 8
+        /// An invited node's signed hello, for its sponsor.
+        case join = 9
 
         /// The label in traffic statistics.
         var name: String {
@@ -34,7 +37,9 @@ package struct ControlFrame: Hashable, Sendable {
             case .pong: "pong"
             case .pathProbe: "path size probe"
             case .pathAnswer: "path size answer"
+            case .adminLog: "admin log"
             case .lease: "lease"
+            case .join: "join"
             }
         }
     }
@@ -52,8 +57,12 @@ package struct ControlFrame: Hashable, Sendable {
             { $0.cluster.stepFounding(.message(body, from: sender), &$0.context) }
         case .cluster:
             { $0.cluster.stepCoordinator(.message(body, from: sender), &$0.context) }
+        case .adminLog:
+            { $0.trust.receive(body, from: sender, among: $0.members, &$0.context) }
         case .lease:
             { $0.cluster.receiveLease(body, from: sender, &$0.context) }
+        case .join:
+            { $0.receiveForwardedHello(body) }
         case .ping:
             { $0.membership.send(answer(.pong, body), to: sender, &$0.context) }
         case .pathProbe:

@@ -18,6 +18,7 @@ struct Reachability {
     let node: NodeID
     let listenPort: UInt16
     let token: NetworkToken
+    var secrets: DiscoverySecrets
     var paths: PathFinder
     var localDiscovery: LocalDiscovery?
     var dht: DHTParticipant?
@@ -33,17 +34,20 @@ struct Reachability {
 
     /// Draws this run's nonce from `random` first, then the values for each service.
     init(
-        _ configuration: NodeParameters, restored: RestoredState, at now: BootInstant,
-        random: inout SeededGenerator
+        _ configuration: NodeParameters, restored: RestoredState, rules: MembershipRules,
+        at now: BootInstant, random: inout SeededGenerator
     ) {
         node = configuration.identity.node
         listenPort = configuration.listenPort
         token = configuration.token
+        secrets = DiscoverySecrets(token: token.discoverySecret)
         paths = PathFinder(
-            configuration: PathConfiguration(configuration, bootNonce: random.next() | 1))
+            configuration: PathConfiguration(
+                configuration, rules: rules, bootNonce: random.next() | 1))
         paths.setCanOpenSockets(configuration.canOpenSockets)
+        paths.isJoining = rules.isJoining
         if configuration.usesLocalDiscovery {
-            localDiscovery = LocalDiscovery(token, port: listenPort, random: &random)
+            localDiscovery = LocalDiscovery(secrets, port: listenPort, random: &random)
         }
         if configuration.mapsPorts {
             portMapper = PortMapper(internalPort: listenPort, random: &random)
@@ -170,11 +174,12 @@ extension NodeSettings {
             | Cluster.namesVoters | PathCapability.sendsClaims
             | (relay == .off ? 0 : PathCapability.relays)
             | (guessesPorts ? PathCapability.guessesPorts : 0)
+            | (isEphemeral ? Members.isEphemeral : 0)
     }
 }
 
 extension PathConfiguration {
-    fileprivate init(_ configuration: NodeParameters, bootNonce: UInt64) {
+    fileprivate init(_ configuration: NodeParameters, rules: MembershipRules, bootNonce: UInt64) {
         let token = configuration.token
         let identity = configuration.identity
         self.init(
@@ -183,7 +188,7 @@ extension PathConfiguration {
             staticKey: identity.staticKey, credential: configuration.certificate.encode(),
             suites: configuration.suites.rawValue,
             capabilities: configuration.settings.capabilities,
-            bootNonce: bootNonce, verifyCredential: token.credentialVerifier())
+            bootNonce: bootNonce, verifyCredential: rules.credentialVerifier)
         hostname = configuration.hostname
     }
 }

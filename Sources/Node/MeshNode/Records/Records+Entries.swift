@@ -18,9 +18,11 @@ extension Records {
 
     mutating func read(_ entry: LedgerEntry, _ mesh: MeshView, _ context: inout StepContext) {
         switch entry.bucket {
+        case LedgerBucket.members where ledger.isForgotten(entry.owner):
+            hidden[entry.owner] = .ephemeral
         case LedgerBucket.members:
             guard entry.id.isCertificate, !entry.isTombstone, entry.owner != node,
-                let certificate = verify(entry.value), certificate.nodeID == entry.owner
+                let certificate = rules.verify(entry.value), certificate.nodeID == entry.owner
             else { return }
             let isHeard = ledger.isHeard(entry.owner)
             context.emit(.certificateFound(certificate, isHeard: isHeard))
@@ -30,12 +32,8 @@ extension Records {
         case LedgerBucket.cluster:
             context.emit(.clusterEntryChanged(entry))
         case LedgerBucket.policy:
-            // The ledger has checked the signature.
-            guard entry.owner == token.root, !entry.isTombstone,
-                entry.key.hasPrefix(Records.revocationPrefix),
-                let list = try? RevocationList(decoding: entry.value)
-            else { return }
-            context.emit(.revoked(list))
+            // The ledger has checked the root key's signature, and that a transfer lists the entry.
+            if let list = entry.revocations { context.emit(.revoked(list)) }
         case LedgerBucket.names:
             readNames(entry)
         case GuestEntry.bucket:
@@ -62,6 +60,7 @@ extension Records {
     /// Reverts an entry that was removed without a tombstone, whether or not its owner is a member.
     mutating func forget(_ id: LedgerKey, _ mesh: MeshView, _ context: inout StepContext) {
         if id.bucket == GuestEntry.bucket { guestsAreStale = true }
+        if id.isCertificate { hidden[id.owner] = nil }
         guard id.owner != node else { return }
         switch id.bucket {
         case LedgerBucket.names:
@@ -93,5 +92,12 @@ extension Records {
     /// a later release and is replicated as is.
     static func isPolicy(key: String, value: [UInt8]) -> Bool {
         !key.hasPrefix(revocationPrefix) || (try? RevocationList(decoding: value)) != nil
+    }
+}
+
+extension LedgerEntry {
+    /// The revocations in an entry of the `policy` bucket.
+    var revocations: RevocationList? {
+        key.hasPrefix(Records.revocationPrefix) ? try? RevocationList(decoding: value) : nil
     }
 }

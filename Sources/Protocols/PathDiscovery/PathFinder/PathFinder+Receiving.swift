@@ -28,6 +28,8 @@ extension PathFinder {
                 try receiveHello(datagram, from: source, at: now, random: &random, into: &actions)
             case .welcome:
                 try receiveWelcome(datagram, from: source, at: now, random: &random, into: &actions)
+            case .joinNotice:
+                try receiveJoinNotice(datagram, into: &actions)
             case .member:
                 try receiveMessage(
                     datagram, from: source, at: now, random: &random, into: &actions)
@@ -40,13 +42,22 @@ extension PathFinder {
     // MARK: - Hellos and welcomes
 
     private func openContact(
-        _ datagram: [UInt8], _ kind: EnvelopeKind
+        _ datagram: [UInt8], _ kind: EnvelopeKind, from source: SocketAddress,
+        into actions: inout [PathAction]
     ) throws(PathDropReason) -> (message: ContactMessage, credential: PeerCredential) {
         guard let body = configuration.keys.openContact(datagram),
             let contact = ContactMessage.decode(
                 body, kind: kind, meshID: configuration.meshID,
                 verify: configuration.verifyCredential)
         else { throw .unauthenticated }
+        guard contact.credential.isMember else {
+            actions.append(.rejected(credential: contact.message.credential, from: source))
+            report(
+                RejectedContact(
+                    peer: contact.credential, address: source, body: body,
+                    message: contact.message), kind, into: &actions)
+            throw .unauthenticated
+        }
         return contact
     }
 
@@ -54,7 +65,7 @@ extension PathFinder {
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
-        let (hello, credential) = try openContact(datagram, .hello)
+        let (hello, credential) = try openContact(datagram, .hello, from: source, into: &actions)
         let node = credential.node
         guard node != localNode || hello.bootNonce != configuration.bootNonce else {
             throw .ownMessage
@@ -98,7 +109,8 @@ extension PathFinder {
         _ datagram: [UInt8], from source: SocketAddress, at now: BootInstant,
         random: inout SeededGenerator, into actions: inout [PathAction]
     ) throws(PathDropReason) {
-        let (welcome, credential) = try openContact(datagram, .welcome)
+        let (welcome, credential) = try openContact(
+            datagram, .welcome, from: source, into: &actions)
         let node = credential.node
         guard let target = firstContact.target(of: welcome.transaction) else { throw .unexpected }
         guard node != localNode else {
@@ -110,6 +122,17 @@ extension PathFinder {
         guard !defersContact(from: source, at: now) else { return }
         try addUnadmittedPeer(credential, into: &actions)
         let roundTrip = firstContact.finish(target, at: now)
+        apply(
+            welcome, of: credential, from: source, roundTrip: roundTrip, at: now, random: &random,
+            into: &actions)
+    }
+
+    mutating func apply(
+        _ welcome: ContactMessage, of credential: PeerCredential, from source: SocketAddress,
+        roundTrip: Duration?, at now: BootInstant, random: inout SeededGenerator,
+        into actions: inout [PathAction]
+    ) {
+        let node = credential.node
         peers[node]?.capabilities = welcome.capabilities
         requestClaimsIfReplaced(
             welcome.bootNonce, of: node, at: source, random: &random, into: &actions)

@@ -1,3 +1,4 @@
+import Administration
 import MeshBase
 import MeshNode
 import ProcessSupport
@@ -7,6 +8,11 @@ extension NetworkToken {
     package func granting(voter: NodeID, adminKeyFile: String) throws(CommandFailure)
         -> NetworkToken
     {
+        guard !isInvitation else {
+            throw CommandFailure.usageError(
+                "--token-file", "this is an invitation, which cannot grant the voter role",
+                fix: "use the token that `edgevpn-swift token new` printed")
+        }
         guard policy?.mode == .voters else {
             throw CommandFailure.usageError(
                 "--token-file", "this token does not use a list of voters",
@@ -16,7 +22,7 @@ extension NetworkToken {
         let admin = try AdminKeyFile.read(adminKeyFile)
         let granted: NetworkToken
         do throws(TokenProblem) {
-            granted = try granting(voter: voter, rootKey: admin.rootKey)
+            granted = try granting(voter: voter, rootKey: admin.signingKey)
         } catch .badField {
             throw CommandFailure.refused(
                 "the token already lists the maximum number of voters",
