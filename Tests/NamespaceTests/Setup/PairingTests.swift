@@ -65,6 +65,65 @@ extension MeshTests {
             }
         }
 
+        @Test("After token close, pairing sends an invitation that admits one machine")
+        func invitation() async throws {
+            try await withPairing { pairing in
+                let (lab, key) = (pairing.lab, "\(pairing.lab.directory)/admin-key")
+                let made = try await pairing.anna.run([
+                    try Lab.binary(), "token", "new", "--no-bootstrap", "--dht", "off",
+                    "--admin-key", key,
+                ])
+                let token = try #require(
+                    made.split(separator: "\n").first { $0.hasPrefix("evpn1") })
+                _ = try lab.file("token", String(token))
+                let member = MeshMachine(host: pairing.anna, tokenPath: pairing.tokenFile)
+                _ = try await member.up()
+                let admin = ["--api", member.api, "--admin-key", key]
+                try await pairing.anna.run([try Lab.binary(), "token", "close", "--yes"] + admin)
+
+                let new = try await pairing.wait()
+                let code = try #require(
+                    new.process.output.split(whereSeparator: \.isWhitespace)
+                        .first { $0.count == 60 })
+                let accept =
+                    try ["env", "XDG_CONFIG_HOME=\(lab.directory)"]
+                    + pairing.acceptCommand(String(code))
+                let keyless = try await pairing.anna.attempt(
+                    accept + admin.prefix(2), within: waitLimit)
+                #expect(keyless.status == 2 && keyless.output.contains("no admin key"))
+                #expect(pairing.storedToken == nil)
+                let output = try await pairing.anna.run(
+                    accept + admin, within: waitLimit)
+                #expect(!output.contains("evpn1"))
+                #expect(try await new.process.end(within: waitLimit) == 0)
+                let summary = try await pairing.new.run([
+                    try Lab.binary(), "token", "show", "--token-file", pairing.stored,
+                ])
+                #expect(summary.contains("an invited node only joins"))
+
+                // The machine first tries the closed token, and keeps that state directory.
+                let closed = MeshMachine(host: pairing.new, tokenPath: pairing.tokenFile)
+                let rejected = try await closed.up()
+                let id = try await closed.status().node.id
+                rejected.send(SIGTERM)
+                _ = try await rejected.end(within: waitLimit)
+                let joined = MeshMachine(host: pairing.new, tokenPath: pairing.stored)
+                let first = try await joined.up()
+                try await joined.waitForPeer(member, "alive")
+                let address = try #require(try await member.status().node.ipv6)
+                try await eventually("packets pass") { try await pairing.new.pings(address) }
+                #expect(try await joined.status().node.id == id)
+
+                let late = try await MeshMachine(host: pairing.bert, tokenPath: pairing.stored).up()
+                try await late.waitForOutput("invitation has no uses left")
+                first.send(SIGTERM)
+                _ = try await first.end(within: waitLimit)
+                _ = try await joined.up()
+                try await joined.waitForPeer(member, "alive")
+                #expect(try await member.status().peers.count == 1)
+            }
+        }
+
         @Test("An installed service is started after the token and config are written")
         func service() async throws {
             try await withPairing { pairing in
