@@ -39,6 +39,7 @@ extension Node {
 
     /// Handles a hello that a member forwarded. The member is not trusted to have verified it.
     mutating func receiveForwardedHello(_ body: [UInt8]) {
+        guard PathFinder.isHello(body) else { return context.drop("malformed frame") }
         guard joins.allowsForwardedHello(at: context.now.boot) else {
             return context.drop("join rate limit")
         }

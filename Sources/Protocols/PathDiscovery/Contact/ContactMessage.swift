@@ -58,6 +58,10 @@ struct ContactMessage {
         return (message, credential)
     }
 
+    static func isWellFormed(_ body: [UInt8]) -> Bool {
+        body.count == paddedSize && (try? parse(body)) != nil
+    }
+
     private static func parse(_ body: [UInt8]) throws(DecodingFailure)
         -> (ContactMessage, Signature, Int)
     {

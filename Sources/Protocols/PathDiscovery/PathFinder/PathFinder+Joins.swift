@@ -43,6 +43,9 @@ extension PathFinder {
         }
     }
 
+    /// Whether `body` has the layout of a hello. Verifies no signature.
+    package static func isHello(_ body: [UInt8]) -> Bool { ContactMessage.isWellFormed(body) }
+
     /// Returns the certificate in a hello that a member forwarded, if all signatures are valid.
     package func credential(inHello body: [UInt8]) -> [UInt8]? {
         ContactMessage.decode(
