@@ -83,6 +83,22 @@ struct RestoreHostTests {
         }
     }
 
+    @Test("A snapshot from before a rotation of the server token is rejected")
+    func snapshotNeedsTheCurrentToken() throws {
+        let machine = Machine()
+        write(machine.cluster + "/server-token.previous", "earlier\n")
+        let snapshot = { (secret: String) in
+            let record = String(
+                decoding: K3sBootstrapKey(secret: secret).prefix + [5], as: UTF8.self)
+            return machine.snapshot(secret, holding: machine.authority + record)
+        }
+        try machine.restore.check(snapshot: snapshot("secret"), allowsForeign: false)
+        let failure = #expect(throws: HostFailure.self) {
+            try machine.restore.check(snapshot: snapshot("earlier"), allowsForeign: false)
+        }
+        #expect(failure?.description.contains("before the server token was rotated") == true)
+    }
+
     @Test("A large restore number counts only with a server's proof")
     func onlyAServerCanUseUpTheNumbersOfRestores() throws {
         let machine = Machine()
