@@ -52,9 +52,11 @@ struct HelpTests {
         #expect(outcome.code == 1 && outcome.errors.contains("/nonexistent/api.sock"))
     }
 
-    @Test("revoke accepts the options of withdraw", arguments: ["revoke", "withdraw"])
-    func revoke(_ name: String) throws {
-        let outcome = try Program.run([name, "--before-epoch", "2", "--admin-key", "/nonexistent"])
+    @Test("withdraw requires --force to revoke an epoch")
+    func withdraw() throws {
+        let outcome = try Program.run([
+            "withdraw", "--before-epoch", "2", "--admin-key", "/nonexistent",
+        ])
         #expect(outcome.code == 3 && outcome.errors.contains("--force"))
     }
 

@@ -116,7 +116,7 @@ package final class NodeService: Service {
             // Another mesh's directory must not be reported as a damaged log.
             _ = try store.storedCertificate(in: token)
             restored.adminLog = try store.adminLog.restore(
-                token.adminLogConfiguration(owner: config.choices.owner))
+                token.adminLogConfiguration(owner: config.settings.owner))
             certificate = try store.certificate(
                 for: identity, wantsVoter: isParticipating, token: token, restored: restored)
             if savedPort != port { store.savePort(port) }

@@ -149,7 +149,7 @@ struct OptionConflicts {
                 .role, "a cluster role is set, but no cluster type",
                 fix: "add --cluster \(datastores.choices), or remove --role")
         }
-        if config.isEphemeral, config.choices.runsDatastore {
+        if config.isEphemeral, config.settings.runsDatastore {
             // The datastore would keep its entry and its address after every job.
             addError(
                 .ephemeral, "an ephemeral node cannot be a cluster voter, server or agent",

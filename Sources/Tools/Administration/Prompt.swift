@@ -20,10 +20,8 @@ package struct Prompt {
     package init(isAssumed: Bool) {
         self.init(
             isAssumed: isAssumed, show: { write(bytes: Array("\($0)\n".utf8), to: STDERR_FILENO) },
-            read: { Self.hasTerminal ? readLine() : nil })
+            read: { isatty(STDIN_FILENO) == 1 ? readLine() : nil })
     }
-
-    package static var hasTerminal: Bool { isatty(STDIN_FILENO) == 1 }
 
     func line(_ question: String) throws(CommandFailure) -> String {
         show(question)

@@ -95,9 +95,7 @@ extension MeshTests {
                 ])
                 let key = try #require(try jsonObject(in: added)["key"] as? String)
 
-                // Scripts that call `revoke` like `withdraw` close nothing.
-                let withdrawn = try await anna.operate(["revoke", "bert", "--admin-key", admin])
-                #expect(withdrawn.contains("acts like `withdraw`"))
+                try await anna.operate(["withdraw", "bert", "--admin-key", admin])
                 #expect(try await anna.status().peers.isEmpty)
                 #expect(try await anna.operate(["audit"]).contains("token  open"))
                 let dismiss = ["admin", "dismiss", key, "--admin-key", owner, "--yes"]

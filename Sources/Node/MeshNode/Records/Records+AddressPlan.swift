@@ -96,7 +96,7 @@ extension Records {
     func addressProblem(_ mesh: MeshView) -> String? {
         if lacksFreeAddress {
             return "no IPv4 address in the mesh: the address range \(plans.current) is full; "
-                + "free an address with `edgevpn-swift revoke`"
+                + "free an address with `edgevpn-swift forget`"
         }
         guard let network = plans.conflicts.first else {
             guard address.ipv4 == nil, let fixed = fixedIPv4 else { return nil }

@@ -135,7 +135,7 @@ extension Records {
         return
             "the DNS zone is full, so the records of member \(example.short)\(others) are not "
             + "served: delete records on the node that added them (`edgevpn-swift dns rm`), or "
-            + "revoke unused members (`edgevpn-swift revoke`)"
+            + "revoke unused members (`edgevpn-swift withdraw`)"
     }
 
     /// The records of this machine and of all members that fit the budget, by name and then author.

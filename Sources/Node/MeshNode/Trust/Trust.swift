@@ -187,6 +187,6 @@ struct Trust: Sendable {
 
 extension NodeParameters {
     package var adminLogConfiguration: AdminLogConfiguration {
-        token.adminLogConfiguration(owner: choices.owner)
+        token.adminLogConfiguration(owner: settings.owner)
     }
 }

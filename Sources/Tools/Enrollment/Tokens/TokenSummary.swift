@@ -31,7 +31,7 @@ package struct TokenSummary: Codable {
     var peers: [String]
     /// The roles that the token grants: `member` and `voter`.
     var grants: [String]
-    /// The public keys of the token's issuers, most privileged first, in the format that `revoke`
+    /// The public keys of the token's issuers, most privileged first, in the format that `withdraw`
     /// accepts.
     var issuers: [String]
     /// The node IDs that the admin key authorized as voters; absent unless the mode is `voters`.

@@ -1,6 +1,5 @@
 import Administration
 import ArgumentParser
-import ProcessSupport
 
 struct RevokeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -20,7 +19,7 @@ struct RevokeCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: "The machines to revoke, by hostname, node ID or node ID prefix.")
-    var machines: [String] = []
+    var machines: [String]
 
     @Option(
         name: .long,
@@ -41,24 +40,9 @@ struct RevokeCommand: AsyncParsableCommand {
             valueName: "seconds"))
     var wait: UInt16 = 30
 
-    @OptionGroup(visibility: .hidden) var certificates: CertificateSelection
     @OptionGroup var admin: AdminOptions
 
     func run() async throws {
-        // Scripts that use `revoke` as another name for `withdraw` keep working.
-        let usesOwnOptions = confirmation.yes || !keep.isEmpty
-        let isScript = admin.key.adminKey != nil && !Prompt.hasTerminal
-        if !usesOwnOptions, isScript || !certificates.isEmpty {
-            try await certificates.withdraw(machines, force: force, admin)
-            return printError(
-                "warning: this form of `revoke` acts like `withdraw`, so a machine that has the "
-                    + "token can return with a new identity; to prevent that, use --keep and --yes")
-        }
-        guard certificates.isEmpty, !machines.isEmpty else {
-            throw CommandFailure.usageError(
-                "revoke", "the command requires machines, and no other selection",
-                fix: "specify a hostname or a node ID; for an issuer or an epoch, use `withdraw`")
-        }
         try await admin.run {
             try await $0.revoke(
                 machines, keep: keep.ifGiven, force: force, wait: .seconds(wait),

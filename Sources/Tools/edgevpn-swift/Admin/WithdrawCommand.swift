@@ -22,21 +22,6 @@ struct WithdrawCommand: AsyncParsableCommand {
     @Argument(help: "The machines to revoke, by hostname, node ID or node ID prefix.")
     var machines: [String] = []
 
-    @OptionGroup var certificates: CertificateSelection
-
-    @Flag(
-        name: .long, help: "Confirm --issuer or --before-epoch, which can lock out every machine.")
-    var force = false
-
-    @OptionGroup var admin: AdminOptions
-
-    func run() async throws {
-        try await certificates.withdraw(machines, force: force, admin)
-    }
-}
-
-/// The options of `withdraw` that select certificates.
-struct CertificateSelection: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
@@ -58,9 +43,13 @@ struct CertificateSelection: ParsableArguments {
             "Revoke all certificates from epochs before this one.", valueName: "number"))
     var beforeEpoch: UInt32?
 
-    var isEmpty: Bool { serial == nil && issuer.isEmpty && beforeEpoch == nil }
+    @Flag(
+        name: .long, help: "Confirm --issuer or --before-epoch, which can lock out every machine.")
+    var force = false
 
-    func withdraw(_ machines: [String], force: Bool, _ admin: AdminOptions) async throws {
+    @OptionGroup var admin: AdminOptions
+
+    func run() async throws {
         guard !machines.isEmpty || !issuer.isEmpty || beforeEpoch != nil else {
             throw CommandFailure.usageError(
                 "withdraw", "nothing to revoke is specified",
