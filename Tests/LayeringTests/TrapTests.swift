@@ -124,6 +124,8 @@ struct TrapTests {
         let clamped = "conversions that clamp or keep the bit pattern, and compared counts"
         let numbers = try OutsideNumbers(in: TrapTests.sources)
         let allowed = [
+            Place(
+                "Administration/AdminSession+Members.swift", "a 32-bit count times a day at most"),
             Place("AdminLog/AdminBody.swift", "\(clamped); sums of 16-bit numbers", times: 4),
             Place("AdminLog/AdminEntry.swift", clamped, times: 6),
             Place("AdminLog/AdminLogFile.swift", clamped, times: 4),

@@ -19,6 +19,7 @@ package struct SubmitAdminEntries: NodeOperation, Codable {
 
     package func perform(on node: RunningNode) async throws(APIError) -> AdminImportModel {
         let command = AdminCommand(entries: try decodeEntries(entriesBase64), secret: try secret())
+        await node.prepareRevocation(of: await revoked(by: command, on: node))
         let result = try await node.change { $0.submit(command, at: $1, into: &$2) }
         // The later entries of a command fail because the first did.
         if let reason = command.entries.lazy.compactMap({ result.rejected[$0.hash] }).first {
@@ -26,6 +27,19 @@ package struct SubmitAdminEntries: NodeOperation, Codable {
                 .refused, "the node rejected an entry: \(reason)", fix: "nothing was changed")
         }
         return AdminImportModel(result)
+    }
+
+    /// The nodes that an admin revokes with `command`. Other entries must have no effect.
+    private func revoked(by command: AdminCommand, on node: RunningNode) async -> [NodeID] {
+        let (state, meshID) = await node.runtime.read {
+            ($0.adminLog.state, $0.configuration.token.meshID)
+        }
+        return command.entries.flatMap { entry -> [NodeID] in
+            guard case .revoke(let nodes, _) = entry.body, state.isAdmin(entry.signer),
+                entry.isAuthentic(meshID: meshID)
+            else { return [] }
+            return nodes.sorted()
+        }
     }
 
     private func secret() throws(APIError) -> SecretBytes? {
