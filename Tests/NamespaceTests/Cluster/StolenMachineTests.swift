@@ -16,8 +16,8 @@ import Testing
             let before = try await cluster.settle(
                 nodes, servers: 3, agents: 2, within: .seconds(200))
 
-            // etcd itself drops the writes in flight when it loses its leader.
-            let index = try await cluster.follower(among: before[..<3].compactMap(\.node.ipv4))
+            // The leader is the worst case, because etcd drops the writes that it has received.
+            let index = try await cluster.leader(among: before[..<3].compactMap(\.node.ipv4))
             let (stolen, stolenID) = (nodes[index], before[index].node.id)
             let (admin, client, absent) = (nodes[(index + 1) % 3], nodes[3], nodes[4])
             let honest = nodes.filter { $0 !== stolen }
@@ -98,7 +98,12 @@ import Testing
             let archive = checkout.appending(
                 path: "Tests/ReleasedTests/Released/state-519bd9b.tar.gz")
             try await admin.host.run(["tar", "-xzf", archive.path, "-C", lab.directory])
-            for node in nodes { try node.start() }
+            for node in nodes {
+                try await node.host.run([
+                    "sed", "-i", "s|STATE|\(node.state)|", "\(node.files)/etcd.yaml",
+                ])
+                try node.start()
+            }
             let before = try await cluster.settle(
                 nodes, servers: 3, agents: 0, within: .seconds(120))
             let revoke = ["revoke", "n3", "--keep", "n2", "--yes", "--wait", "120", "--json"]
@@ -119,6 +124,9 @@ import Testing
             #expect(second.output.contains("the mesh's owner is the key in"), "\(second.output)")
             #expect(try await admin.operate(["admin", "new", "--yes"]).status == 3)
 
+            try await eventually("etcd has a quorum") {
+                try await other.canUse(before[..<2].compactMap(\.node.ipv4), key: "before")
+            }
             let revoked = try await admin.operate(revoke)
             let outcome = try jsonObject(in: revoked.output)
             #expect((outcome["unconfirmed"] as? [Any])?.isEmpty == true, "\(revoked.output)")
@@ -135,11 +143,15 @@ import Testing
 }
 
 extension ClusterLab {
-    /// Returns the position of a server that is not etcd's leader.
-    fileprivate func follower(among endpoints: [String]) async throws -> Int {
-        let status = try await nodes[0].etcdctl(["endpoint", "status"], at: [endpoints[2]])
+    /// Returns the position of etcd's leader.
+    fileprivate func leader(among endpoints: [String]) async throws -> Int {
+        let status = try await nodes[0].etcdctl(["endpoint", "status"], at: endpoints)
         // The fifth field is "is leader".
-        return status.output.components(separatedBy: ", ").dropFirst(4).first == "false" ? 2 : 1
+        let line = status.output.split(separator: "\n").first {
+            $0.components(separatedBy: ", ").dropFirst(4).first == "true"
+        }
+        return try #require(
+            endpoints.firstIndex { line?.contains("//\($0):") == true }, "\(status)")
     }
 
     /// Starts new identities with the token, five at a time. Each must reach `member` and become
