@@ -358,7 +358,8 @@ let package = Package(
         tests(
             "EnrollmentTests",
             [
-                "Configuration", "Enrollment", "MeshNode", "NetAddress", "Operations", "Pairing",
+                "Administration", "Configuration", "Enrollment", "MeshNode", "NetAddress",
+                "Operations", "Pairing",
                 "ProcessSupport", "YAML",
             ]),
         tests("SimulationRunnerTests", ["ProcessSupport", "SimulationRunner", "Simulator"]),
