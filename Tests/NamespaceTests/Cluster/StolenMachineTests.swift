@@ -77,10 +77,15 @@ import Testing
             try await eventually("every member has confirmed") {
                 try await !admin.operate(["audit"]).output.contains("not confirmed")
             }
-            let after = try await cluster.settle(
-                honest, servers: 2, agents: 2, within: .seconds(120))
+            let honestIDs: Set<String> = Set(before.map(\.node.id)).subtracting([stolenID])
             for node in honest {
-                #expect(try await node.peerIDs().isSubset(of: after.map(\.node.id)))
+                // After two minutes, an agent takes the free server slot.
+                try await eventually("\(node.name) lists the remaining cluster machines") {
+                    guard let view = try await node.status()?.cluster else { return false }
+                    let servers: [String] = view.members ?? []
+                    return Set(servers).union(view.agents ?? []) == honestIDs
+                }
+                #expect(try await node.peerIDs().isSubset(of: honestIDs))
                 #expect(try await node.peerIDs().count == 3)
             }
             #expect(try await stolen.reachable(among: before).isEmpty)
