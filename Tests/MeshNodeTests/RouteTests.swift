@@ -114,6 +114,8 @@ struct RouteTests {
         facts.acceptedNetworks = networks
         facts.podNetworks = networks
         facts.offeredExit = [.ipv4, .ipv6]
+        facts[.adminLog] = [UInt8](repeating: 0xFF, count: 64)
+        facts.isEphemeral = true
         facts.networkResolvers = networks.compactMap {
             NetworkResolver(suffix: "lan", server: SocketAddress(ip: $0.address, port: 53))
         }

@@ -47,7 +47,8 @@ enum ReleasedMessages {
     private static let ipv6 = SocketAddress(ip: .v6(0xFD00_1122_3344_5566, 0x7788), port: 0x5678)
 
     private static var frames: [ReleasedMessage] {
-        ControlFrame.Kind.allCases.filter { $0.rawValue <= 8 }.map { kind in
+        // The release left kind 7 unused.
+        ControlFrame.Kind.allCases.filter { $0.rawValue <= 8 && $0.rawValue != 7 }.map { kind in
             let frame = ControlFrame(kind: kind, requestID: 0xDEAD_BEEF, body: [1, 2, 3])
             return ReleasedMessage(
                 "frame \(kind)", frame, encoded: frame.encode(), isExtensible: false

@@ -91,7 +91,8 @@ struct ReleasedStateTests {
             // A downgrade must work, so the records that the release reads must not change.
             for case .persist(let record) in first {
                 switch record {
-                case .ledgerEntry: break
+                // The release ignores the file of first contacts.
+                case .ledgerEntry, .firstContacts: break
                 case .founding(let bytes): #expect(bytes == restored.founding)
                 default: Issue.record("it writes \(record)")
                 }
