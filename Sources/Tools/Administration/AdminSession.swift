@@ -8,7 +8,7 @@ import ProcessSupport
 
 /// An admin key and a node's view of the mesh. Every command in Commands/ takes three steps:
 ///
-/// 1. Read the members and the admin log from the node, and find the key (``init``).
+/// 1. Read the members and the admin log from the node, and find the key (``open(_:keyFile:)``).
 /// 2. Let the operator decide, and sign the entries in this process (``submit(_:)``).
 /// 3. Send only the signed entries to the node, which stores and replicates them.
 package struct AdminSession {
@@ -22,24 +22,32 @@ package struct AdminSession {
     let history: [AdminEntryModel]
 
     /// - Parameter keyFile: `nil` to look in the key store.
-    package init(_ client: APIClient, keyFile: String?) async throws {
+    package static func open(_ client: APIClient, keyFile: String?) async throws -> AdminSession {
         let given = try keyFile.map { try AdminKeyFile.read($0) }
         let trust = try await client.trust()
+        let log = try await client.ask(ShowAdminLog())
+        let session: AdminSession
         if let given {
             try given.require(meshID: trust.meshID)
-            try await self.init(client, trust: trust, key: given)
+            session = try AdminSession(client, trust: trust, log: log, key: given)
         } else {
             let stored = try AdminKeyStore.current.find(
                 meshID: trust.meshBytes, accepted: [trust.owner] + trust.admins)
-            try await self.init(client, trust: trust, key: stored.key, storedPath: stored.path)
+            session = try AdminSession(
+                client, trust: trust, log: log, key: stored.key, storedPath: stored.path)
         }
-        guard state.isAdmin(key.id) else { throw CommandFailure(.notAdmin) }
+        guard session.state.isAdmin(session.key.id) else { throw CommandFailure(.notAdmin) }
+        return session
     }
 
-    init(_ client: APIClient, trust: TrustModel, key: AdminKey, storedPath: String? = nil)
-        async throws
+    // Swift 6.3 crashes in release builds if this is inlined into an async function.
+    @inline(never)
+    init(
+        _ client: APIClient, trust: TrustModel, log: ShowAdminLog.Answer, key: AdminKey,
+        storedPath: String? = nil
+    )
+        throws
     {
-        let log = try await client.ask(ShowAdminLog())
         self.client = client
         self.key = key
         self.storedPath = storedPath

@@ -37,7 +37,8 @@ extension AdminSession {
         let step = "add `owner: \(key.id)` to the configuration file and restart the node"
         var outcome: AdminOutcome
         if trust.awaitedOwner == "\(key.id)" {
-            let session = try await AdminSession(client, trust: trust, key: key)
+            let session = try await AdminSession(
+                client, trust: trust, log: client.ask(ShowAdminLog()), key: key)
             let entries = try await session.submit {
                 try $0.takeOwnership(
                     from: nil, keeping: try session.ownerObjects(), appointing: [], secret: $1)

@@ -64,9 +64,10 @@ package struct Withdrawal: Encodable {
                 "only the key that created the token can revoke a serial number, an issuer or an "
                     + "epoch", fix: "specify only machines, or run `edgevpn-swift token close`")
         }
-        try await AdminSession(client, trust: trust, key: key).submit {
-            try $0.withdraw(Set(withdrawal.list.serials.keys), secret: $1)
-        }
+        try await AdminSession(client, trust: trust, log: client.ask(ShowAdminLog()), key: key)
+            .submit {
+                try $0.withdraw(Set(withdrawal.list.serials.keys), secret: $1)
+            }
         return withdrawal
     }
 

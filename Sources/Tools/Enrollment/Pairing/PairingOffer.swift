@@ -41,7 +41,7 @@ package struct PairingOffer {
         let isSpent = token.invitationIssuer.map { "\($0)" == own } ?? !trust.tokenOpen
         guard isSpent else { return }
         say("this token admits no more machines, so an admin key must sign an invitation")
-        let invitation = try await AdminSession(client, keyFile: keyFile)
+        let invitation = try await AdminSession.open(client, keyFile: keyFile)
             .invite(from: token, uses: 1, lifetime: .seconds(3_600), sponsors: [])
         token = try parseToken(invitation.token, path: "invitation")
     }

@@ -18,7 +18,7 @@ struct AdminOptions: ParsableArguments {
     @OptionGroup var output: OutputOptions
 
     func session() async throws -> AdminSession {
-        try await AdminSession(node.client(), keyFile: key.adminKey)
+        try await AdminSession.open(node.client(), keyFile: key.adminKey)
     }
 
     /// Runs a command and prints its result.
