@@ -84,9 +84,10 @@ final class EtcdHost: DatastoreHost {
             throw HostFailure("\(settings.etcdProgram) is not installed")
         }
         // The state directory may have been moved, or restored to another path.
-        let text = EtcdPlan.configuration(
-            try readText(paths.configuration), movedTo: paths.directory)
-        try updateFile(paths.configuration, Array(text.utf8))
+        if let text = try? readText(paths.configuration) {
+            let moved = EtcdPlan.configuration(text, movedTo: paths.directory)
+            try updateFile(paths.configuration, Array(moved.utf8))
+        }
         try service.start(
             ServiceSpec(
                 unit: "etcd", command: [program, "--config-file", paths.configuration],
