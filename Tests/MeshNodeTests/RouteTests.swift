@@ -115,11 +115,14 @@ struct RouteTests {
         facts.podNetworks = networks
         facts.offeredExit = [.ipv4, .ipv6]
         facts[.adminLog] = [UInt8](repeating: 0xFF, count: 64)
-        facts.isEphemeral = true
         facts.networkResolvers = networks.compactMap {
             NetworkResolver(suffix: "lan", server: SocketAddress(ip: $0.address, port: 53))
         }
-        #expect(MachineFacts.Tag.allCases.allSatisfy { facts[$0] != nil })
+        #expect(MachineFacts.Tag.allCases.filter { facts[$0] == nil } == [.ephemeral])
+        #expect(facts.encoded.count <= MachineFacts.encodedLimit)
+        // An ephemeral node is never in a cluster, so it has no pods.
+        facts.podNetworks = []
+        facts.isEphemeral = true
         #expect(facts.encoded.count <= MachineFacts.encodedLimit)
     }
 
