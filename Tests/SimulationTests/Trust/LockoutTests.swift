@@ -208,7 +208,11 @@ struct LockoutTests {
         #expect(try !mesh.greet(1, as: thief, issuer: issuer, roles: [.member, .voter], host: 2))
         #expect(try mesh.greet(0, as: honest, issuer: issuer))
         #expect(try mesh.greet(0, as: thief, issuer: issuer, host: 2))
-        #expect(try !mesh.greet(0, as: surplus, issuer: issuer, host: 3))
+        // The third node only receives a notice that the invitation is used up.
+        try mesh.greet(0, as: surplus, issuer: issuer, host: 3)
+        let members = try mesh.node(0).members
+        #expect(
+            [honest, thief, surplus].map { members[$0.publicKey] != nil } == [true, true, false])
 
         try mesh.revoke(mesh.ids[2], on: 0, dropping: [thief.publicKey])
         #expect(try Set(mesh.node(0).members.keys) == [mesh.ids[1], honest.publicKey])
