@@ -139,8 +139,8 @@ extension MeshTests {
                 let files = try whole(machine)
                 #expect(
                     files.keys.sorted() == [
-                        "defaults", "founding", "hardware", "identity", "leases", "ledger",
-                        "membership", "peers", "port", "timestamp", "trap",
+                        "contacts", "defaults", "founding", "hardware", "identity", "leases",
+                        "ledger", "membership", "peers", "port", "timestamp", "trap",
                     ])
                 for (name, file) in files.sorted(by: { $0.key < $1.key }) {
                     let content = try #require(file.content)
@@ -214,8 +214,8 @@ extension MeshMachine {
         let votes = [
             "founding": "will never vote again", "leases": "can no longer vote on leases",
         ]
-        // These files only hold diagnostics about the last run and its hardware.
-        let isEvidence = ["trap", "hardware"].contains(name)
+        // These files only hold diagnostics: the last run, its hardware and first contacts.
+        let isEvidence = ["trap", "hardware", "contacts"].contains(name)
         guard votes[name] != nil || name == "ledger" && count > 1 || isEvidence else {
             try await expectRefusal(["--interface", "none"], code: 1, mentions: [path, "damaged"])
             return
