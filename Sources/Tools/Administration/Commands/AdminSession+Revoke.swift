@@ -26,7 +26,9 @@ extension AdminSession {
 
         let names = revoked.compactMap(\.datastoreName)
         func remaining(in trust: TrustModel) -> [String] {
-            names.filter((trust.datastoreServers + trust.datastoreAgents).contains)
+            // An empty list only shows that no server has reported the members.
+            guard !trust.datastoreServers.isEmpty else { return names }
+            return names.filter((trust.datastoreServers + trust.datastoreAgents).contains)
         }
         let latest = try await settle(within: wait) { remaining(in: $0).isEmpty }
         var outcome = AdminOutcome(
@@ -50,7 +52,7 @@ extension AdminSession {
         for name in names {
             outcome.notes.append(
                 remaining(in: latest).contains(name)
-                    ? "the datastore still lists \(name.printable); the servers remove it when "
+                    ? "the datastore may still list \(name.printable); the servers remove it when "
                         + "they have a quorum, and `edgevpn-swift cluster status` shows the progress"
                     : "removed \(name.printable) from the datastore")
         }
