@@ -19,7 +19,7 @@ struct CoordinatorTests {
         mesh.run(for: .seconds(120)) { _ in false }
         #expect(mesh.isComplete(servers: 3, agents: 2), "\(mesh.story)")
         #expect(mesh.violations == [])
-        #expect(mesh.grants.values.allSatisfy { $0 == 1 }, "a repeated request was granted anew")
+        #expect(mesh.grants.values.allSatisfy { $0 == 1 }, "a repeated request was granted again")
     }
 
     @Test("The cluster forms although nodes crash and restart at random times", arguments: 1...60)

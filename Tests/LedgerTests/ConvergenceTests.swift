@@ -31,7 +31,7 @@ struct ConvergenceTests {
         network.run(for: .seconds(5)) { $0.nodes[4].knownOwners.count == 5 }
         #expect(network.now - start <= .milliseconds(120), "took \(network.now - start)")
         network.run(for: .seconds(3)) { $0.hasConverged }
-        #expect(network.hasConverged, "and the others hear of the newcomer")
+        #expect(network.hasConverged, "and the others learn of the newcomer")
     }
 
     @Test("A write reaches twenty nodes as a rumor")

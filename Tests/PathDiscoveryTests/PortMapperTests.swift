@@ -25,7 +25,7 @@ private struct Bench {
         return actions.compactMap { if case .send(let bytes, _) = $0 { bytes } else { nil } }
     }
 
-    mutating func hear(_ datagram: [UInt8], from source: SocketAddress = server) {
+    mutating func receive(_ datagram: [UInt8], from source: SocketAddress = server) {
         mapper.receive(datagram, from: source, at: now, random: &random, into: &actions)
     }
 
@@ -78,7 +78,7 @@ func pcp() throws {
             == bytes("02010000 00001c20 00000000000000000000ffffc0a80102")[...])
     #expect(request[36...] == bytes("11000000 a2a9a2a9 00000000000000000000ffff00000000")[...])
     #expect(request.count == 60)
-    bench.hear(pcpResponse(to: request))
+    bench.receive(pcpResponse(to: request))
     #expect(bench.mapper.mapped == SocketAddress(ip: .v4(0x2D12_0202), port: 50_003))
     #expect(bench.mapper.mappedBy == .pcp)
 }
@@ -87,7 +87,7 @@ func pcp() throws {
 func renewal() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
-    bench.hear(pcpResponse(to: first))
+    bench.receive(pcpResponse(to: first))
     let begin = bench.now
     // Until then, the epoch is polled every 15 s.
     bench.wait(3_600 / 15 - 1)
@@ -97,7 +97,7 @@ func renewal() throws {
     let second = try #require(bench.sent().last)
     #expect(second[24..<36] == first[24..<36], "the nonce names the mapping")
     #expect(second[42..<44] == bytes("c353")[...], "what stands is wished for")
-    bench.hear(pcpResponse(to: second))
+    bench.receive(pcpResponse(to: second))
     bench.actions = []
     bench.mapper.leave(into: &bench.actions)
     let last = try #require(bench.sent().last)
@@ -110,12 +110,12 @@ func natPMP() throws {
     var bench = Bench()
     _ = bench.sent()
     // RFC 6887 appendix A: such a gateway reports version 2 as unsupported.
-    bench.hear(bytes("0081 0001 00000010"))
+    bench.receive(bytes("0081 0001 00000010"))
     #expect(bench.sent() == [bytes("0000")])
     // RFC 6886 section 3.2: success, epoch 16, 45.18.2.2.
-    bench.hear(bytes("0080 0000 00000010 2d120202"))
+    bench.receive(bytes("0080 0000 00000010 2d120202"))
     #expect(bench.sent() == [bytes("0001 0000 a2a9 a2a9 00001c20")])
-    bench.hear(bytes("0081 0000 00000010 a2a9 c353 00001c20"))
+    bench.receive(bytes("0081 0000 00000010 a2a9 c353 00001c20"))
     #expect(bench.mapper.mapped == SocketAddress(ip: .v4(0x2D12_0202), port: 50_003))
     #expect(bench.mapper.mappedBy == .natPMP)
     bench.actions = []
@@ -127,13 +127,13 @@ func natPMP() throws {
 func announcedRestart() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
-    bench.hear(pcpResponse(to: first, epoch: 200))
+    bench.receive(pcpResponse(to: first, epoch: 200))
     bench.actions = []
     bench.now = bench.now + .seconds(100)
     // An announcement with the expected epoch changes nothing.
-    bench.hear(bytes("02800000 00000000 0000012c 000000000000000000000000"))
+    bench.receive(bytes("02800000 00000000 0000012c 000000000000000000000000"))
     #expect(bench.sent().isEmpty)
-    bench.hear(bytes("02800000 00000000 00000003 000000000000000000000000"))
+    bench.receive(bytes("02800000 00000000 00000003 000000000000000000000000"))
     #expect(bench.sent().count == 1)
     #expect(bench.mapper.mapped != nil, "until it is known otherwise it stands")
 }
@@ -143,19 +143,19 @@ func announcedRestart() throws {
 func silentRestart() throws {
     var bench = Bench()
     let first = try #require(bench.sent().first)
-    bench.hear(pcpResponse(to: first, epoch: 2))
+    bench.receive(pcpResponse(to: first, epoch: 2))
     bench.actions = []
     bench.wait(1)
     #expect(bench.sent() == [bytes("02000000 00000000 00000000000000000000ffffc0a80102")])
     // The epoch is 14 seconds instead of the expected 17.
-    bench.hear(bytes("02800000 00000000 0000000e 000000000000000000000000"))
+    bench.receive(bytes("02800000 00000000 0000000e 000000000000000000000000"))
     let again = try #require(bench.sent().last)
     #expect(again.count == 60 && again[24..<36] == first[24..<36])
-    bench.hear(pcpResponse(to: again, epoch: 14))
+    bench.receive(pcpResponse(to: again, epoch: 14))
     bench.actions = []
     bench.wait(1)
     _ = bench.sent()
-    bench.hear(bytes("02800000 00000000 0000001d 000000000000000000000000"))
+    bench.receive(bytes("02800000 00000000 0000001d 000000000000000000000000"))
     #expect(bench.sent().isEmpty, "its clock goes as ours does")
 }
 
@@ -163,24 +163,24 @@ func silentRestart() throws {
 @Test("The mapper retries as soon as an offline gateway announces itself")
 func returningGateway() throws {
     var bench = Bench()
-    bench.hear(pcpResponse(to: try #require(bench.sent().first), epoch: 200))
+    bench.receive(pcpResponse(to: try #require(bench.sent().first), epoch: 200))
     bench.actions = []
-    bench.hear(bytes("02800000 00000000 00000000 000000000000000000000000"))
+    bench.receive(bytes("02800000 00000000 00000000 000000000000000000000000"))
     bench.wait(12)
     #expect(bench.mapper.mapped == nil)
     _ = bench.sent()
     bench.wait(1)
     #expect(bench.sent().last?.count == 24)
-    bench.hear(bytes("02800000 00000000 00000009 000000000000000000000000"))
+    bench.receive(bytes("02800000 00000000 00000009 000000000000000000000000"))
     let again = try #require(bench.sent().last)
-    bench.hear(pcpResponse(to: again, epoch: 9))
+    bench.receive(pcpResponse(to: again, epoch: 9))
     #expect(bench.mapper.mappedBy == .pcp)
 }
 
 @Test("A mapping that cannot be renewed is dropped")
 func lostMapping() throws {
     var bench = Bench()
-    bench.hear(pcpResponse(to: try #require(bench.sent().first)))
+    bench.receive(pcpResponse(to: try #require(bench.sent().first)))
     // Half the lifetime of epoch polls, then four timeouts.
     bench.wait(3_600 / 15 + 4)
     #expect(bench.mapper.mapped == nil)
@@ -195,7 +195,7 @@ func upnp() {
     let searches = bench.sent().map { String(decoding: $0, as: UTF8.self) }
     #expect(searches.contains { $0.hasPrefix("M-SEARCH * HTTP/1.1\r\n") })
     let place = SocketAddress(ip: gateway, port: 1_900)
-    bench.hear(
+    bench.receive(
         Array("HTTP/1.1 200 OK\r\nLOCATION: http://192.168.1.1:5000/root.xml\r\n\r\n".utf8),
         from: place)
     var (number, request) = bench.request()
@@ -242,7 +242,7 @@ func upnp() {
 private func benchWithUPnP() -> Bench {
     var bench = Bench()
     bench.wait(6)
-    bench.hear(
+    bench.receive(
         Array("HTTP/1.1 200 OK\r\nLOCATION: http://192.168.1.1:5000/root.xml\r\n\r\n".utf8),
         from: SocketAddress(ip: gateway, port: 1_900))
     for page in [
@@ -315,7 +315,7 @@ func foreignDescription() {
     ] {
         var bench = Bench()
         bench.wait(6)
-        bench.hear(
+        bench.receive(
             Array("HTTP/1.1 200 OK\r\nLOCATION: \(place)\r\n\r\n".utf8),
             from: SocketAddress(ip: gateway, port: 1_900))
         #expect(bench.request().0 == 0, "\(place)")
@@ -328,18 +328,18 @@ func hostileDatagrams() throws {
     let request = try #require(bench.sent().first)
     let before = bench.state
     let stranger = SocketAddress(ip: .v4(0xC0A8_0109), port: 5_351)
-    bench.hear(pcpResponse(to: request), from: stranger)
+    bench.receive(pcpResponse(to: request), from: stranger)
     #expect(bench.state == before)
     var otherNonce = pcpResponse(to: request)
     otherNonce[24] ^= 1
-    bench.hear(otherNonce)
+    bench.receive(otherNonce)
     #expect(bench.state == before)
     for count in 0..<200 {
         var garbage = bench.random.bytes(count)
         // Clear the response bit, so that this is never a valid error response.
         if count > 1 { garbage[1] &= 0x7F }
-        bench.hear(garbage)
-        bench.hear(garbage, from: SocketAddress(ip: gateway, port: 1_900))
+        bench.receive(garbage)
+        bench.receive(garbage, from: SocketAddress(ip: gateway, port: 1_900))
     }
     bench.answer(77, "HTTP/1.1 200 OK\r\n\r\n")
     #expect(bench.state == before && bench.actions.isEmpty)

@@ -19,7 +19,7 @@ struct HostileSimulationTests {
 
     @Test(
         "The seed in EDGEVPN_SEED passes, or fails with its full trace",
-        .enabled(if: getenv("EDGEVPN_SEED") != nil)) func oneChosenWorld() throws
+        .enabled(if: getenv("EDGEVPN_SEED") != nil)) func chosenSeed() throws
     {
         let text = try #require(getenv("EDGEVPN_SEED").map { String(cString: $0) })
         let trial = Trial(.hostile(seed: try #require(UInt64(text))))

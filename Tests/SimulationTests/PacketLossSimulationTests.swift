@@ -129,7 +129,7 @@ func theDirectWayIsKeptThoughItLosesAFifth() {
     }
     times.sort()
     print(
-        "measured: router anew (\(renumbering), \(routersAcceptInput)), median \(times[6]), worst \(times[11])"
+        "measured: router restart (\(renumbering), \(routersAcceptInput)), median \(times[6]), worst \(times[11])"
     )
     #expect(times[11] < .seconds(15), "\(times)")
     // A node must punch back on request even if its own path looks healthy. Otherwise recovery
@@ -181,7 +181,7 @@ func theDirectWayIsKeptThoughItLosesAFifth() {
     }
     times.sort()
     print(
-        "measured: router anew (\(renumbering)), \(machines) machines, traffic after \(times[20]), worst \(times[39])"
+        "measured: router restart (\(renumbering)), \(machines) machines, traffic after \(times[20]), worst \(times[39])"
     )
     #expect(times[39] < .seconds(machines == 2 ? 8 : 2), "\(times.suffix(5))")
 }

@@ -18,7 +18,7 @@ struct VoteCrashTests {
         var votes = 0
         var problems: [String] = []
 
-        mutating func hear(_ bytes: [UInt8], asked value: RegisterValue) {
+        mutating func receive(_ bytes: [UInt8], asked value: RegisterValue) {
             guard let message = try? FoundingMessage(decoding: bytes) else {
                 return problems.append("a message that is none")
             }
@@ -105,7 +105,7 @@ struct VoteCrashTests {
             for action in actions {
                 switch action {
                 case .persist(let record): try register.store(record)
-                case .send(_, let bytes): observed.hear(bytes, asked: value)
+                case .send(_, let bytes): observed.receive(bytes, asked: value)
                 default: break
                 }
             }

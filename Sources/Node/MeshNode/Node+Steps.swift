@@ -26,7 +26,7 @@ extension Node {
             case .output(.action(let action))?: actions.append(action)
             case .output(.event(let event))?:
                 pendingWork += eventHandlers(of: event).reversed().map(Item.handler)
-            case .handler(let hear)?: hear(&self)
+            case .handler(let handle)?: handle(&self)
             }
         }
     }

@@ -27,7 +27,7 @@ struct VoterSelection: Hashable, Sendable {
     init(at now: BootInstant) { newestArrival = now }
 
     /// - Parameter weight: called only for a new node.
-    mutating func hear(
+    mutating func receive(
         _ node: NodeID, votes: Bool, at now: BootInstant, weight: () -> Bytes32
     ) {
         if let known = candidates[node] {
@@ -180,7 +180,7 @@ extension Founding {
     mutating func noteCandidate(_ node: NodeID, _ status: PeerStatus, at now: BootInstant) {
         guard status.votes || status.mayFound, !isReady else { return voterSelection.forget(node) }
         let (meshID, generation) = (configuration.meshID, record.generation)
-        voterSelection.hear(node, votes: status.votes, at: now) {
+        voterSelection.receive(node, votes: status.votes, at: now) {
             Self.rendezvousWeight(of: node, meshID: meshID, generation: generation)
         }
     }

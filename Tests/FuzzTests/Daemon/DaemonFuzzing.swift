@@ -64,7 +64,7 @@ private struct DaemonHistory {
             "the operator gets no answer")
         precondition(!Client(.names).ask(Self.query).isEmpty, "a query gets no answer")
         // One input writes too little to trigger repeated compaction.
-        precondition(daemon.ledgerRewrites <= rewritesBefore + 1, "the ledger is written anew")
+        precondition(daemon.ledgerRewrites <= rewritesBefore + 1, "the ledger is rewritten")
         daemon.freeDisk()
         let runtime = daemon.runtime
         precondition(wait { await runtime.savePending() } == nil, "the disk has room in vain")

@@ -43,7 +43,7 @@ private struct ClusterHistory {
         let sender = others[Int(step.kind >> 4) % others.count]
         switch step.kind % 16 {
         case 0, 1:
-            for _ in 0...step.number % 16 { if let input = next() { machine.hear(input) } }
+            for _ in 0...step.number % 16 { if let input = next() { machine.receive(input) } }
         case 2...5: editNextInput(step)
         case 6...9: say(step.choice(of: recording.frames), editedBy: step, as: sender)
         case 10...12: write(step.choice(of: recording.entries), editedBy: step, as: sender)
@@ -71,7 +71,7 @@ private struct ClusterHistory {
             let frame = try? ControlFrame(decoding: bytes),
             let sender = others.first(where: { $0.staticKey.publicKey == key })
         else {
-            machine.hear(input)
+            machine.receive(input)
             return
         }
         say(frame, editedBy: step, as: sender)
@@ -114,7 +114,7 @@ private struct ClusterHistory {
     private mutating func send(_ kind: ControlFrame.Kind, _ body: [UInt8], as sender: NodeIdentity)
     {
         let frame = ControlFrame(kind: kind, body: Array(body.prefix(kind.bodyLimit)))
-        machine.hear(.controlFrame(frame.encode(), from: sender.staticKey.publicKey))
+        machine.receive(.controlFrame(frame.encode(), from: sender.staticKey.publicKey))
     }
 
     private mutating func operate(_ step: Step) {

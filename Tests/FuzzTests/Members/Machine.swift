@@ -17,7 +17,7 @@ struct Machine {
     }
 
     @discardableResult
-    mutating func hear(_ input: NodeInput) -> [NodeAction] {
+    mutating func receive(_ input: NodeInput) -> [NodeAction] {
         perform { $0.receive(input, at: $1, into: &$2) }
     }
 
@@ -26,7 +26,7 @@ struct Machine {
     mutating func pass(_ time: Duration) {
         now.boot = now.boot + time
         for _ in 0..<100 {
-            hear(.timeout)
+            receive(.timeout)
             guard let deadline = node.deadline, deadline <= now.boot else { return }
         }
         preconditionFailure("a deadline stays in the past")

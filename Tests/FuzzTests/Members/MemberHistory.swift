@@ -79,7 +79,7 @@ struct MemberHistory {
         case 3:
             let kinds = ControlFrame.Kind.allCases
             let kind = kinds[Int(text.first ?? 0) % kinds.count]
-            hear(ControlFrame(kind: kind, body: Array(text.dropFirst())).encode())
+            receive(ControlFrame(kind: kind, body: Array(text.dropFirst())).encode())
         case 4:
             machine.pass(.milliseconds(Int64(text.first ?? 1) * 200))
         case 5:
@@ -113,7 +113,7 @@ struct MemberHistory {
             precondition(node.members[latecomer.node] != nil, "a tunnel key is kept from its owner")
         default:
             let source = SocketAddress(ip: .v4(0xC0A8_0002), port: UInt16(member) + 1_024)
-            machine.hear(.datagram(text, from: source))
+            machine.receive(.datagram(text, from: source))
         }
         precondition(node.members.count <= 3 + FuzzFixture.crowd, "a member named members")
     }
@@ -158,7 +158,7 @@ struct MemberHistory {
         for _ in 0..<3 {
             var answers: [NodeAction] = []
             for case .send(let datagram, here) in said {
-                answers += machine.hear(.datagram(datagram, from: there))
+                answers += machine.receive(.datagram(datagram, from: there))
             }
             said = []
             for case .send(let datagram, there) in answers {
@@ -177,8 +177,8 @@ struct MemberHistory {
         write(LedgerBucket.members, LedgerBucket.certificateKey, certificate.encode(), by: member)
     }
 
-    private mutating func hear(_ frame: [UInt8]) {
-        machine.hear(.controlFrame(frame, from: carrier))
+    private mutating func receive(_ frame: [UInt8]) {
+        machine.receive(.controlFrame(frame, from: carrier))
     }
 
     // MARK: - The ledger
@@ -199,7 +199,7 @@ struct MemberHistory {
     ) {
         let now = now
         let frames = Self.write(bucket, key, value, to: &ledgers[member], at: now, &random)
-        for frame in frames { hear(frame) }
+        for frame in frames { receive(frame) }
     }
 
     /// Signs an entry and returns its replication frames, or none if the entry exceeds a limit.

@@ -63,7 +63,7 @@ private struct MulticastHistory {
 
     mutating func play(_ step: UInt8, _ number: UInt8, _ text: [UInt8]) {
         switch step % 6 {
-        case 0: hear(text, port: 5_353 + UInt16(number % 2))
+        case 0: receive(text, port: 5_353 + UInt16(number % 2))
         case 1: pass(.milliseconds(Int(number) * Int(number) * 10))
         case 2 where number == 0 && !wasFlooded:
             wasFlooded = true
@@ -75,7 +75,7 @@ private struct MulticastHistory {
             while let place = changes.popFirst(), let byte = changes.popFirst() {
                 datagram[Int(place) % datagram.count] = byte
             }
-            hear(datagram, port: number < 224 ? 5_353 : 9)
+            receive(datagram, port: number < 224 ? 5_353 : 9)
         }
     }
 
@@ -86,12 +86,12 @@ private struct MulticastHistory {
             message.answers = (first..<first + 16)
                 .compactMap { Self.service.prepending(Array("s\($0)".utf8)) }
                 .map { ResourceRecord(Self.service, .ptr($0), ttl: ttl) }
-            hear(message.encoded())
+            receive(message.encoded())
         }
     }
 
     mutating func meetMember() {
-        for datagram in Self.member.datagrams { hear(datagram) }
+        for datagram in Self.member.datagrams { receive(datagram) }
         precondition(hasFoundMember, "a stranger hides a member")
     }
 
@@ -102,7 +102,7 @@ private struct MulticastHistory {
         carryOut(actions)
     }
 
-    private mutating func hear(_ datagram: [UInt8], port: UInt16 = 5_353) {
+    private mutating func receive(_ datagram: [UInt8], port: UInt16 = 5_353) {
         var actions: [LocalDiscoveryAction] = []
         node.receive(
             datagram, from: SocketAddress(ip: Self.address(2), port: port), interface: 2,

@@ -210,7 +210,7 @@ struct ClusterScenario {
         try node.start()
         try await cluster.settle([node], servers: 3, agents: 2, within: .seconds(60))
         measured("a restarted daemon is back in its cluster", since: begin)
-        #expect(node.datastore() == process, "the datastore was started anew")
+        #expect(node.datastore() == process, "the datastore was restarted")
         try await expectClusterUnchanged()
     }
 

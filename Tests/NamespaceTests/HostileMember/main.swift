@@ -156,7 +156,7 @@ struct MaliciousNode {
         let sending = node.forwarding.first { $0.key == key }?.sending
         if sending !== session { step(.sessionConfirmed(localIndex: session.localIndex)) }
         guard let first = payload.first, first >> 4 != 4, first >> 4 != 6 else { return }
-        if let frame = try? ControlFrame(decoding: payload) { saboteur?.hear(frame) }
+        if let frame = try? ControlFrame(decoding: payload) { saboteur?.receive(frame) }
         step(.controlFrame(payload, from: key))
     }
 

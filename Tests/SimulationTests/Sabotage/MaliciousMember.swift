@@ -66,7 +66,7 @@ package struct MaliciousMember {
     package struct MissingPolicy: Error {}
 
     /// Stores another member's frame for ``round(entries:at:)`` to replay.
-    package mutating func hear(_ frame: ControlFrame) {
+    package mutating func receive(_ frame: ControlFrame) {
         if heard.count == Self.heardLimit {
             heard.remove(at: Int(random.next() % UInt64(heard.count)))
         }
