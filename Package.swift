@@ -78,6 +78,12 @@ let package = Package(
         .systemLibrary(
             name: "CQRCode", path: "Sources/C/CQRCode", pkgConfig: "qrcodegen",
             providers: [.apt(["libqrcodegen-dev"])]),
+        .systemLibrary(
+            name: "CSeccomp", path: "Sources/C/CSeccomp", pkgConfig: "libseccomp",
+            providers: [.apt(["libseccomp-dev"])]),
+        .target(
+            name: "CSandbox", dependencies: ["CSeccomp"], path: "Sources/C/CSandbox",
+            linkerSettings: [.linkedLibrary("seccomp")]),
         .target(name: "CLinux", path: "Sources/C/CLinux"),
         .target(name: "CProcess", path: "Sources/C/CProcess"),
         .systemLibrary(
@@ -167,6 +173,13 @@ let package = Package(
                 boringSSL, logging,
             ]),
         module(
+            "Daemon/Sandbox",
+            values + [
+                "CSandbox", "ClusterHost", "ClusterPlan", "Configuration", "Daemon", "HTTPAPI",
+                "HostNetwork", "LinuxIO", "Operations", "ProcessSupport", "Runtime", "Storage",
+                logging,
+            ]),
+        module(
             "Daemon/EdgeVPN",
             [
                 "Configuration", "Daemon", "Membership", "MeshBase", "MeshNode", "NetAddress",
@@ -221,7 +234,8 @@ let package = Package(
                 "Administration",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
-                "Operations", "ProcessSupport", "Runtime", "SimulationRunner", "Simulator",
+                "Operations", "ProcessSupport", "Runtime", "Sandbox", "SimulationRunner",
+                "Simulator",
                 "Storage", "Tunnel", "YAML", arguments,
             ], path: "Sources/Tools/edgevpn-swift", swiftSettings: settings),
 
@@ -384,6 +398,12 @@ let package = Package(
                 "Configuration", "DNSService", "BridgedSockets", "HostileMember", "DaemonReplay",
                 "mesh-client", logging,
             ], exclude: ["HostileMember"]),
+        tests(
+            "SandboxTests",
+            values + [
+                "ClusterHost", "ClusterPlan", "HostNetwork", "LinuxIO", "Runtime", "Sandbox",
+                "Storage",
+            ]),
         tests("LayeringTests", []),
     ]
 )

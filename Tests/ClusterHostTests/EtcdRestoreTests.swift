@@ -68,7 +68,7 @@ import Testing
         let restore = EtcdRestore(directory: executor.directory)
         let file = snapshot(mesh)
         #expect(mesh.etcdctl(as: 0, at: 0, ["put", "late", "kept"]).0 == 0)
-        try await executor.pause(DatastorePause(.held, reason: "restoring"))
+        try executor.pause(DatastorePause(.held, reason: "restoring"))
         try restore.reset(to: file, number: 1)
         unlink(file)
         #expect(problem { try restore.reset(to: file, number: 2) } != "")

@@ -210,11 +210,11 @@ struct RestoreHostTests {
         let box = ReportBox()
         let settings = settings(machine.cluster, key: 1)
         let executor = ClusterExecutor(settings: settings) { box.put($0) }
-        try await executor.pause(DatastorePause(.held, reason: "n2 restores"))
+        try executor.pause(DatastorePause(.held, reason: "n2 restores"))
         #expect(box.takeAll() == [.exited(reason: "n2 restores")])
         executor.execute(.restartExisting())
         #expect(box.next() == .startFailed(.inProgress, reason: "n2 restores"))
-        try await executor.pause(DatastorePause(.outdated, reason: "n2 restored"))
+        try executor.pause(DatastorePause(.outdated, reason: "n2 restored"))
         _ = box.takeAll()
         executor.execute(.restartExisting())
         #expect(box.next() == .startFailed(.removed, reason: "n2 restored"))

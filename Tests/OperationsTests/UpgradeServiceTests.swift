@@ -30,10 +30,11 @@ struct UpgradeServiceTests {
                 clusterToken: "")
             let executor = ClusterExecutor(settings: settings) { _ in }
             defer { executor.shutDown() }
+            let k3s = K3sSettings(
+                dataDirectory: directory, configDirectory: directory, interface: "")
             let service = UpgradeService(
-                runtime: node.runtime, executor: executor,
-                k3s: K3sSettings(
-                    dataDirectory: directory, configDirectory: directory, interface: ""),
+                runtime: node.runtime,
+                host: DatastoreAccess(DatastoreServer(executor: executor, k3s: k3s, restore: nil)),
                 logger: Logger(label: "test"))
             let life = Task { try await service.run() }
             life.cancel()

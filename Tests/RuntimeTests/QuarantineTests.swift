@@ -63,14 +63,20 @@ struct QuarantineTests {
     @Test("The previous run's crash record is read only once")
     func record() throws {
         try withDirectory { path in
-            #expect(try CrashRecord.exchange(at: path) == nil)
+            #expect(
+                try CrashRecord.exchange(
+                    in: LinuxFileSystem().open(path, .readWriteCreating).rawValue) == nil)
             let digests = [entry(of: 1), entry(of: 2)].map { sha256($0.encode()) }
             let bytes = Array("EVtr".utf8) + [0, 2] + digests.flatMap(\.bytes)
             try Data(bytes + [UInt8](repeating: 0, count: 64 * 32 - 64)).write(
                 to: URL(filePath: path))
             #expect(
-                try CrashRecord.exchange(at: path) == CrashRecord(isStart: false, entries: digests))
-            #expect(try CrashRecord.exchange(at: path) == nil)
+                try CrashRecord.exchange(
+                    in: LinuxFileSystem().open(path, .readWriteCreating).rawValue)
+                    == CrashRecord(isStart: false, entries: digests))
+            #expect(
+                try CrashRecord.exchange(
+                    in: LinuxFileSystem().open(path, .readWriteCreating).rawValue) == nil)
         }
     }
 }

@@ -2,7 +2,7 @@ import CSodium
 import MeshBase
 
 /// An X25519 public key (RFC 7748), as WireGuard uses it for handshakes.
-package struct StaticPublicKey: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct StaticPublicKey: Codable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let bytes: Bytes32
 
     package init(_ bytes: Bytes32) {

@@ -46,7 +46,7 @@ extension Bytes32: CustomStringConvertible {
 }
 
 /// The identity of a machine in the mesh: its Ed25519 public key.
-package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct NodeID: Codable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let bytes: Bytes32
 
     package init(_ bytes: Bytes32) {
@@ -60,4 +60,17 @@ package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     /// The first eight hexadecimal digits, for logs and tables.
     package var short: String { bytes.bytes.prefix(4).hex }
+}
+
+extension Bytes32: Codable {
+    public init(from decoder: any Decoder) throws {
+        let container = try decoder.singleValueContainer()
+        let text = try container.decode(String.self)
+        guard let value = [UInt8](hex: text).flatMap({ Bytes32($0) }) else {
+            throw DecodingError.dataCorruptedError(in: container, debugDescription: "not 32 bytes")
+        }
+        self = value
+    }
+
+    public func encode(to encoder: any Encoder) throws { try bytes.hex.encode(to: encoder) }
 }

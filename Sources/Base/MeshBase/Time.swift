@@ -2,7 +2,7 @@
 ///
 /// It never jumps and it counts suspended time, so every timeout and every deadline of every core
 /// is expressed with it. Values of different boots must not be compared.
-package struct BootInstant: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct BootInstant: Codable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package var nanoseconds: UInt64
 
     package init(nanoseconds: UInt64) {

@@ -195,3 +195,17 @@ private func formatIPv6(_ high: UInt64, _ low: UInt64) -> String {
     if best.isEmpty { return text(0..<8) }
     return text(0..<best.lowerBound) + "::" + text(best.upperBound..<8)
 }
+
+extension IPAddress: Codable {
+    public init(from decoder: any Decoder) throws {
+        let container = try decoder.singleValueContainer()
+        let text = try container.decode(String.self)
+        guard let value = IPAddress(text) else {
+            throw DecodingError.dataCorruptedError(
+                in: container, debugDescription: "not an address")
+        }
+        self = value
+    }
+
+    public func encode(to encoder: any Encoder) throws { try description.encode(to: encoder) }
+}

@@ -69,3 +69,16 @@ extension IPAddress {
         }
     }
 }
+
+extension IPPrefix: Codable {
+    public init(from decoder: any Decoder) throws {
+        let container = try decoder.singleValueContainer()
+        let text = try container.decode(String.self)
+        guard let value = IPPrefix(text) else {
+            throw DecodingError.dataCorruptedError(in: container, debugDescription: "not a prefix")
+        }
+        self = value
+    }
+
+    public func encode(to encoder: any Encoder) throws { try description.encode(to: encoder) }
+}

@@ -6,28 +6,73 @@ import ProcessSupport
 import Runtime
 
 /// Where the API of a node listens.
-enum APIListeners {
+package struct APIListeners {
+    private let config: DaemonOptions
+    private let sandbox: (any NodeSandbox)?
+    private let logger: Logger
+
+    init(_ config: DaemonOptions, _ sandbox: (any NodeSandbox)?, _ logger: Logger) {
+        self.config = config
+        self.sandbox = sandbox
+        self.logger = logger
+    }
+
     /// Binds the `--api` address. For TCP, also binds the local socket, so that local commands find
     /// the node without `--api`.
     ///
     /// Failing to bind that socket is only a warning, because the requested address works.
-    static func bind(_ config: DaemonOptions, _ logger: Logger) async throws -> [APIServer] {
+    func bind() async throws -> [APIListener] {
         guard let address = config.api else { return [] }
         let permissions: SocketPermissions
         do throws(ConfigError) {
-            permissions = try self.permissions(config)
+            permissions = try Self.permissions(config)
         } catch {
             throw CommandFailure.invalid([error])
         }
-        let servers = try await bind(address, permissions, logger)
-        for case .unix(let path) in servers.map(\.address) {
-            openDirectory(of: path, permissions, logger)
+        let chosen: APIListener
+        do {
+            chosen = try await bind(address, permissions)
+        } catch let failure as APIListenError {
+            throw CommandFailure.operating(failure.message, fix: failure.fix)
         }
-        return servers
+        guard case .tcp = address else { return [chosen] }
+        do {
+            // A node in a sandbox was started as root.
+            let local = sandbox == nil ? DefaultAPIAddress.forNode : DaemonOptions.defaultAPI
+            return [chosen, try await bind(local, permissions)]
+        } catch {
+            let reason = (error as? APIListenError)?.message ?? "\(error)"
+            logger.warning(
+                "\(reason); pass --api \(chosen.server.address) to commands to reach this node")
+            return [chosen]
+        }
+    }
+
+    private func bind(
+        _ address: APIAddress, _ permissions: SocketPermissions
+    ) async throws -> APIListener {
+        var socket: Int32?
+        if case .unix(let path) = address {
+            socket = try sandbox?.bindAPISocket(at: path)
+            if socket == nil { socket = try await Self.bindSocket(at: path, permissions, logger) }
+        }
+        return APIListener(
+            server: try await APIServer.bind(to: address, bound: socket), sandbox: sandbox)
+    }
+
+    /// Creates the unix socket at `path`.
+    package static func bindSocket(
+        at path: String, _ permissions: SocketPermissions, _ logger: Logger
+    ) async throws -> Int32 {
+        let socket = try await APIServer.bindSocket(at: path, permissions: permissions)
+        openDirectory(of: path, permissions, logger)
+        return socket
     }
 
     /// Looks the group up in /etc/group, because a static binary cannot load NSS modules.
-    static func permissions(_ config: DaemonOptions) throws(ConfigError) -> SocketPermissions {
+    package static func permissions(_ config: DaemonOptions) throws(ConfigError)
+        -> SocketPermissions
+    {
         guard let name = config.apiSocketGroup else {
             return SocketPermissions(mode: config.apiSocketMode ?? 0o600)
         }
@@ -65,35 +110,30 @@ enum APIListeners {
             another directory with --api unix:PATH
             """)
     }
+}
 
-    private static func bind(
-        _ address: APIAddress, _ permissions: SocketPermissions, _ logger: Logger
-    ) async throws -> [APIServer] {
-        let chosen: APIServer
-        do {
-            chosen = try await APIServer.bind(to: address, permissions: permissions)
-        } catch let failure as APIListenError {
-            throw CommandFailure.operating(failure.message, fix: failure.fix)
-        }
-        guard case .tcp = address else { return [chosen] }
-        do {
-            let local = try await APIServer.bind(
-                to: DefaultAPIAddress.forNode, permissions: permissions)
-            return [chosen, local]
-        } catch {
-            let reason = (error as? APIListenError)?.message ?? "\(error)"
-            logger.warning("\(reason); pass --api \(chosen.address) to commands to reach this node")
-            return [chosen]
-        }
+/// A bound server, and the helper that has to remove its socket file.
+struct APIListener: Sendable {
+    let server: APIServer
+    let sandbox: (any NodeSandbox)?
+
+    func close() async {
+        try? await server.close()
+        removeSocket()
+    }
+
+    func removeSocket() {
+        if case .unix(let path) = server.address { sandbox?.removeAPISocket(at: path) }
     }
 }
 
 /// Runs the API as a service that shuts down with the others.
 struct APIService: Service {
-    let server: APIServer
+    let listener: APIListener
     let routes: Routes
 
     func run() async throws {
-        try await server.run(routes)
+        defer { listener.removeSocket() }
+        try await listener.server.run(routes)
     }
 }

@@ -11,7 +11,7 @@ package enum APIToken {
     private static let length = 64
 
     /// Returns the node's token, and generates one if it is missing or damaged.
-    static func forNode(stateDirectory: String) throws(CommandFailure) -> String {
+    package static func forNode(stateDirectory: String) throws(CommandFailure) -> String {
         let path = "\(stateDirectory)/\(fileName)"
         if let known = read(path) { return known }
         var generator = SystemRandomNumberGenerator()

@@ -9,9 +9,9 @@ import Synchronization
 /// Gives a new identity to a machine whose state is a copy of a running machine's.
 ///
 /// 1. The node concedes and marks its state directory; ``Watch`` shuts the services down.
-/// 2. The node's owner starts it again; `up` does so with ``NodeLauncher/restartProcess()``.
-/// 3. ``complete(stateDirectory:hostname:runner:logger:)`` moves datastore and identity aside.
-enum IdentityRenewal {
+/// 2. The node's owner starts it again, as ``NodeLauncher`` does.
+/// 3. ``complete(stateDirectory:hostname:_:_:logger:)`` moves datastore and identity aside.
+package enum IdentityRenewal {
     /// Ends the service group when the node has given up its identity.
     final class Watch: Service {
         private let runtime: NodeRuntime
@@ -34,26 +34,31 @@ enum IdentityRenewal {
     /// - Returns: the hostname to use. A copy must not use the original's, because a server that
     ///   joins under the hostname of an unresponsive one replaces it.
     static func complete(
-        stateDirectory: String?, hostname: String, runner: DatastoreRunner, logger: Logger
+        stateDirectory: String?, hostname: String, _ launch: DatastoreLaunch,
+        _ sandbox: (any NodeSandbox)?, logger: Logger
     ) async throws(NodeServiceError) -> String {
-        guard let location = try? StateLocation.find(chosen: stateDirectory),
-            CopiedState.wasMarked(at: location)
+        let privileges: any NodePrivileges = sandbox ?? OwnPrivileges()
+        guard let location = try? privileges.stateLocation(chosen: stateDirectory),
+            CopiedState.wasMarked(at: location, fileSystem: privileges.fileSystem)
         else { return hostname }
-        let directory = try storage { () throws(StorageError) in try StateDirectory(location) }
-        if try storage({ () throws(StorageError) in try CopiedState.isPending(in: directory) }) {
-            try await setAsideDatastore(in: directory, runner: runner)
-            let backup = try storage { () throws(StorageError) in
-                try CopiedState.moveAside(in: directory)
-            }
+        let open = { () throws(StorageError) in
+            try StateDirectory(location, fileSystem: privileges.fileSystem)
+        }
+        if try storage({ () throws(StorageError) in try CopiedState.isPending(in: open()) }) {
+            let backup =
+                if let sandbox { try sandbox.setAsideCopy() } else {
+                    try await setAside(at: location, runner: launch.runner)
+                }
             logger.notice(
                 """
                 moved the copied identity to \(backup) and renamed any datastore data to \
                 *.fenced-g*; this machine joins with a new identity
                 """)
         }
+        let directory = try storage(open)
         guard CopiedState.takenHostnames(in: directory).contains(hostname) else { return hostname }
         let node = try storage { () throws(StorageError) in
-            try MachineIdentity.node(in: directory)
+            try MachineIdentity.node(in: directory, hardware: privileges.hardwareFingerprint())
         }
         let unique = CopiedState.substitute(for: hostname, node: node)
         logger.notice(
@@ -64,9 +69,13 @@ enum IdentityRenewal {
         return unique
     }
 
-    private static func setAsideDatastore(
-        in directory: StateDirectory, runner: DatastoreRunner
-    ) async throws(NodeServiceError) {
+    /// Moves the datastore and the identity of a marked directory aside. Requires root.
+    ///
+    /// - Returns: the path of the backup.
+    package static func setAside(
+        at location: StateLocation, runner: DatastoreRunner
+    ) async throws(NodeServiceError) -> String {
+        let directory = try storage { () throws(StorageError) in try StateDirectory(location) }
         // Stopping a datastore opens no grant and needs no cluster token.
         var settings = ClusterExecutor.Settings(
             directory: directory.path(of: "cluster"), privateKey: StaticPrivateKey(.random()),
@@ -77,6 +86,7 @@ enum IdentityRenewal {
         } catch {
             throw .copiedDatastore("\(error)")
         }
+        return try storage { () throws(StorageError) in try CopiedState.moveAside(in: directory) }
     }
 
     private static func storage<Result>(

@@ -40,14 +40,16 @@ package struct LocalFounder {
 /// Accesses a machine's identity keys without a running node.
 package enum MachineIdentity {
     /// Returns the node ID in a state directory, and generates the keys if they do not exist.
-    package static func node(in directory: StateDirectory) throws(StorageError) -> NodeID {
+    package static func node(
+        in directory: StateDirectory, hardware: Bytes32 = HardwareFingerprint.current()
+    ) throws(StorageError) -> NodeID {
         let secrets: IdentitySecrets
         if let stored = try IdentityFile.load(in: directory) {
             secrets = stored
         } else {
             secrets = IdentitySecrets(signingSeed: .random(), tunnelSecret: .random())
             try IdentityFile.create(secrets, in: directory)
-            HardwareFingerprint.record(in: directory)
+            HardwareFingerprint.record(hardware, in: directory)
         }
         return SigningKey(seed: secrets.signingSeed).publicKey
     }

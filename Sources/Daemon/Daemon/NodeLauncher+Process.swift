@@ -3,6 +3,7 @@ import Glibc
 import LinuxIO
 import ProcessSupport
 import Runtime
+import Synchronization
 
 extension NodeLauncher {
     /// Replaces this process with a new run of the same command. The process ID stays, so this
@@ -27,12 +28,16 @@ extension NodeLauncher {
 }
 
 /// Receives signals in place of their default action.
-package struct SignalListener: Service {
+package final class SignalListener: Service {
     /// Signals that arrive while one is unread are merged with it.
     package let signals: AsyncStream<Int32>
 
+    private let last: Atomic<Int32> = Atomic(0)
+
     /// Returns once the handlers are installed.
-    package init(_ numbers: [Int32]) async {
+    ///
+    /// - Parameter previous: a listener that has stopped running. Its last signal is delivered again.
+    package init(_ numbers: [Int32], after previous: SignalListener? = nil) async {
         let (signals, continuation) = AsyncStream<Int32>.makeStream(
             bufferingPolicy: .bufferingNewest(1))
         self.signals = signals
@@ -40,13 +45,17 @@ package struct SignalListener: Service {
             let source = DispatchSource.makeSignalSource(signal: number)
             // The handler keeps the source for the life of the process, so that a second signal
             // cannot cut a shutdown short.
-            source.setEventHandler {
+            source.setEventHandler { [self] in
+                last.store(number, ordering: .relaxed)
                 withExtendedLifetime(source) { _ = continuation.yield(number) }
             }
             await withCheckedContinuation { (installed: CheckedContinuation<Void, Never>) in
                 source.setRegistrationHandler { installed.resume() }
                 source.activate()
             }
+        }
+        if let missed = previous?.last.load(ordering: .relaxed), missed != 0 {
+            continuation.yield(missed)
         }
     }
 

@@ -2,16 +2,16 @@ import Configuration
 import Glibc
 import LinuxIO
 import Logging
-import MeshNode
 import ProcessSupport
 import Runtime
 
 /// Runs a node as the process's only job: sets limits, handles signals, notifies the service
 /// manager and restarts the process.
 package enum NodeLauncher {
-    package static func run(
-        _ config: DaemonOptions, token: NetworkToken, settings: StartSettings? = nil
-    ) async throws {
+    package static func run(_ start: StartSettings, enteringSandbox enter: SandboxEntry)
+        async throws
+    {
+        let config = start.config
         var logger = Logger(label: "edgevpn") { _ in LineLogHandler() }
         logger.logLevel = config.logLevel
         OpenFileLimit.raise()
@@ -19,20 +19,48 @@ package enum NodeLauncher {
         // A reload must not terminate a node that is still starting.
         signal(SIGHUP, SIG_IGN)
         let ciphers = try choosePacketCiphers(config.cipherLibrary)
-        do {
-            let node = try await AssembledNode(
-                config, token: token, ciphers: ciphers, settings: settings, logger: logger)
-            try await supervise(node)
-        } catch let problem as NodeServiceError {
-            throw CommandFailure(problem)
+        let notification = ServiceNotification(
+            socket: ProcessInput.current.environment["NOTIFY_SOCKET"])
+        let (sandbox, model) = try enter(start, logger)
+        defer { sandbox?.stopHelper() }
+        var start = start
+        if let sandbox { start.loader.reader = sandbox }
+        var stop: SignalListener?
+        while true {
+            weak var previous: NodeRuntime?
+            do {
+                let node = try await AssembledNode(
+                    start.config, token: start.token, ciphers: ciphers, settings: start,
+                    sandbox: sandbox, sandboxModel: model, logger: logger)
+                try await supervise(node, sandbox, notification, &stop)
+                guard node.needsRestart else { return }
+                guard sandbox != nil, let settings = node.settings else { try restartProcess() }
+                // The sandbox cannot execute a program or regain root, so it assembles a new node.
+                start = await settings.currentSettings()
+                previous = node.service.runtime
+            } catch let problem as NodeServiceError {
+                throw CommandFailure(problem)
+            }
+            // The previous node holds the interface, the port and the lock until its last task ends.
+            for _ in 0..<100 {
+                try await Task.sleep(for: .milliseconds(100))
+                if previous == nil { break }
+            }
         }
     }
 
-    private static func supervise(_ node: AssembledNode) async throws {
-        var services: [any Service] = [await SignalListener([SIGTERM, SIGINT])]
+    /// - Parameter stop: the listener of the previous node, which is replaced.
+    private static func supervise(
+        _ node: AssembledNode, _ sandbox: (any NodeSandbox)?, _ notification: ServiceNotification?,
+        _ stop: inout SignalListener?
+    ) async throws {
+        let listener = await SignalListener([SIGTERM, SIGINT], after: stop)
+        stop = listener
+        var services: [any Service] = [listener]
+        if let sandbox { services.append(sandbox) }
         if let settings = node.settings { services.append(await ReloadOnHangup(settings)) }
         let environment = ProcessInput.current.environment
-        if let notification = ServiceNotification(socket: environment["NOTIFY_SOCKET"]) {
+        if let notification {
             services.append(
                 NotificationService(
                     notification: notification, node: node,
@@ -44,7 +72,6 @@ package enum NodeLauncher {
             StartupMemory.release()
         }
         try await node.run(alongside: services)
-        if node.needsRestart { try restartProcess() }
     }
 }
 

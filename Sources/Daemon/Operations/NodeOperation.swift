@@ -1,3 +1,4 @@
+import ClusterHost
 import HTTPAPI
 import Ledger
 import MeshBase
@@ -30,8 +31,10 @@ package struct RunningNode: Sendable {
     package var k3s: K3sServices?
     /// `nil` where the datastore cannot be restored.
     var restore: RestoreService?
-    /// `state-dir/cluster`; `nil` where plain etcd is not the datastore.
-    var etcdDirectory: String?
+    /// `nil` where plain etcd is not the datastore.
+    var etcd: DatastoreAccess?
+    /// `nil` unless the node was started as root.
+    package var sandbox: SandboxModel?
     /// Shared by concurrent requests for a diagnosis, so that their probes cannot pile up.
     let doctorRun = SingleFlight<DoctorReport>()
 

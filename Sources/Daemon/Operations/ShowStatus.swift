@@ -26,6 +26,7 @@ extension RunningNode {
         let warnings = (model.node.warnings ?? []) + host.filter(\.isProblem).map(\.warning)
         if !warnings.isEmpty { model.node.warnings = warnings }
         if let failure = await settings?.warning { model.node.warnings = warnings + [failure] }
+        model.sandbox = sandbox
         model.proxy = proxy.map(ProxyModel.init)
         let exposed = exposedPorts(status)
         if !exposed.isEmpty { model.exposed = exposed }
@@ -65,6 +66,8 @@ package struct StatusModel: Codable, Hashable, Sendable {
     /// What the node observed on its host; absent if there is nothing to report. The problems are
     /// also among the node's warnings.
     package var host: [HostFindingModel]?
+    /// Absent unless the node was started as root.
+    package var sandbox: SandboxModel?
 
     package init(_ status: NodeStatus, version: String, cluster: ClusterModel) {
         node = NodeModel(status, version: version)

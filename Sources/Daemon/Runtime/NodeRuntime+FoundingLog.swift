@@ -14,8 +14,8 @@ struct FoundingLogFile {
 
     init() {}
 
-    init(_ path: String) throws(SystemCallError) {
-        file = try BoundedTextFile(path, limit: FoundingLogFile.limit)
+    init(_ path: String, descriptor: Int32) {
+        file = BoundedTextFile(path, descriptor: descriptor, limit: FoundingLogFile.limit)
     }
 
     /// - Returns: the reason, if this call stopped the logging.

@@ -6,7 +6,7 @@ import NetAddress
 /// Connects the node and the host reconciler in both directions.
 extension NodeRuntime {
     /// This machine's own pod networks.
-    var podNetworks: [IPPrefix] { LocalPods.ownNetworks(stateDirectory: store.directory.path) }
+    var podNetworks: [IPPrefix] { privileges.podNetworks(stateDirectory: store.directory.path) }
 
     /// Passes the options and the node's addresses and routes to the reconciler. The packet threads
     /// know them by now.

@@ -39,7 +39,7 @@ extension NodeRuntime {
     func updateNameServer() {
         guard
             let configuration = NodeService.nameServerConfiguration(
-                options, isLocal: host?.resolver != nil, logger)
+                options, isLocal: host?.hasResolver == true, logger)
         else { return }
         if nameServer == nil {
             do throws(SystemCallError) {

@@ -146,14 +146,10 @@ extension NodeRuntime {
     }
 
     private func replaceResolver(_ options: DaemonOptions) async {
-        let isEnabledByDefault = store.enablesDNSIntegrationByDefault
-        await onHost { [table = node.names, name = interface?.name, logger] host in
-            host.replaceResolver {
-                NodeService.resolverIntegration(
-                    options, isEnabledByDefault: isEnabledByDefault, table: table, interface: name,
-                    logger)
-            }
-        }
+        let settings = NodeService.resolverSettings(
+            options, isEnabledByDefault: store.enablesDNSIntegrationByDefault, table: node.names,
+            interface: interface?.name)
+        await onHost { [logger] in $0.setResolver(settings, logger: logger) }
     }
 
     /// Runs a blocking call to the reconciler on another thread, while the node keeps running.
@@ -161,7 +157,7 @@ extension NodeRuntime {
     /// - Returns: `nil` if the node has no reconciler.
     @discardableResult
     private func onHost<Result: Sendable>(
-        _ call: @escaping @Sendable (HostReconciler) -> Result
+        _ call: @escaping @Sendable (any HostControl) -> Result
     ) async -> Result? {
         guard let host else { return nil }
         return await withCheckedContinuation { (done: CheckedContinuation<Result, Never>) in
@@ -177,7 +173,7 @@ extension NodeRuntime {
 
 extension DaemonOptions {
     /// Returns `requested`, except for the options that need a restart.
-    fileprivate func updated(to requested: DaemonOptions) -> DaemonOptions {
+    package func updated(to requested: DaemonOptions) -> DaemonOptions {
         var options = self
         options.settings = settings.updated(to: requested.settings)
         options.peers = requested.peers

@@ -44,7 +44,8 @@ package actor NodeRuntime {
     /// `nil` without an interface.
     package nonisolated let exposure: PortExposure?
     /// `nil` if the node changes nothing on the host.
-    package nonisolated let host: HostReconciler?
+    package nonisolated let host: (any HostControl)?
+    package nonisolated let privileges: any NodePrivileges
     /// Whether the reconciler's last status had no problem.
     var wasHostWorking: Bool = false
     private let executor: any HostCommandExecutor
@@ -96,6 +97,7 @@ package actor NodeRuntime {
         changes = parts.changes
         exposure = parts.exposure
         host = parts.host
+        privileges = parts.privileges
         executor = parts.executor
         socketBridge = parts.socketBridge
         proxy = parts.proxy

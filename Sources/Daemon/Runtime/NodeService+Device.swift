@@ -11,7 +11,7 @@ extension NodeService {
     /// Returns one queue per packet thread, or none without an interface. Reuses an interface that
     /// an earlier run kept because other interfaces or routes depend on it.
     static func openDevice(
-        _ config: DaemonOptions, _ shards: Int, _ logger: Logger
+        _ config: DaemonOptions, _ shards: Int, isRoot: Bool, _ logger: Logger
     ) throws(NodeServiceError) -> [TunDevice] {
         guard let name = config.interfaceName else { return [] }
         PersistentDevice.waitForPreviousGuard(name)
@@ -32,7 +32,7 @@ extension NodeService {
                 // The kernel lists the driver here once it is loaded (sysfs, class misc).
                 throw .noTunDevice(hasDriver: access("/sys/class/misc/tun", F_OK) == 0)
             }
-            if error.isForbidden { throw geteuid() == 0 ? .missingCapability : .notRoot }
+            if error.isForbidden { throw isRoot ? .missingCapability : .notRoot }
             if error.isBusy { throw .interfaceTaken(name) }
             throw .system(error)
         }

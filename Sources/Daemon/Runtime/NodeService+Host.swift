@@ -11,15 +11,15 @@ import ProcessSupport
 /// The node's settings as the host reconciler needs them.
 extension NodeService {
     /// Returns `nil` if the node changes nothing on the host.
-    static func hostReconciler(
+    static func hostControl(
         _ config: DaemonOptions, _ node: Node, _ device: PersistentDevice?,
-        _ resolver: ResolverIntegration?, _ logger: Logger
-    ) throws(SystemCallError) -> HostReconciler? {
+        _ resolver: ResolverSettings?, _ privileges: any NodePrivileges, _ logger: Logger
+    ) throws(SystemCallError) -> (any HostControl)? {
         guard device != nil || resolver != nil else { return nil }
         let intent = device.map { hostIntent(config, node, $0) }
-        return try HostReconciler(intent, resolver: resolver) { text, isWarning in
-            logger.log(level: isWarning ? .warning : .notice, "\(text)")
-        }
+        let host = try privileges.makeHost(intent, logger: logger)
+        host.setResolver(resolver, logger: logger)
+        return device != nil || host.hasResolver ? host : nil
     }
 
     private static func hostIntent(

@@ -55,31 +55,16 @@ extension NodeService {
         return configuration
     }
 
-    /// Returns the system resolver integration, or `nil` if it is off, or if it was not requested
-    /// and could break existing DNS.
+    /// Returns `nil` if the system resolver integration is off.
     ///
     /// - Parameter isEnabledByDefault: whether the integration is on by default for this node.
-    static func resolverIntegration(
-        _ config: DaemonOptions, isEnabledByDefault: Bool, table: NameTable, interface: String?,
-        _ logger: Logger
-    ) -> ResolverIntegration? {
+    static func resolverSettings(
+        _ config: DaemonOptions, isEnabledByDefault: Bool, table: NameTable, interface: String?
+    ) -> ResolverSettings? {
         let choice = config.dnsIntegration ?? (isEnabledByDefault ? .auto : .off)
         guard choice != .off, config.dns != .off else { return nil }
-        let isUnasked = config.dnsIntegration == nil
-        if isUnasked {
-            let objection =
-                interface == nil
-                ? "there is no mesh interface" : ResolverEnvironment.observe().objection
-            if let objection {
-                logger.notice("DNS: not configuring the system resolver: \(objection)")
-                return nil
-            }
-        }
-        return ResolverIntegration(
-            choice, isUnasked: isUnasked, interface: interface ?? "",
-            zone: table.zone.description, reverseZones: table.reverseApexes.map(\.description)
-        ) { text, isProblem in
-            logger.log(level: isProblem ? .warning : .notice, "DNS: \(text)")
-        }
+        return ResolverSettings(
+            choice: choice, isUnasked: config.dnsIntegration == nil, interface: interface,
+            zone: table.zone.description, reverseZones: table.reverseApexes.map(\.description))
     }
 }

@@ -31,7 +31,7 @@ package final class NodeService: Service {
     private let exposure: PortExposure?
     private let device: PersistentDevice?
     /// `nil` if the node changes nothing on the host.
-    let host: HostReconciler?
+    let host: (any HostControl)?
     private let first: FirstActions
     private let executor: any HostCommandExecutor
     private let socketBridge: SocketBridge
@@ -63,13 +63,16 @@ package final class NodeService: Service {
     /// - Throws: ``NodeServiceError``, after cleaning up.
     package init(
         _ config: DaemonOptions, token: NetworkToken, datastorePaths: [String] = [], logger: Logger,
-        isEmbedded: Bool = false, makeExecutor: ExecutorFactory
+        isEmbedded: Bool = false, privileges: any NodePrivileges = OwnPrivileges(),
+        makeExecutor: ExecutorFactory
     ) throws {
         self.token = token
         self.logger = logger
-        let (location, directory) = try NodeService.findState(config)
+        let (location, directory) = try NodeService.findState(config, privileges)
+        let fileSystem = privileges.fileSystem
         let wantedShards = ShardCount.resolve(config.shards)
-        let devices = try NodeService.openDevice(config, wantedShards, logger)
+        let devices = try NodeService.openDevice(
+            config, wantedShards, isRoot: fileSystem.effectiveUser == 0, logger)
         let proxy =
             config.proxy.isWanted || isEmbedded
             ? try MeshProxy(config.proxy, mtu: Int(token.mtu), logger) : nil
@@ -89,7 +92,11 @@ package final class NodeService: Service {
         let hadIdentity: Bool
         do throws(StorageError) {
             let opened: StateDirectory
-            if let directory { opened = directory } else { opened = try StateDirectory(location) }
+            if let directory {
+                opened = directory
+            } else {
+                opened = try StateDirectory(location, fileSystem: fileSystem)
+            }
             store = try NodeStore(opened)
             hadIdentity = try opened.holds(IdentityFile.name)
             identity = try store.identity()
@@ -99,11 +106,14 @@ package final class NodeService: Service {
         stateDirectory = store.directory
         let foundingLog = try wrapSystem { () throws(SystemCallError) in
             try config.foundingLog.map { path throws(SystemCallError) in
-                try FoundingLogFile(path)
+                FoundingLogFile(path, descriptor: try privileges.createFoundingLog(path))
             } ?? FoundingLogFile()
         }
         // If this file cannot be created, the disk is full; continue without it.
-        if !isEmbedded, let trap = try? CrashRecord.exchange(at: store.directory.path(of: "trap")) {
+        if !isEmbedded,
+            let file = try? fileSystem.open(store.directory.path(of: "trap"), .readWriteCreating),
+            let trap = try? CrashRecord.exchange(in: file.rawValue)
+        {
             store.quarantineAfterCrash(trap, trustedOwners: [identity.node, token.root])
         }
         for note in store.notes { logger.error("\(note)") }
@@ -132,13 +142,18 @@ package final class NodeService: Service {
             hostname: config.hostname, listenPort: port)
         configuration.settings = config.settings
         configuration.identityOrigin = NodeService.identityOrigin(
-            isStored: hadIdentity, in: store.directory, logger)
+            isStored: hadIdentity, hardware: privileges.hardwareFingerprint(), in: store.directory,
+            logger)
         configuration.outsideNetworks =
             (try? OutsideNetwork.current(except: device?.name)) ?? []
         configuration.canOpenSockets = true
         configuration.keepsFoundingLog = config.foundingLog != nil
         configuration.pods =
-            device.flatMap { LocalPods.current(on: $0.name, stateDirectory: store.directory.path) }
+            device.flatMap {
+                LocalPods.current(
+                    on: $0.name,
+                    networks: privileges.podNetworks(stateDirectory: store.directory.path))
+            }
             ?? LocalPods()
         if token.soleFounder == identity.node {
             configuration.wantedServers =
@@ -175,17 +190,19 @@ package final class NodeService: Service {
         do throws(NetlinkError) {
             interface = try device.map { device throws(NetlinkError) in
                 try PersistentDevice(
-                    device, name: config.interfaceName ?? device.name, mtu: Int(token.mtu)
+                    device, name: config.interfaceName ?? device.name, mtu: Int(token.mtu),
+                    startGuard: { name throws(SystemCallError) in
+                        try privileges.startDeviceGuard(name)
+                    }
                 ) { logger.warning("\($0)") }
             }
             changes = try NetlinkEvents()
         } catch {
             throw NodeServiceError.netlink(error)
         }
-        let integration = NodeService.resolverIntegration(
+        let integration = NodeService.resolverSettings(
             config, isEnabledByDefault: store.enablesDNSIntegrationByDefault, table: node.names,
-            interface: interface?.name,
-            logger)
+            interface: interface?.name)
         self.device = interface
         exposure = try wrapSystem { () throws(SystemCallError) in
             try interface.map { interface throws(SystemCallError) in
@@ -195,7 +212,7 @@ package final class NodeService: Service {
             }
         }
         host = try wrapSystem { () throws(SystemCallError) in
-            try NodeService.hostReconciler(config, node, interface, integration, logger)
+            try NodeService.hostControl(config, node, interface, integration, privileges, logger)
         }
         let box = RuntimeBox()
         executor =
@@ -206,7 +223,7 @@ package final class NodeService: Service {
             NodeComponents(
                 thread: thread, node: node, store: store, plane: plane, interface: interface,
                 options: config, sockets: sockets, changes: changes,
-                exposure: exposure, host: host,
+                exposure: exposure, host: host, privileges: privileges,
                 executor: executor, socketBridge: socketBridge, proxy: proxy,
                 gatewaySockets: config.mapsPorts ? try? GatewaySockets() : nil, logger: logger,
                 foundingLog: foundingLog))
@@ -226,7 +243,7 @@ package final class NodeService: Service {
                 try startSocketBridge()
             }
         } catch {
-            host?.stop()
+            host?.stop(keepsKillSwitch: false)
             throw error
         }
         let failure: String? = try await withTaskCancellationHandler {
@@ -257,7 +274,8 @@ package final class NodeService: Service {
         // Only a stop that the operator asked for lifts the kill switch.
         let isRestart = failure != nil || runtime.hasConceded.load(ordering: .relaxed)
         host?.stop(
-            keepsKillSwitch: config.exitNode != nil && (isRestart || ServiceRestart.isUnderWay))
+            keepsKillSwitch: config.exitNode != nil
+                && (isRestart || runtime.privileges.isServiceRestarting))
         device?.end()
         executor.shutDown()
         if let failure { throw NodeServiceError.failed(failure) }
@@ -313,7 +331,8 @@ struct NodeComponents {
     let sockets: [UDPSocket]
     let changes: NetlinkEvents
     let exposure: PortExposure?
-    let host: HostReconciler?
+    let host: (any HostControl)?
+    let privileges: any NodePrivileges
     let executor: any HostCommandExecutor
     let socketBridge: SocketBridge
     let proxy: MeshProxy?
@@ -342,9 +361,9 @@ extension NodeService {
     }
 
     private static func identityOrigin(
-        isStored: Bool, in directory: StateDirectory, _ logger: Logger
+        isStored: Bool, hardware: Bytes32, in directory: StateDirectory, _ logger: Logger
     ) -> IdentityOrigin {
-        let hasMoved = HardwareFingerprint.record(in: directory)
+        let hasMoved = HardwareFingerprint.record(hardware, in: directory)
         guard isStored else { return .generated }
         guard hasMoved else { return .stored }
         logger.notice(
@@ -356,12 +375,16 @@ extension NodeService {
     }
 
     /// Locks the state directory if it exists. A missing one is created later.
-    private static func findState(_ config: DaemonOptions) throws(NodeServiceError)
+    private static func findState(_ config: DaemonOptions, _ privileges: any NodePrivileges)
+        throws(NodeServiceError)
         -> (StateLocation, StateDirectory?)
     {
         do throws(StorageError) {
-            let location = try StateLocation.find(chosen: config.stateDirectory)
-            return (location, try location.exists() ? try StateDirectory(location) : nil)
+            let location = try privileges.stateLocation(chosen: config.stateDirectory)
+            guard try location.exists(fileSystem: privileges.fileSystem) else {
+                return (location, nil)
+            }
+            return (location, try StateDirectory(location, fileSystem: privileges.fileSystem))
         } catch {
             throw .storage(error)
         }

@@ -35,12 +35,12 @@ extension LocalPods {
     }
 
     /// - Parameter overlay: the name of the mesh interface.
-    static func current(on overlay: String, stateDirectory: String) -> LocalPods? {
+    static func current(on overlay: String, networks: [IPPrefix]) -> LocalPods? {
         guard let netlink = try? Netlink(), let routes = try? netlink.routes() else {
             return nil
         }
         return LocalPods(
-            networks: ownNetworks(stateDirectory: stateDirectory), among: routes,
+            networks: networks, among: routes,
             overlay: netlink.index(of: overlay))
     }
 

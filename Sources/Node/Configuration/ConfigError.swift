@@ -1,5 +1,5 @@
 /// A configuration error with its location and a suggested fix.
-package struct ConfigError: Error, Hashable, Sendable, CustomStringConvertible {
+package struct ConfigError: Error, Codable, Hashable, Sendable, CustomStringConvertible {
     /// The flag, the environment variable or the file; empty if the message names its subject.
     package var path: String
     /// The 1-based line number in a file.

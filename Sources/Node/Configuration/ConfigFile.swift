@@ -1,5 +1,5 @@
 /// The options in one configuration file. The YAML module creates it from text.
-package struct ConfigFile: Sendable {
+package struct ConfigFile: Codable, Sendable {
     package let path: String
     package private(set) var settings: [NodeOption: Setting] = [:]
     package var problems: [ConfigError] = []

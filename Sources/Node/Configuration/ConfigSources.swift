@@ -1,5 +1,5 @@
 /// The sources of settings, in increasing order of precedence.
-package struct ConfigSources: Sendable {
+package struct ConfigSources: Codable, Sendable {
     /// Settings derived from other software's configuration files.
     package var presets: [NodeOption: Setting] = [:]
     /// The configuration file, then its drop-in files. Later files win.
@@ -20,8 +20,8 @@ package struct ConfigSources: Sendable {
 }
 
 /// The raw values of an option, from one source.
-package struct Setting: Sendable {
-    package enum Source: String, Sendable {
+package struct Setting: Codable, Sendable {
+    package enum Source: String, Codable, Sendable {
         case preset, file, environment, flag, set
     }
 

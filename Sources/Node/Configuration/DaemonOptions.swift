@@ -60,6 +60,8 @@ package struct DaemonOptions: Hashable, Sendable {
     /// Whether to apply source NAT to traffic forwarded to advertised subnets.
     package var masqueradesRoutes = true
     package var proxy = ProxyOptions()
+    /// Whether a node that starts as root drops its privileges.
+    package var usesSandbox = true
     /// The path of the bootstrap log; `nil` disables it.
     package var foundingLog: String?
     package var logLevel = Logger.Level.info
@@ -185,7 +187,7 @@ enum DNSClient: Hashable, Sendable {
 }
 
 /// How the system resolver is pointed at this node.
-package enum DNSIntegrationMode: String, Hashable, Sendable, CaseIterable {
+package enum DNSIntegrationMode: String, Codable, Hashable, Sendable, CaseIterable {
     /// The first of the methods below that the machine supports.
     case auto
     case off

@@ -85,6 +85,12 @@ extension NodeOption {
             + "directories. Can be repeated. (default: none)", takes: "a directory", { $0 }
     ) { _, _ in }
 
+    package static let sandbox = NodeOption(
+        "sandbox", "on|off",
+        "Handle network input as an unprivileged user, and leave what requires root to a helper "
+            + "process. (default: on)", takes: "on or off", onOrOff
+    ) { $0.usesSandbox = $1 }.withBooleanValues(on: "on", off: "off")
+
     package static let logLevel = NodeOption(
         "log-level", nil,
         "Set the log level: trace, debug, info, notice, warning, error or critical. "

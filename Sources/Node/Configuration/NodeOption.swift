@@ -132,7 +132,7 @@ extension NodeOption: CaseIterable {
         openFirewall, route, acceptRoutes, routeMasquerade, routeDNS, offerExit, exitNode,
         exitFallback, proxy, proxyLogin, forward, serve, shards, packetCipher, cluster, role,
         initSystem, k3sBinary, k3sDataDirectory, k3sConfigDirectory, foundingLog, cloudConfig,
-        logLevel,
+        sandbox, logLevel,
     ]
 
     /// Whether a running node follows a change of this option.
@@ -221,4 +221,17 @@ extension Setting {
     func problem(_ text: String, _ expected: String) -> ConfigError {
         problem("invalid value \(quoted(text)) for \(option.rawValue)", fix: "use \(expected)")
     }
+}
+
+extension NodeOption: Codable {
+    package init(from decoder: any Decoder) throws {
+        let container = try decoder.singleValueContainer()
+        let text = try container.decode(String.self)
+        guard let value = NodeOption(rawValue: text) else {
+            throw DecodingError.dataCorruptedError(in: container, debugDescription: "not an option")
+        }
+        self = value
+    }
+
+    package func encode(to encoder: any Encoder) throws { try rawValue.encode(to: encoder) }
 }

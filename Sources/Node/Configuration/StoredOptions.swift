@@ -1,5 +1,5 @@
 /// The values that `set` stored, by option name. Names that this release does not know are kept.
-package struct StoredOptions: Hashable, Sendable {
+package struct StoredOptions: Codable, Hashable, Sendable {
     package private(set) var values: [String: [String]]
 
     package init(_ values: [String: [String]] = [:]) {

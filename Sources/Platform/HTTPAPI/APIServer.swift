@@ -12,6 +12,11 @@ package struct APIListenError: Error, Hashable, Sendable, CustomStringConvertibl
     /// How to fix it, in one sentence.
     package var fix: String
 
+    package init(message: String, fix: String) {
+        self.message = message
+        self.fix = fix
+    }
+
     package var description: String { "\(message); \(fix)" }
 }
 
@@ -33,20 +38,33 @@ package struct APIServer: Sendable {
     /// Starts listening.
     ///
     /// A missing directory of a unix socket is created, and a stale socket file is replaced.
+    ///
+    /// - Parameter bound: the result of ``bindSocket(at:permissions:)``, if that was called already.
     package static func bind(
-        to address: APIAddress, permissions: SocketPermissions = SocketPermissions()
+        to address: APIAddress, permissions: SocketPermissions = SocketPermissions(),
+        bound: CInt? = nil
     ) async throws -> APIServer {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
-            return try await APIServer(address, permissions, group)
+            return try await APIServer(address, permissions, bound, group)
         } catch {
             try? await group.shutdownGracefully()
             throw error
         }
     }
 
+    /// Returns a unix socket that is bound but does not listen yet.
+    package static func bindSocket(
+        at path: String, permissions: SocketPermissions
+    ) async throws -> CInt {
+        try await prepareSocket(path, permissions)
+        return try await mappingBindError(.unix(path: path)) {
+            try permissions.bindSocket(at: path)
+        }
+    }
+
     private init(
-        _ address: APIAddress, _ permissions: SocketPermissions,
+        _ address: APIAddress, _ permissions: SocketPermissions, _ bound: CInt?,
         _ group: MultiThreadedEventLoopGroup
     ) async throws {
         let connections = APIConnections()
@@ -56,9 +74,12 @@ package struct APIServer: Sendable {
             .childChannelInitializer { APIServer.configure($0, in: connections) }
         switch address {
         case .unix(let path):
-            try await prepareSocket(path, permissions, group)
+            let socket =
+                if let bound { bound } else {
+                    try await Self.bindSocket(at: path, permissions: permissions)
+                }
             listener = try await mappingBindError(address) {
-                try await bootstrap.withBoundSocket(permissions.bindSocket(at: path)).get()
+                try await bootstrap.withBoundSocket(socket).get()
             }
             self.address = address
         case .tcp(let socket):
@@ -150,9 +171,7 @@ package struct APIServer: Sendable {
 
 /// Creates the directory of `path` and removes a stale socket. Throws if a server is listening
 /// there.
-private func prepareSocket(
-    _ path: String, _ permissions: SocketPermissions, _ group: any EventLoopGroup
-) async throws {
+private func prepareSocket(_ path: String, _ permissions: SocketPermissions) async throws {
     let files = FileManager.default
     let directory = path.split(separator: "/").dropLast().joined(separator: "/")
     if !files.fileExists(atPath: "/\(directory)") {
@@ -173,10 +192,12 @@ private func prepareSocket(
             message: "\(path) exists and is not a socket",
             fix: "choose another path with --api unix:PATH, or pass --api off")
     }
+    let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let probe = try? await ClientBootstrap(group: group).connectTimeout(.seconds(2))
         .connect(unixDomainSocketPath: path).get()
-    if let probe {
-        try? await probe.close()
+    try? await probe?.close()
+    try? await group.shutdownGracefully()
+    if probe != nil {
         throw APIListenError(
             message: "another node is listening on \(path)",
             fix: "stop that node, choose another socket with --api unix:PATH, or pass "

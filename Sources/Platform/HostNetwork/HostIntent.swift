@@ -5,7 +5,7 @@ import NetAddress
 /// What the settings and the mesh require of the host, whatever state the host is in.
 ///
 /// An intent with nothing but its interface requires that everything be removed.
-package struct HostIntent: Hashable, Sendable {
+package struct HostIntent: Codable, Hashable, Sendable {
     /// The name of the TUN interface. It also identifies the tables and rules that belong to it.
     package var interface: String
     /// Whether the interface should be up.
@@ -24,6 +24,11 @@ package struct HostIntent: Hashable, Sendable {
     package var opensInput: OpeningPolicy = .never
     /// A UDP port to accept on all interfaces.
     private(set) var openPort: UInt16?
+
+    /// Only a node's intent is encoded, so a decoded one has no tunnel and opens no port.
+    private enum CodingKeys: String, CodingKey {
+        case interface, isRunning, addresses, retiredAddresses, routes, forwarding, exit, opensInput
+    }
 
     package init(interface: String) {
         self.interface = interface
@@ -45,7 +50,7 @@ package struct HostIntent: Hashable, Sendable {
 }
 
 /// What a node forwards between the mesh and other networks.
-package struct ForwardingIntent: Hashable, Sendable {
+package struct ForwardingIntent: Codable, Hashable, Sendable {
     package var subnets: [AdvertisedSubnet] = []
     package var masquerades: Bool = true
     package var offersExit: Bool = false
@@ -58,7 +63,7 @@ package struct ForwardingIntent: Hashable, Sendable {
 }
 
 /// A network that this machine advertises.
-package struct AdvertisedSubnet: Hashable, Sendable {
+package struct AdvertisedSubnet: Codable, Hashable, Sendable {
     package let network: IPPrefix
     /// The prefix under which peers reach it. It differs from ``network`` with 1:1 NAT.
     package let advertised: IPPrefix
@@ -72,7 +77,7 @@ package struct AdvertisedSubnet: Hashable, Sendable {
 }
 
 /// How a machine uses its exit node.
-package struct ExitIntent: Hashable, Sendable {
+package struct ExitIntent: Codable, Hashable, Sendable {
     /// The node's own packets carry this mark, which keeps them out of the tunnel. It uses no bits of
     /// Kubernetes (0x4000, 0x8000), Cilium (0x0F00), Calico or Tailscale (above 0xFFFF).
     package static let mark: UInt32 = 0x2056

@@ -1,7 +1,7 @@
 import MeshNode
 
 /// What the reconciler observed at the end of a pass.
-package struct HostStatus: Hashable, Sendable {
+package struct HostStatus: Codable, Hashable, Sendable {
     package var findings: [HostFinding] = []
     /// The problems among the findings that are about a change that failed.
     package var failures: [HostFinding] = []
@@ -12,16 +12,18 @@ package struct HostStatus: Hashable, Sendable {
     /// Whether another program's firewall has an opening of ours.
     package var hasOpenings: Bool = false
     package var isInterfaceDeleted: Bool = false
+
+    package init() {}
 }
 
 /// Something about the host's network configuration that the operator should know.
-package struct HostFinding: Hashable, Sendable {
+package struct HostFinding: Codable, Hashable, Sendable {
     /// The section of `doctor` that reports the finding.
-    package enum Subject: String, Hashable, Sendable {
+    package enum Subject: String, Codable, Hashable, Sendable {
         case interface, routes, exit, firewall
     }
 
-    package enum Kind: Hashable, Sendable {
+    package enum Kind: Codable, Hashable, Sendable {
         case changeFailed, unreadable, ipv6Disabled, firewallDrops, noSubnetRoute
         case noDefaultRoute, noExitDNS, uplinkNotForwarded, policyRule, staticRoute
     }

@@ -7,15 +7,23 @@ package final class BoundedTextFile {
     private let descriptor: Int32
     private var room: Int
 
+    /// Takes ownership of a descriptor from ``create(_:)``.
+    ///
     /// - Parameter limit: The maximum size in bytes. Text is never truncated to fit.
-    package init(_ path: String, limit: Int) throws(SystemCallError) {
+    package init(_ path: String, descriptor: Int32, limit: Int) {
         self.path = path
+        self.descriptor = descriptor
+        room = limit
+    }
+
+    /// Rotates an existing file, and opens a new one.
+    package static func create(_ path: String) throws(SystemCallError) -> Int32 {
         guard rename(path, "\(path).1") == 0 || errno == ENOENT else {
             throw SystemCallError("rename \(path)")
         }
-        descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, 0o600)
+        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw SystemCallError("create \(path)") }
-        room = limit
+        return descriptor
     }
 
     deinit { close(descriptor) }

@@ -15,20 +15,18 @@ package struct CrashRecord: Hashable, Sendable {
         self.entries = entries
     }
 
-    /// Reads and clears the previous run's record at `path`, and installs the handlers that write
-    /// this run's record there.
+    /// Reads and clears the previous run's record in `file`, and installs the handlers that write
+    /// this run's record there. Takes ownership of the descriptor.
     ///
     /// - Returns: `nil` if the previous run did not trap.
-    package static func exchange(at path: String) throws(SystemCallError) -> CrashRecord? {
-        let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
-        guard file >= 0 else { throw SystemCallError("open \(path)") }
+    package static func exchange(in file: Int32) throws(SystemCallError) -> CrashRecord? {
         var found = clinux_trap()
         let size = MemoryLayout<clinux_trap>.size
         let isWhole = pread(file, &found, size, 0) == size
         // Allocate the space now, because the disk may be full at the time of a crash.
         var empty = clinux_trap()
         guard pwrite(file, &empty, size, 0) == size else {
-            let problem = SystemCallError("write \(path)")
+            let problem = SystemCallError("write the crash record")
             close(file)
             throw problem
         }

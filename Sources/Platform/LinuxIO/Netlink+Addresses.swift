@@ -3,7 +3,7 @@ import Glibc
 import NetAddress
 
 /// An address of a local interface, with its prefix length.
-package struct InterfaceAddress: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct InterfaceAddress: Codable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package var ip: IPAddress
     /// 0...32 for IPv4, 0...128 for IPv6.
     package var prefixLength: Int

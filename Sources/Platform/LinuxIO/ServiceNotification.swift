@@ -2,15 +2,20 @@ import Glibc
 
 /// Reports this process's state to the service manager (sd_notify(3)), with one datagram to the
 /// Unix socket in NOTIFY_SOCKET.
-package struct ServiceNotification: Sendable {
+package final class ServiceNotification: Sendable {
     private let path: String
+    /// Connected early, because the path may be out of reach after privileges are dropped.
+    private let descriptor: Int32
 
     /// - Parameter socket: The value of NOTIFY_SOCKET, or `nil` if it is not set.
     package init?(socket: String?) {
         guard let socket, socket.hasPrefix("/") || socket.hasPrefix("@"), socket.utf8.count < 108
         else { return nil }
         path = socket
+        descriptor = Self.connect(to: socket)
     }
+
+    deinit { close(descriptor) }
 
     /// Reports that startup is complete.
     package func ready() { send("READY=1") }
@@ -32,10 +37,17 @@ package struct ServiceNotification: Sendable {
     package func stopping() { send("STOPPING=1") }
 
     private func send(_ state: String) {
+        let flags = Int32(MSG_NOSIGNAL)
+        guard Glibc.send(descriptor, state, state.utf8.count, flags) < 0 else { return }
+        // The service manager may have replaced its socket.
+        let fresh = Self.connect(to: path)
+        Glibc.send(fresh, state, state.utf8.count, flags)
+        close(fresh)
+    }
+
+    private static func connect(to path: String) -> Int32 {
         let descriptor = socket(
             AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { return }
-        defer { close(descriptor) }
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         var bytes = Array(path.utf8)
@@ -45,10 +57,9 @@ package struct ServiceNotification: Sendable {
         let length = MemoryLayout<sa_family_t>.size + bytes.count
         _ = withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { target in
-                sendto(
-                    descriptor, state, state.utf8.count, Int32(MSG_NOSIGNAL), target,
-                    socklen_t(length))
+                Glibc.connect(descriptor, target, socklen_t(length))
             }
         }
+        return descriptor
     }
 }

@@ -13,14 +13,24 @@ package final class SocketSteering: Sendable {
     ///
     /// - Parameter streams: accepts the TCP connections; it may listen on another port.
     package init(datagrams: DatagramSocket, streams: StreamListener) throws(SystemCallError) {
-        let address = datagrams.localAddress
+        let (address, udp, tcp) = (datagrams.localAddress, datagrams.descriptor, streams.descriptor)
+        if let broker = kernelBroker.withLock({ $0 }) {
+            link = try broker.steer(address, datagrams: udp, streams: tcp)
+        } else {
+            link = try Self.attach(address, datagrams: udp, streams: tcp)
+        }
+    }
+
+    /// Returns a descriptor that keeps the steering in place until it is closed.
+    package static func attach(
+        _ address: SocketAddress, datagrams: Int32, streams: Int32
+    ) throws(SystemCallError) -> Int32 {
         let bytes = address.ip.bytes
-        let result = clinux_steer(
-            bytes, Int32(bytes.count), address.port, datagrams.descriptor, streams.descriptor)
+        let result = clinux_steer(bytes, Int32(bytes.count), address.port, datagrams, streams)
         guard result >= 0 else {
             throw SystemCallError("attach a BPF socket lookup program", code: result)
         }
-        link = result
+        return result
     }
 
     deinit {

@@ -30,8 +30,9 @@ package final class TunDevice: Sendable {
         guard name.utf8.count < Int(IFNAMSIZ), !name.isEmpty else {
             throw SystemCallError(operation, code: EINVAL)
         }
-        let opened = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC)
-        guard opened >= 0 else { throw SystemCallError("open /dev/net/tun") }
+        let broker = kernelBroker.withLock { $0 }
+        let opened =
+            if let broker { try broker.openTunDevice() } else { try Self.openControlDevice() }
         var field = [CChar](repeating: 0, count: Int(IFNAMSIZ))
         for (index, byte) in name.utf8.enumerated() { field[index] = CChar(bitPattern: byte) }
         var status = clinux_tun_attach(opened, &field, multiQueue ? 1 : 0)
@@ -52,6 +53,13 @@ package final class TunDevice: Sendable {
         acceptsCoalescedPackets = true
         let spelled = field.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
         self.name = String(decoding: spelled, as: UTF8.self)
+    }
+
+    /// Returns a descriptor that is not attached to an interface yet.
+    package static func openControlDevice() throws(SystemCallError) -> Int32 {
+        let opened = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC)
+        guard opened >= 0 else { throw SystemCallError("open /dev/net/tun") }
+        return opened
     }
 
     /// Creates an interface with one queue per packet thread. The kernel steers a flow to the queue

@@ -9,6 +9,7 @@ import LinuxIO
 import MeshNode
 import ProcessSupport
 import Runtime
+import Sandbox
 
 /// The root command. Each subcommand is in its own file.
 struct EdgeVPNCommand: AsyncParsableCommand {
@@ -89,6 +90,7 @@ enum Program {
             exitProgram(KairosProvider.run(Array(CommandLine.arguments.dropFirst())))
         }
         HostResolver.prepareProcess()
+        if CommandLine.arguments.dropFirst().first == RootHelper.argument { RootHelper.run() }
         let input = ProcessInput.current
         if input.hadTokenArgument {
             printError(

@@ -70,6 +70,7 @@ struct StartOnlyOptions: ParsableArguments {
     @Option(.cloudConfig, parsing: .upToNextOption) var cloudConfig: [Setting] = []
     @Option(.apiSocketGroup) var apiSocketGroup: Setting?
     @Option(.apiSocketMode) var apiSocketMode: Setting?
+    @Option(.sandbox) var sandbox: Setting?
 
     var flags: [NodeOption: [String]] {
         var result = passedSettings

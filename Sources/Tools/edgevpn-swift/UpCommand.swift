@@ -1,6 +1,7 @@
 import ArgumentParser
 import Configuration
 import Daemon
+import Sandbox
 
 struct UpCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -33,7 +34,7 @@ struct UpCommand: AsyncParsableCommand {
 
     func run() async throws {
         let start = try await loader.prepareStart()
-        try await NodeLauncher.run(start.config, token: start.token, settings: start)
+        try await NodeLauncher.run(start, enteringSandbox: Sandbox.enter)
     }
 
     var loader: SettingsLoader { SettingsLoader(flags: flags, configFile: config) }

@@ -345,6 +345,11 @@ final class ClusterNode {
         processes().first { Lab.contents(of: "/proc/\($0)/comm") == "etcd\n" }
     }
 
+    /// The daemon's root helper, if it runs.
+    func helper() -> Int32? {
+        processes().first { Lab.contents(of: "/proc/\($0)/comm") == "evpn-helper\n" }
+    }
+
     /// Simulates a power cut, except that the disk cache survives.
     func killAllProcesses() {
         for process in processes() { kill(process, SIGKILL) }

@@ -160,6 +160,10 @@ struct ClusterSecrets {
                     // Positive control: the daemon's own seed must be found.
                     #expect(
                         found.contains("\(node.name)'s signing seed"), "\(memory.size) bytes read")
+                } else if process == node.helper() {
+                    // It decrypts grants with the tunnel key, and needs no other secret of the mesh.
+                    let held = found.filter { isMeshSecret($0) }
+                    #expect(held == ["\(node.name)'s tunnel secret"], "\(place)")
                 } else if program == ownProgram {
                     supervisors += 1
                     #expect(found == [], "\(place)")

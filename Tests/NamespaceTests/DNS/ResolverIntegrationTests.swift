@@ -66,7 +66,9 @@ extension MeshTests {
                 // settings.
                 node = try await world.up("auto")
                 try await works()
-                for child in try await world.children(of: node) {
+                // Otherwise the node would notice that its helper is gone, and shut down.
+                node.send(SIGSTOP)
+                for child in try await world.descendants(of: node) {
                     _ = try await world.run(["kill", "-KILL", child])
                 }
                 node.send(SIGKILL)
@@ -80,7 +82,9 @@ extension MeshTests {
                 // A power cut: no cleanup runs, and all memory is lost.
                 node = try await world.up("auto")
                 try await works()
-                for child in try await world.children(of: node) {
+                // Otherwise the node would notice that its helper is gone, and shut down.
+                node.send(SIGSTOP)
+                for child in try await world.descendants(of: node) {
                     _ = try await world.run(["kill", "-KILL", child])
                 }
                 node.send(SIGKILL)

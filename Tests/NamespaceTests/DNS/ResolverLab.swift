@@ -282,9 +282,15 @@ struct ResolverLab: Sendable {
         return process
     }
 
-    /// Processes that `process` started.
-    func children(of process: LabProcess) async throws -> [String] {
-        try await run(["pgrep", "-P", "\(process.identifier)"]).output
-            .split(separator: "\n").map(String.init)
+    /// The processes below `process`, each before its parent.
+    func descendants(of process: LabProcess) async throws -> [String] {
+        var found: [String] = []
+        var parents = ["\(process.identifier)"]
+        while !parents.isEmpty {
+            parents = try await run(["pgrep", "-P", parents.joined(separator: ",")]).output
+                .split(separator: "\n").map(String.init)
+            found = parents + found
+        }
+        return found
     }
 }

@@ -4,7 +4,7 @@ import MeshBase
 import NetAddress
 
 /// What an etcd client on this machine needs to reach the cluster. It holds paths, never keys.
-package struct EtcdClientAccess: Hashable, Sendable {
+package struct EtcdClientAccess: Codable, Hashable, Sendable {
     /// The client URLs of all voting servers; on a server, its own comes first.
     package var endpoints: [String]
     package var caFile: String

@@ -125,9 +125,9 @@ package struct K3sUpgrade: Sendable {
 
 extension ClusterExecutor {
     /// Stops the datastore gracefully. The coordinator restarts it within seconds.
-    package func restart(reason: String) async {
+    package func restart(reason: String) {
         execute(.stop(reason: reason))
-        await drainQueue()
+        drainQueue()
         report(.exited(reason: reason))
     }
 }

@@ -1,11 +1,12 @@
 import ClusterPlan
+import Dispatch
 import MeshBase
 
 /// A marker file that keeps the datastore from starting with its current data, because `cluster
 /// restore` is in progress or has superseded that data. The file is in the cluster directory, so it
 /// is moved away together with the data.
-package struct DatastorePause: Hashable, Sendable {
-    package enum Kind: String, Sendable {
+package struct DatastorePause: Codable, Hashable, Sendable {
+    package enum Kind: String, Codable, Sendable {
         /// Paused until the restore succeeds or fails.
         case held
         /// Paused permanently. The machine must rejoin.
@@ -61,10 +62,10 @@ package struct DatastorePause: Hashable, Sendable {
 extension ClusterExecutor {
     /// Stops the datastore and keeps it stopped, even across node restarts. Returns once it has
     /// exited.
-    package func pause(_ pause: DatastorePause) async throws(HostFailure) {
+    package func pause(_ pause: DatastorePause) throws(HostFailure) {
         try pause.store(in: directory)
         execute(.stop(reason: pause.reason))
-        await drainQueue()
+        drainQueue()
         // The coordinator then attempts a restart, which fails with the reason for the pause.
         report(.exited(reason: pause.reason))
     }
@@ -75,9 +76,9 @@ extension ClusterExecutor {
     }
 
     /// Waits until all queued commands have finished.
-    func drainQueue() async {
-        await withCheckedContinuation { continuation in
-            post { continuation.resume() }
-        }
+    func drainQueue() {
+        let drained = DispatchSemaphore(value: 0)
+        post { drained.signal() }
+        drained.wait()
     }
 }

@@ -9,7 +9,7 @@ import NetAddress
 ///     STATE/cluster.restore     the progress of the last restore; see RestoreCheckpoint
 ///     STATE/cluster/paused      keeps the datastore from starting meanwhile
 ///     STATE/cluster/reset/      what is needed to undo a reset that is not committed
-package protocol DatastoreRestore: Sendable {
+package protocol DatastoreRestore: RestoreProofs {
     /// `state-dir/cluster`
     var directory: String { get }
 
@@ -77,6 +77,29 @@ extension DatastoreRestore {
             cluster: cluster, number: number, restorer: restorer, secret: secret)
     }
 
+    /// Deletes a directory of temporary files, if it exists.
+    func removeScratch(_ path: String) {
+        guard fileExists(path) else { return }
+        _ = runCommand(
+            [locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000, interrupt: -1)
+    }
+
+    func copyDirectory(_ path: String, to target: String) throws(HostFailure) {
+        let result = runCommand(
+            [locateProgram("cp") ?? "/bin/cp", "-a", path, target], limit: 600_000, interrupt: -1)
+        guard result.succeeded else { throw HostFailure("copy \(path): \(result.problem)") }
+    }
+}
+
+/// Authenticates restore orders without revealing the servers' secret.
+package protocol RestoreProofs: Sendable {
+    var note: RestoreCheckpoint? { get }
+
+    func proof(_ cluster: ClusterIdentity, number: UInt32, restorer: NodeID) throws(HostFailure)
+        -> Bytes32
+}
+
+extension RestoreProofs {
     /// Whether an order's owner knows the servers' secret. Any member can publish an order.
     package func isOfServer(_ order: ClusterRestoreRequest, owner: NodeID) -> Bool {
         (try? proof(order.cluster, number: order.number, restorer: owner)) == order.proof
@@ -89,19 +112,6 @@ extension DatastoreRestore {
     package func lastNumber(among orders: [NodeID: ClusterRestoreRequest]) -> UInt32 {
         orders.filter { $1.number <= UInt16.max || isOfServer($1, owner: $0) }
             .map(\.value.number).reduce(note?.number ?? 0, max)
-    }
-
-    /// Deletes a directory of temporary files, if it exists.
-    func removeScratch(_ path: String) {
-        guard fileExists(path) else { return }
-        _ = runCommand(
-            [locateProgram("rm") ?? "/bin/rm", "-rf", path], limit: 600_000, interrupt: -1)
-    }
-
-    func copyDirectory(_ path: String, to target: String) throws(HostFailure) {
-        let result = runCommand(
-            [locateProgram("cp") ?? "/bin/cp", "-a", path, target], limit: 600_000, interrupt: -1)
-        guard result.succeeded else { throw HostFailure("copy \(path): \(result.problem)") }
     }
 }
 

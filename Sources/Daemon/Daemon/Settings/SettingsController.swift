@@ -77,6 +77,15 @@ package actor SettingsController: SettingsManager {
         return ConfigModel(desired, active: active, files: inputs.paths, notes: notes)
     }
 
+    /// Returns the settings for a node that continues with the options in effect.
+    func currentSettings() -> StartSettings {
+        var next = start
+        (next.inputs, next.resolved) = (inputs, active)
+        next.config = start.config.updated(to: active.options)
+        next.config.hostname = active.options.hostname
+        return next
+    }
+
     /// Runs `body` after all earlier changes. It finishes even if the caller is canceled.
     private func inTurn(
         _ body: @escaping @Sendable () async -> Result<ConfigChangeModel, APIError>
@@ -96,7 +105,7 @@ package actor SettingsController: SettingsManager {
             // The file, unlike `inputs`, has a change that was made while the node was starting.
             let stored =
                 change.unsetAll == true
-                ? StoredOptions() : try StoredOptions(inDirectory: directory.path)
+                ? StoredOptions() : try readStored()
             next.sources.stored = try stored.changed(by: change)
             let resolved = try validate(next.sources, tolerating: inputs.sources)
             // The next start reads the files as they are now.
@@ -131,9 +140,13 @@ package actor SettingsController: SettingsManager {
         }
     }
 
+    private func readStored() throws(CommandFailure) -> StoredOptions {
+        try StoredOptions(inDirectory: directory.path, fileSystem: directory.fileSystem)
+    }
+
     private func readAll() throws(CommandFailure) -> SettingsLoader.Inputs {
         var next = try start.loader.readFiles(after: inputs)
-        next.sources.stored = try StoredOptions(inDirectory: directory.path)
+        next.sources.stored = try readStored()
         return next
     }
 
@@ -155,18 +168,18 @@ package actor SettingsController: SettingsManager {
     }
 
     private func startProblems(_ resolved: ResolvedOptions) -> [ConfigError] {
-        var token = start.token
+        var range = start.token.ipv4Range
         let options = resolved.options
         let isNewToken = options.token != launched.token || options.tokenFile != launched.tokenFile
-        if isNewToken, options.tokenFile.map(ConfigFiles.isSpecial) != true {
+        if isNewToken {
             do throws(CommandFailure) {
-                token = try start.loader.readToken(options)
+                range = try start.loader.addressRange(of: options) ?? range
             } catch {
                 return error.problems
             }
         }
         let check = StartCheck(resolved)
-        return check.problems(token: token) + check.resourceProblems(besides: launched)
+        return check.problems(range: range) + check.resourceProblems(besides: launched)
     }
 
     private func adopt(

@@ -61,7 +61,7 @@ extension SettingsLoader {
             let problems =
                 isInstalled
                 ? check.problems(token: token)
-                : [token.flatMap(check.addressProblem)].compactMap { $0 }
+                : [(token?.ipv4Range).flatMap(check.addressProblem)].compactMap { $0 }
             return ConfigCheckModel(
                 files: paths, problems: problems, notes: loader.notes(inputs, resolved))
         } catch {

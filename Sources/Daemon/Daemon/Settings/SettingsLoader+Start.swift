@@ -7,11 +7,11 @@ import Storage
 /// What a node starts with.
 package struct StartSettings: Sendable {
     /// The resolved options, adapted to this machine and this boot.
-    package let config: DaemonOptions
+    package var config: DaemonOptions
     package let token: NetworkToken
-    let loader: SettingsLoader
-    let inputs: SettingsLoader.Inputs
-    let resolved: ResolvedOptions
+    package internal(set) var loader: SettingsLoader
+    package internal(set) var inputs: SettingsLoader.Inputs
+    var resolved: ResolvedOptions
 }
 
 extension SettingsLoader {
@@ -42,7 +42,7 @@ extension SettingsLoader {
             if cloud.boot != .installed { token = token.grown() }
             try cloud.storeSettings(for: config)
         }
-        if let problem = StartCheck(resolved).addressProblem(token) {
+        if let problem = StartCheck(resolved).addressProblem(token.ipv4Range) {
             throw CommandFailure.invalid([problem])
         }
         if config.interfaceName != nil, geteuid() != 0 {
@@ -66,8 +66,7 @@ extension SettingsLoader {
 
     /// Describes values and files that have no effect.
     func notes(_ inputs: Inputs, _ resolved: ResolvedOptions) -> [String] {
-        resolved.notes(on: inputs.sources)
-            + (inputs.paths.first.map(ConfigFiles.skippedDropIns) ?? [])
+        resolved.notes(on: inputs.sources) + inputs.skippedFiles
     }
 
     private func waitUntilMounted(_ location: StateLocation) async throws {

@@ -3,17 +3,27 @@ import Configuration
 import Glibc
 import MeshBase
 import MeshNode
+import NetAddress
 import ProcessSupport
 import Storage
 import YAML
 
+/// Reads the configuration for a process that is not allowed to.
+package protocol ConfigReader: Sendable {
+    func readFiles() throws(CommandFailure) -> SettingsLoader.Inputs
+    /// Returns what ``SettingsLoader/addressRange(of:)`` would for the files as they are now.
+    func readAddressRange() throws(CommandFailure) -> IPPrefix?
+}
+
 /// Reads the options of `up` from the stored values, the flags, the environment and the files.
 package struct SettingsLoader: Sendable {
     private let flags: [NodeOption: [String]]
-    private let configFile: String?
+    package let configFile: String?
     private let environment: [String: String]
     /// Read once, so that a reload does not rename the node after the machine was renamed.
     private let hostname: String = machineHostname()
+    /// `nil` if this process reads the files itself.
+    var reader: (any ConfigReader)?
 
     package init(
         flags: [NodeOption: [String]], configFile: String?,
@@ -25,11 +35,17 @@ package struct SettingsLoader: Sendable {
     }
 
     /// The sources at one moment.
-    struct Inputs: Sendable {
-        var sources: ConfigSources
+    package struct Inputs: Codable, Sendable {
+        package var sources: ConfigSources
         var cloud: CloudConfigInput?
         /// The content of configuration files that are pipes, by path.
         var pipes: [String: String] = [:]
+
+        /// Describes the files that look like drop-in files but are not read.
+        var skippedFiles: [String] = []
+
+        /// Only a start needs more of the cloud-config than its presets.
+        private enum CodingKeys: String, CodingKey { case sources, pipes, skippedFiles }
 
         var paths: [String] { sources.files.map(\.path) }
     }
@@ -40,7 +56,7 @@ package struct SettingsLoader: Sendable {
         return try resolve(readFiles().sources).options
     }
 
-    func resolve(_ sources: ConfigSources) throws(CommandFailure) -> ResolvedOptions {
+    package func resolve(_ sources: ConfigSources) throws(CommandFailure) -> ResolvedOptions {
         do throws(ConfigErrors) {
             return try ResolvedOptions(
                 sources, machineHostname: hostname, datastores: Datastore.kinds)
@@ -56,7 +72,8 @@ package struct SettingsLoader: Sendable {
     /// Reads every source except the stored values.
     ///
     /// - Parameter previous: an earlier result, which supplies what can be read only once.
-    func readFiles(after previous: Inputs? = nil) throws(CommandFailure) -> Inputs {
+    package func readFiles(after previous: Inputs? = nil) throws(CommandFailure) -> Inputs {
+        if let reader { return try reader.readFiles() }
         var inputs = Inputs(sources: ConfigSources(environment: environment, flags: flags))
         inputs.pipes = previous?.pipes ?? [:]
         var network: Setting?
@@ -81,6 +98,7 @@ package struct SettingsLoader: Sendable {
             inputs.cloud = try CloudConfigInput(places)
         }
         inputs.sources.presets = inputs.cloud?.presets ?? [:]
+        inputs.skippedFiles = inputs.paths.first.map(ConfigFiles.skippedDropIns) ?? []
         if let network { inputs.sources.presets[.token] = network }
         return inputs
     }
@@ -116,6 +134,13 @@ package struct SettingsLoader: Sendable {
         }
     }
 
+    /// Returns the IPv4 range of the token in `options`; `nil` if it comes from a pipe.
+    package func addressRange(of options: DaemonOptions) throws(CommandFailure) -> IPPrefix? {
+        if let reader { return try reader.readAddressRange() }
+        guard options.tokenFile.map(ConfigFiles.isSpecial) != true else { return nil }
+        return try readToken(options).ipv4Range
+    }
+
     /// Reads the token from the configuration, or else from the systemd credential `edgevpn-token`
     /// (systemd.exec(5), LoadCredential=), or else from the installed file. systemd before 247 and
     /// some containers do not provide credentials.
@@ -139,9 +164,11 @@ package struct SettingsLoader: Sendable {
 
 extension StoredOptions {
     /// Reads the stored values. A damaged file is an error, because it may have held a kill switch.
-    init(inDirectory path: String) throws(CommandFailure) {
+    init(inDirectory path: String, fileSystem: any FileSystem = LinuxFileSystem())
+        throws(CommandFailure)
+    {
         do throws(StorageError) {
-            self.init(try OptionsFile.load(inDirectory: path))
+            self.init(try OptionsFile.load(inDirectory: path, fileSystem: fileSystem))
         } catch {
             let reset =
                 "discard the values of `set` with `edgevpn-swift unset --all --state-dir \(path)`"

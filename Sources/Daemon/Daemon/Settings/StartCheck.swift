@@ -17,8 +17,11 @@ struct StartCheck {
     }
 
     /// Returns the problems that do not depend on whether a node is running.
-    func problems(token: NetworkToken?) -> [ConfigError] {
-        var problems = [token.flatMap(addressProblem)].compactMap { $0 }
+    func problems(token: NetworkToken?) -> [ConfigError] { problems(range: token?.ipv4Range) }
+
+    /// - Parameter range: the mesh's IPv4 range, if it is known.
+    func problems(range: IPPrefix?) -> [ConfigError] {
+        var problems = [range.flatMap(addressProblem)].compactMap { $0 }
         if let library = options.cipherLibrary,
             PacketSuite.allCases.allSatisfy({ PacketCipher($0, by: library) == nil })
         {
@@ -35,9 +38,8 @@ struct StartCheck {
         return problems
     }
 
-    func addressProblem(_ token: NetworkToken) -> ConfigError? {
+    func addressProblem(_ range: IPPrefix) -> ConfigError? {
         guard let address = options.fixedIPv4 else { return nil }
-        let range = token.ipv4Range
         if range.contains(address), options.addressLength ?? range.length >= range.length {
             return nil
         }

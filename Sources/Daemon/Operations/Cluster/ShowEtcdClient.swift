@@ -8,14 +8,14 @@ package struct ShowEtcdClient: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async throws(APIError) -> EtcdClientModel {
-        guard let directory = node.etcdDirectory else {
+        guard let etcd = node.etcd else {
             throw APIError(
                 .refused, "this node does not run with `--cluster etcd`",
                 fix: "for a Kubernetes cluster, run `edgevpn-swift cluster kubeconfig`")
         }
         do throws(HostFailure) {
             let access = try await runBlocking { () throws(HostFailure) in
-                try EtcdClientAccess(directory: directory)
+                try etcd.etcdClientAccess()
             }
             return EtcdClientModel(access)
         } catch {

@@ -97,6 +97,9 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
 
     case packetCipher = "packet-cipher"
 
+    case sandboxActive = "sandbox-active"
+    case sandboxOff = "sandbox-off"
+
     case resolvConf = "resolv-conf"
     case resolvConfMissing = "resolv-conf-missing"
     case resolvedWithoutDBus = "resolved-without-dbus"
@@ -154,6 +157,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
         case .proxyActive, .forwardUnknownHost: "proxy"
         case .portOpen, .portIdle, .portInUse, .portFailed: "ports"
         case .packetCipher: "packets"
+        case .sandboxActive, .sandboxOff: "sandbox"
         case .resolvConf, .resolvConfMissing, .resolvedWithoutDBus, .resolvConfNetworkManager,
             .dnsThroughProxy, .dnsOff, .upstreamsRespond, .upstreamsMissing, .upstreamsDegraded,
             .upstreamsDown, .hostnameResolves, .hostnameUnresolved:

@@ -3,6 +3,7 @@ import Glibc
 import HostNetwork
 import LinuxIO
 import ProcessSupport
+import Runtime
 
 /// What a diagnosis observes on the host, in addition to the node's API models.
 package struct HostProbes: Sendable {
@@ -20,11 +21,11 @@ package struct HostProbes: Sendable {
     package init() {}
 
     /// Runs the probes that `diagnosis` needs. Each one blocks, so each gets a thread.
-    static func run(for diagnosis: Diagnosis) async -> HostProbes {
+    static func run(for diagnosis: Diagnosis, privileges: any NodePrivileges) async -> HostProbes {
         let name = diagnosis.servedName?.name
         let upstreams = name == nil ? [] : diagnosis.dnsUpstreams ?? []
         let mayBePortal = diagnosis.status.exit?.mayBeBehindPortal ?? false
-        async let resolver = try? runBlocking { ResolverReport() }
+        async let resolver = try? runBlocking { privileges.resolverReport() }
         async let unresponsive = try? runBlocking { DNSServerProbe.unresponsive(upstreams) }
         async let addresses = try? runBlocking {
             name.map { HostResolver.addresses(of: $0, port: 0) } ?? []

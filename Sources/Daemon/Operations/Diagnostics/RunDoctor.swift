@@ -1,6 +1,7 @@
 import Configuration
 import HTTPAPI
 import MeshNode
+import Runtime
 
 // A diagnosis takes three steps:
 //
@@ -40,17 +41,23 @@ package struct RunDoctor: NodeOperation {
 
 /// A node that operations can be run on, in this process or through its API.
 private protocol OperationTarget: Sendable {
+    var privileges: any NodePrivileges { get }
+
     /// `nil` if the operation fails.
     func result<Action: NodeOperation>(of operation: Action) async -> Action.Answer?
 }
 
 extension RunningNode: OperationTarget {
+    fileprivate var privileges: any NodePrivileges { runtime.privileges }
+
     fileprivate func result<Action: NodeOperation>(of operation: Action) async -> Action.Answer? {
         try? await operation.perform(on: self)
     }
 }
 
 extension APIClient: OperationTarget {
+    fileprivate var privileges: any NodePrivileges { OwnPrivileges() }
+
     fileprivate func result<Action: NodeOperation>(of operation: Action) async -> Action.Answer? {
         try? await ask(operation)
     }
@@ -65,6 +72,6 @@ extension Diagnosis {
         names = await node.result(of: ListNames()) ?? []
         dnsUpstreams = await node.result(of: ShowDNSCounters())?.upstreams
         hasOtherEtcd = await node.result(of: ShowEtcdClient())?.hasOtherLocalEtcd ?? false
-        probes = await HostProbes.run(for: self)
+        probes = await HostProbes.run(for: self, privileges: node.privileges)
     }
 }

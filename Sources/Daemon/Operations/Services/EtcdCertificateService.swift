@@ -8,8 +8,7 @@ import Runtime
 /// and the zone, and at run time when two machines use the same hostname.
 actor EtcdCertificateService: Service {
     private let runtime: NodeRuntime
-    /// `state-dir/cluster`
-    private let directory: String
+    private let datastore: DatastoreAccess
     private let zone: String
     private let logger: Logger
     private var lastProblem = ""
@@ -17,9 +16,9 @@ actor EtcdCertificateService: Service {
     /// Clients cannot use a new name for this long; a check reads two small files.
     private static let interval = Duration.seconds(5)
 
-    init(runtime: NodeRuntime, directory: String, zone: String, logger: Logger) {
+    init(runtime: NodeRuntime, datastore: DatastoreAccess, zone: String, logger: Logger) {
         self.runtime = runtime
-        self.directory = directory
+        self.datastore = datastore
         self.zone = zone
         self.logger = logger
     }
@@ -35,9 +34,9 @@ actor EtcdCertificateService: Service {
         guard status.cluster.role == .server, let label = status.names[status.id] else { return }
         let name = "\(label).\(zone)"
         do throws(HostFailure) {
-            let isReissued = try await runBlocking { [directory] () throws(HostFailure) in
-                try updateEtcdCertificate(
-                    in: directory, node: status.id, ipv6: status.ipv6, dnsName: name)
+            let isReissued = try await runBlocking { [datastore] () throws(HostFailure) in
+                try datastore.updateCertificate(
+                    node: status.id, ipv6: status.ipv6, dnsName: name)
             }
             if isReissued { logger.notice("reissued etcd's certificate for \(name)") }
             lastProblem = ""

@@ -86,8 +86,8 @@ package actor FirewallService: Service {
     private func report(_ dropped: [ServicePort]) async {
         var found: FindingModel?
         if !dropped.isEmpty {
-            let remedies = try? await runBlocking { [interface] in
-                HostFirewall.read()?.remedies(for: .input(from: interface, policy: .never))
+            let remedies = try? await runBlocking { [interface, runtime] in
+                runtime.privileges.firewallRemedies(interface: interface)
             }
             let hostname = runtime.options.hostname
             found = FindingModel(

@@ -1,6 +1,5 @@
 import ClusterHost
 import ClusterPlan
-import LinuxIO
 import Logging
 import MeshBase
 import Runtime
@@ -8,7 +7,7 @@ import Runtime
 /// Takes snapshots if the datastore does not, and publishes this machine's maintenance report.
 package actor MaintenanceService: Service {
     private let runtime: NodeRuntime
-    private let host: DatastoreMaintenance
+    private let host: DatastoreAccess
     private let logger: Logger
     private var lastProblem = ""
 
@@ -16,7 +15,7 @@ package actor MaintenanceService: Service {
     private static let interval = Duration.seconds(300)
     private static let firstInterval = Duration.seconds(20)
 
-    package init(runtime: NodeRuntime, host: DatastoreMaintenance, logger: Logger) {
+    package init(runtime: NodeRuntime, host: DatastoreAccess, logger: Logger) {
         self.runtime = runtime
         self.host = host
         self.logger = logger
@@ -38,10 +37,9 @@ package actor MaintenanceService: Service {
 
     /// - Returns: whether this machine is a part of the datastore.
     private func look() async -> Bool {
-        let now = SystemClock.wallSeconds
         do throws(HostFailure) {
             try await runBlocking { [host] () throws(HostFailure) in
-                try host.takeSnapshot(at: now)
+                try host.takeSnapshot()
             }
             lastProblem = ""
         } catch {

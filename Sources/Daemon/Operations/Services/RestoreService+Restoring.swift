@@ -115,7 +115,7 @@ extension RestoreService {
                     isAlive: peer?.state == .alive, isExcluded: !matching.isEmpty))
             if !matching.isEmpty, let address = member.ipv4 {
                 let serves = try? await runBlocking { [host] () throws(HostFailure) in
-                    host.serves(address)
+                    try host.serves(address)
                 }
                 guard serves != true else {
                     throw APIError(
@@ -189,7 +189,7 @@ extension RestoreService {
         remember(note)
         if stage == .restored { await commit() }
         await announce(phase)
-        executor.resume()
+        host.resume()
     }
 
     private func commit() async {
@@ -255,7 +255,7 @@ extension RestoreService {
             note.stage = .resetting
             do throws(HostFailure) {
                 // From here on, the datastore can start only after the reset or a rollback.
-                try await executor.pause(
+                try await host.pause(
                     DatastorePause(.held, reason: "the datastore is being restored here"))
                 try host.remember(note)
             } catch {

@@ -11,8 +11,7 @@ import Runtime
 /// are ledger entries, so they also reach a server that comes back later.
 package actor RestoreService: Service {
     let runtime: NodeRuntime
-    let executor: ClusterExecutor
-    let host: any DatastoreRestore
+    let host: DatastoreAccess
     let logger: Logger
     /// The restore that was started on this machine.
     var current: RestoreRun?
@@ -27,10 +26,9 @@ package actor RestoreService: Service {
     private var heldNumber: UInt32?
 
     init(
-        runtime: NodeRuntime, executor: ClusterExecutor, host: any DatastoreRestore, logger: Logger
+        runtime: NodeRuntime, host: DatastoreAccess, logger: Logger
     ) {
         self.runtime = runtime
-        self.executor = executor
         self.logger = logger
         self.host = host
     }
@@ -110,7 +108,7 @@ package actor RestoreService: Service {
                 if heldNumber != order.number {
                     logger.warning("stopping the datastore: \(name) is restoring the cluster")
                     await publish(RestoreKey.answer, answer(.stopping))
-                    try await executor.pause(
+                    try await host.pause(
                         DatastorePause(
                             .held,
                             reason: "the datastore is stopped while \(name) restores the cluster; "
@@ -124,13 +122,13 @@ package actor RestoreService: Service {
                 await yieldToRestore(to: name)
                 logger.warning(
                     "\(name) restored the cluster; moving the local data to a backup directory")
-                try await executor.pause(
+                try await host.pause(
                     DatastorePause(.outdated, reason: "the cluster was restored on \(name)"))
                 note.stage = .joined
                 try host.remember(note)
             case .resume:
                 logger.notice("the restore on \(name) was canceled; restarting the datastore")
-                executor.resume()
+                host.resume()
                 note.stage = .resumed
                 try host.remember(note)
             }

@@ -45,7 +45,7 @@ extension UpgradeService {
         let own = await runtime.status().id
         var order = ClusterUpgradeRequest(
             number: session, phase: .check, hash: hash, path: request.file)
-        order.proof = (try? cluster.proof(of: order, owner: own)) ?? .zero
+        order.proof = (try? host.proof(of: order, owner: own)) ?? .zero
         self.order = order
         current = UpgradeRun(
             number: session, machines: machines, own: own, at: SystemClock.boot())
@@ -54,7 +54,7 @@ extension UpgradeService {
     }
 
     private func check(_ request: UpgradeCluster) async throws(APIError) -> Bytes32 {
-        guard cluster.cluster != nil else {
+        guard host.cluster != nil else {
             throw APIError(
                 .refused, "this machine is not a server of the cluster",
                 fix: "run the command on a server")

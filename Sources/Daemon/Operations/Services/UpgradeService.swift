@@ -12,10 +12,7 @@ import Runtime
 /// on every machine.
 package actor UpgradeService: Service {
     let runtime: NodeRuntime
-    let executor: ClusterExecutor
-    let host: K3sUpgrade
-    /// For the servers' secret and addresses.
-    let cluster: K3sRestore
+    let host: DatastoreAccess
     let logger: Logger
     var current: UpgradeRun?
     var order: ClusterUpgradeRequest?
@@ -29,13 +26,10 @@ package actor UpgradeService: Service {
     /// How long K3s may take to become ready again; shorter than the coordinator's timeout.
     private static let readyTimeout = Duration.seconds(840)
 
-    package init(runtime: NodeRuntime, executor: ClusterExecutor, k3s: K3sSettings, logger: Logger)
-    {
+    package init(runtime: NodeRuntime, host: DatastoreAccess, logger: Logger) {
         self.runtime = runtime
-        self.executor = executor
+        self.host = host
         self.logger = logger
-        host = K3sUpgrade(k3s: k3s, directory: executor.directory)
-        cluster = K3sRestore(k3s: k3s, directory: executor.directory)
     }
 
     package func run() async throws {
@@ -90,12 +84,12 @@ package actor UpgradeService: Service {
     /// Whether a server sent the request. Servers verify it with their shared secret, and agents by
     /// the sender's address.
     private func isOfServer(_ order: ClusterUpgradeRequest, _ owner: NodeID) async -> Bool {
-        if let proof = try? cluster.proof(of: order, owner: owner) { return proof == order.proof }
+        if let proof = try? host.proof(of: order, owner: owner) { return proof == order.proof }
         let status = await runtime.status()
         guard let address = status.peers.first(where: { $0.id == owner })?.ipv4 else {
             return false
         }
-        return cluster.servers.contains(address)
+        return host.servers.contains(address)
     }
 
     private func executeUpgradeStep(_ order: ClusterUpgradeRequest) async {
@@ -111,7 +105,7 @@ package actor UpgradeService: Service {
             }
             if order.phase == .replace {
                 logger.notice("installed K3s \(answer.text); restarting it")
-                await executor.restart(reason: "K3s was replaced by \(answer.text)")
+                try await host.restart(reason: "K3s was replaced by \(answer.text)")
                 try await waitUntilReady()
             }
             answer.state = .done
@@ -129,9 +123,9 @@ package actor UpgradeService: Service {
         while SystemClock.boot() < end {
             try? await Task.sleep(for: .seconds(2))
             guard await readyMachines().contains(own) else { continue }
-            if cluster.cluster == nil { return }
-            let isReady = try? await runBlocking { [cluster] () throws(HostFailure) in
-                cluster.isReady
+            if host.cluster == nil { return }
+            let isReady = try? await runBlocking { [host] () throws(HostFailure) in
+                host.isReady
             }
             if isReady == true { return }
         }

@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 /// The address families in which a machine has Internet access.
-package struct InternetFamilies: OptionSet, Hashable, Sendable {
+package struct InternetFamilies: OptionSet, Codable, Hashable, Sendable {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) {

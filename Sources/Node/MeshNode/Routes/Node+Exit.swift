@@ -2,7 +2,7 @@ import MeshBase
 import NetAddress
 
 /// Where this machine sends packets that no more specific route covers.
-package enum InternetPath: Hashable, Sendable {
+package enum InternetPath: Codable, Hashable, Sendable {
     /// Through its own default routes.
     case direct
     case nowhere

@@ -1,7 +1,7 @@
 import NetAddress
 
 /// Which chains of another program's firewall get a rule that accepts a flow.
-package enum OpeningPolicy: Hashable, Sendable {
+package enum OpeningPolicy: Codable, Hashable, Sendable {
     case never
     /// Chains whose policy is to drop, as Docker's and ufw's.
     case defaultDeny

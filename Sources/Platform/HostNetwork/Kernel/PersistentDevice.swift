@@ -21,11 +21,15 @@ package final class PersistentDevice: Sendable {
     package let inheritedAddresses: [InterfaceAddress]
     private let device: TunDevice
     private let tell: @Sendable (String) -> Void
+    private let startGuard: @Sendable (String) throws(SystemCallError) -> Release
     private let state: Mutex<State>
+
+    /// Makes a guard put the device aside, and waits for it.
+    package typealias Release = @Sendable () -> Void
 
     private struct State {
         var isPersistent: Bool
-        var end: CleanupGuard?
+        var end: Release?
         var hasEnded = false
     }
 
@@ -33,7 +37,9 @@ package final class PersistentDevice: Sendable {
     ///
     /// - Parameter tell: one sentence for the log, about what went wrong.
     package init(
-        _ device: TunDevice, name: String, mtu: Int, tell: @escaping @Sendable (String) -> Void
+        _ device: TunDevice, name: String, mtu: Int,
+        startGuard: @escaping @Sendable (String) throws(SystemCallError) -> Release,
+        tell: @escaping @Sendable (String) -> Void
     ) throws(NetlinkError) {
         let netlink = try Netlink()
         guard let link = try netlink.interfaces().first(where: { $0.name == device.name }) else {
@@ -45,6 +51,7 @@ package final class PersistentDevice: Sendable {
         self.name = wasLeft ? name : link.name
         self.device = device
         self.tell = tell
+        self.startGuard = startGuard
         inheritedAddresses = link.addresses.filter { !$0.ip.isLinkLocal }
         state = Mutex(State(isPersistent: wasLeft))
         if link.name != self.name {
@@ -65,9 +72,7 @@ package final class PersistentDevice: Sendable {
                 try device.setPersistent(isNeeded)
                 state.isPersistent = isNeeded
                 guard isNeeded else { return }
-                try SystemFile.makeDirectory(RunDirectory.path)
-                state.end = try CleanupGuard(
-                    ["/proc/self/exe", Self.guardArgument, name], lockPath: Self.lockPath(name))
+                state.end = try startGuard(name)
             } catch {
                 tell(
                     "interfaces and routes that depend on \(name) may be lost when the node stops: \(error)"
@@ -82,7 +87,7 @@ package final class PersistentDevice: Sendable {
             guard !state.hasEnded else { return }
             state.hasEnded = true
             if let end = state.end {
-                _ = end.release()
+                end()
             } else if state.isPersistent {
                 try? Self.putAside(name)
             }
@@ -113,6 +118,14 @@ package final class PersistentDevice: Sendable {
     }
 
     // MARK: - Aside and back
+
+    /// Starts the child that puts the device aside when this process exits. Requires root.
+    package static func startGuard(_ name: String) throws(SystemCallError) -> Release {
+        try SystemFile.makeDirectory(RunDirectory.path)
+        let child = try CleanupGuard(
+            ["/proc/self/exe", guardArgument, name], lockPath: lockPath(name))
+        return { _ = child.release() }
+    }
 
     /// The life of the guard: waits for the node's end and gives an exit code.
     package static func runGuard(_ words: [String]) -> Int32 {

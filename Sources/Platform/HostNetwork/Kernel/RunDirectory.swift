@@ -19,6 +19,12 @@ package enum RunDirectory {
             .map { String($0.dropLast(suffix.count)) }
     }
 
+    /// Lets every user open the files whose own mode permits it.
+    static func allowEntering() {
+        var status = stat()
+        if stat(path, &status) == 0 { chmod(path, status.st_mode & 0o7777 | 0o011) }
+    }
+
     static func write(_ text: String, to name: String) throws(SystemCallError) {
         try SystemFile.makeDirectory(path)
         let draft = file(name) + ".new"

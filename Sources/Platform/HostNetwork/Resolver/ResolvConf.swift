@@ -18,7 +18,7 @@ package struct ResolvConf: Hashable, Sendable {
     /// The comment that names the program which wrote it.
     package var origin: String?
 
-    package enum Owner: String, Hashable, Sendable {
+    package enum Owner: String, Codable, Hashable, Sendable {
         case systemdResolved = "systemd-resolved"
         case resolvconf
         case networkManager = "NetworkManager"

@@ -39,6 +39,9 @@ package struct ResolvConfMount: Sendable {
             try SystemFile.write(original, to: Self.originalFile)
             try SystemFile.write(text, to: ownFile)
             try SystemFile.write(SystemFile.realPath(ResolvConf.path) ?? "", to: targetFile)
+            // Whatever the umask, unprivileged processes read these, including the node's own.
+            for path in [Self.originalFile, ownFile] { chmod(path, 0o644) }
+            RunDirectory.allowEntering()
             try SystemFile.cover(ResolvConf.path, with: ownFile)
         } catch {
             throw .system(error)

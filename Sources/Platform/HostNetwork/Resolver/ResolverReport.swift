@@ -1,7 +1,7 @@
 import LinuxIO
 
 /// How this machine resolves names, for people who wonder why.
-package struct ResolverReport: Hashable, Sendable {
+package struct ResolverReport: Codable, Hashable, Sendable {
     package var owner: ResolvConf.Owner
     /// Behind all symbolic links.
     package var path: String

@@ -3,7 +3,7 @@ import MeshBase
 import NetAddress
 
 /// The role that the operator configured (`--role`).
-package enum RolePreference: UInt8, Hashable, Sendable, CaseIterable {
+package enum RolePreference: UInt8, Codable, Hashable, Sendable, CaseIterable {
     /// A server while slots are free, otherwise an agent.
     case auto = 0
     /// Waits for a free server slot instead of becoming an agent.
@@ -15,7 +15,7 @@ package enum RolePreference: UInt8, Hashable, Sendable, CaseIterable {
 }
 
 /// A machine's role in the datastore.
-package enum DatastoreRole: UInt8, Hashable, Sendable {
+package enum DatastoreRole: UInt8, Codable, Hashable, Sendable {
     case server = 1
     case agent = 2
 }
@@ -88,7 +88,7 @@ package struct ClusterPeer: Hashable, Sendable {
 }
 
 /// Identifies a cluster by the generation of its claim and the CA hash in the certified outcome.
-package struct ClusterIdentity: Hashable, Sendable {
+package struct ClusterIdentity: Codable, Hashable, Sendable {
     package var generation: UInt32
     package var caHash: Bytes32
 
@@ -153,7 +153,7 @@ package struct ClusterMember: Hashable, Sendable {
 }
 
 /// A machine that uses the datastore as a client.
-package struct ClusterAgent: Hashable, Sendable {
+package struct ClusterAgent: Codable, Hashable, Sendable {
     package var name: String
     package var node: NodeID
 

@@ -29,7 +29,7 @@ extension K3sPlan {
 }
 
 /// The version that `k3s --version` prints.
-package struct K3sVersion: Hashable, Sendable {
+package struct K3sVersion: Codable, Hashable, Sendable {
     package var major: Int
     package var minor: Int
     /// `v1.32.4+k3s1`

@@ -2,7 +2,7 @@ import MeshBase
 
 /// A machine's maintenance status, such as missed snapshots and expiring certificates. Every
 /// machine publishes its own, so that `status` and `doctor` can show it on any node.
-package struct MaintenanceReport: Hashable, Sendable {
+package struct MaintenanceReport: Codable, Hashable, Sendable {
     /// In the ledger bucket `cluster`.
     package static let key = "upkeep"
 

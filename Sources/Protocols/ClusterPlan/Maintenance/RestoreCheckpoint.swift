@@ -2,8 +2,8 @@ import MeshBase
 
 /// The persisted state of the last restore that involved this machine, so that it can resume or
 /// roll back after a crash at any step.
-package struct RestoreCheckpoint: Hashable, Sendable {
-    package enum Stage: String, Hashable, Sendable {
+package struct RestoreCheckpoint: Codable, Hashable, Sendable {
+    package enum Stage: String, Codable, Hashable, Sendable {
         /// This machine is restoring: the other servers are stopping, and its data is untouched.
         case stopping
         /// This machine is restoring, and its data may be partly overwritten.

@@ -8,7 +8,7 @@ import MeshBase
 ///     tag 1   hash (32) of the settings that all servers share
 ///     tag 2   number of servers (1), if it differs from the policy
 ///     tag 3   index (1) of the mesh's IPv4 address range, if it differs from the token's
-package struct GenesisFacts: Hashable, Sendable {
+package struct GenesisFacts: Codable, Hashable, Sendable {
     /// ``K3sPlan/hash(ofSettings:)`` of the founder's settings; `nil` if the datastore has none, or
     /// if an older release wrote the record.
     package var settings: Bytes32?

@@ -3,7 +3,7 @@ import MeshBase
 import NetAddress
 
 /// What this machine puts into its certificate and its datastore configuration.
-package struct HostIdentity: Hashable, Sendable {
+package struct HostIdentity: Codable, Hashable, Sendable {
     /// The datastore name: the hostname plus six digits of the node ID.
     package var name: String
     package var node: NodeID
@@ -26,7 +26,7 @@ package struct HostIdentity: Hashable, Sendable {
 }
 
 /// A pending join request.
-package struct Admission: Hashable, Sendable {
+package struct Admission: Codable, Hashable, Sendable {
     /// 16 bytes that the grant echoes, so that an old grant cannot satisfy a new request.
     package var nonce: [UInt8]
     package var joiner: HostIdentity
@@ -64,7 +64,7 @@ package struct Admission: Hashable, Sendable {
 }
 
 /// A received grant, passed to the host to be unsealed.
-package struct GrantDelivery: Hashable, Sendable {
+package struct GrantDelivery: Codable, Hashable, Sendable {
     package var sealed: [UInt8]
     /// The nonce that the unsealed grant must contain.
     package var nonce: [UInt8]
@@ -87,7 +87,7 @@ package struct GrantDelivery: Hashable, Sendable {
 }
 
 /// A server that may receive the servers' secret.
-package struct SecretRecipient: Hashable, Sendable {
+package struct SecretRecipient: Codable, Hashable, Sendable {
     package var node: NodeID
     package var key: StaticPublicKey
 
@@ -98,7 +98,7 @@ package struct SecretRecipient: Hashable, Sendable {
 }
 
 /// A transfer of the datastore's leadership to this server.
-package struct LeaderMove: Hashable, Sendable {
+package struct LeaderMove: Codable, Hashable, Sendable {
     /// The members that must not remain the leader.
     package var from: [IPAddress]
     /// This server's member ID.
@@ -109,7 +109,7 @@ package struct LeaderMove: Hashable, Sendable {
 
 /// An operation on this machine. Commands run sequentially, and `stop` also interrupts the running
 /// one.
-package enum HostCommand: Hashable, Sendable {
+package enum HostCommand: Codable, Hashable, Sendable {
     /// Reports `inspected`.
     case inspect
     /// Creates the CA and certificates, and starts a new datastore that cannot outlive the daemon
@@ -155,7 +155,7 @@ package enum HostCommand: Hashable, Sendable {
 }
 
 /// A member as the datastore itself lists it.
-package struct DatastoreMember: Hashable, Sendable {
+package struct DatastoreMember: Codable, Hashable, Sendable {
     package var id: UInt64
     /// Empty until the member has started once.
     package var name: String
@@ -175,7 +175,7 @@ package struct DatastoreMember: Hashable, Sendable {
 }
 
 /// A machine that uses the datastore, as the datastore itself lists it.
-package struct DatastoreClient: Hashable, Sendable {
+package struct DatastoreClient: Codable, Hashable, Sendable {
     package var name: String
     package var ipv4: IPAddress?
 
@@ -186,7 +186,7 @@ package struct DatastoreClient: Hashable, Sendable {
 }
 
 /// The result of a datastore probe.
-package struct Observation: Hashable, Sendable {
+package struct Observation: Codable, Hashable, Sendable {
     /// Whether the local endpoint responds and there is a leader.
     package var isHealthy: Bool
     package var members: [DatastoreMember]
@@ -206,7 +206,7 @@ package struct Observation: Hashable, Sendable {
 }
 
 /// The datastore state found on this machine's disk.
-package enum LocalDatastore: Hashable, Sendable {
+package enum LocalDatastore: Codable, Hashable, Sendable {
     case none
     /// Bootstrapped here, but READY was not recorded.
     case founding(ClusterIdentity)
@@ -219,7 +219,7 @@ package enum LocalDatastore: Hashable, Sendable {
     case retired
 }
 
-package enum StartFailure: String, Hashable, Sendable {
+package enum StartFailure: String, Codable, Hashable, Sendable {
     /// Retry with the existing data.
     case transient
     /// This member was removed from the cluster: archive the data and rejoin.
@@ -233,7 +233,7 @@ package enum StartFailure: String, Hashable, Sendable {
 }
 
 /// Why a joiner must retry later.
-package enum PostponeReason: UInt8, Hashable, Sendable, CaseIterable {
+package enum PostponeReason: UInt8, Codable, Hashable, Sendable, CaseIterable {
     case busy = 1
     /// Another member has not caught up yet.
     case anotherJoining = 2
@@ -263,7 +263,7 @@ package enum PostponeReason: UInt8, Hashable, Sendable, CaseIterable {
     }
 }
 
-package enum JoinRejectionReason: UInt8, Hashable, Sendable, CaseIterable {
+package enum JoinRejectionReason: UInt8, Codable, Hashable, Sendable, CaseIterable {
     case wrongCluster = 1
     /// Another live member has the joiner's address.
     case addressInUse = 2
@@ -292,7 +292,7 @@ package enum JoinRejectionReason: UInt8, Hashable, Sendable, CaseIterable {
 }
 
 /// The result of a command, or an unsolicited event.
-package enum HostReport: Hashable, Sendable {
+package enum HostReport: Codable, Hashable, Sendable {
     case inspected(LocalDatastore)
     /// `facts` are the values to certify with READY.
     case founded(ClusterIdentity, facts: GenesisFacts = GenesisFacts())

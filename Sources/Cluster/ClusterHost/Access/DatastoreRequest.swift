@@ -1,0 +1,88 @@
+import ClusterPlan
+import MeshBase
+import NetAddress
+
+/// Everything that a node can request of its datastore. ``DatastoreAccess`` describes each case.
+///
+/// In the sandbox, these cross from the network process to root, so no case selects a command, a
+/// configuration or a file to write.
+package enum DatastoreRequest: Codable, Sendable {
+    case execute(HostCommand)
+    case shutDown
+    case pause(DatastorePause)
+    case resume
+    case restart(reason: String)
+
+    case takeSnapshot
+    case maintenanceReport
+    case updateCertificate(node: NodeID, ipv6: IPAddress, dnsName: String)
+    case etcdClientAccess
+
+    case cluster
+    case servers
+    case isReady
+    case serves(IPAddress)
+    case checkpoint
+    case remember(RestoreCheckpoint)
+    case restoreProof(ClusterIdentity, number: UInt32, restorer: NodeID)
+    case checkRestore(snapshot: String?, allowsForeign: Bool)
+    case reset(snapshot: String?, number: UInt32)
+    case commit
+
+    case installedVersion
+    case upgradeProof(number: UInt64, hash: Bytes32, path: String, owner: NodeID)
+    case checkUpgrade(path: String, hash: Bytes32?)
+    case upgrade(path: String, hash: Bytes32)
+
+    /// Whether every text is safe where it ends up: in a configuration file, a certificate, a
+    /// `key=value` line or an argument list.
+    package var isValid: Bool {
+        switch self {
+        case .execute(let command): command.isValid
+        case .updateCertificate(_, _, let name): isSafeName(name)
+        case .remember(let note):
+            isSafeArgument(note.snapshot) && note.excluded.allSatisfy(isSafeName)
+        case .checkRestore(let path, _), .reset(let path, _): isSafeArgument(path ?? "")
+        case .upgradeProof(_, _, let path, _), .checkUpgrade(let path, _), .upgrade(let path, _):
+            isSafeArgument(path)
+        case .shutDown, .pause, .resume, .restart, .takeSnapshot, .maintenanceReport,
+            .etcdClientAccess, .cluster, .servers, .isReady, .serves, .checkpoint, .restoreProof,
+            .commit, .installedVersion:
+            true
+        }
+    }
+}
+
+extension HostCommand {
+    fileprivate var isValid: Bool {
+        switch self {
+        case .found(let identity, _, _), .makeRequest(let identity): identity.isValid
+        case .admit(let admission): admission.joiner.isValid
+        case .startJoined(let grant), .startAgent(let grant): grant.identity.isValid
+        // Another program may have added the member, under any name.
+        case .expel(let identity, _, _): isSafeArgument(identity.name)
+        case .inspect, .extendDeadline, .release, .stop, .setAside, .restartExisting, .probe,
+            .evict, .retire, .moveLeader, .shareSecret, .acceptSecret:
+            true
+        }
+    }
+}
+
+extension HostIdentity {
+    fileprivate var isValid: Bool { isSafeName(name) && isSafeName(dnsName) && ipv4.isIPv4 }
+}
+
+/// Whether `text` has only the characters of a hostname, and is not an option or a relative path.
+package func isSafeName(_ text: String) -> Bool {
+    text.utf8.count <= 320 && !text.hasPrefix("-") && !text.hasPrefix("..")
+        && text.unicodeScalars.allSatisfy {
+            $0.isASCII
+                && ($0.properties.isAlphabetic || "0123456789-_.".unicodeScalars.contains($0))
+        }
+}
+
+/// Whether `text` fits on one line and in a path, and is not an option.
+private func isSafeArgument(_ text: String) -> Bool {
+    text.utf8.count < 4_096 && text.utf8.first != UInt8(ascii: "-")
+        && text.utf8.allSatisfy { $0 >= 0x20 }
+}

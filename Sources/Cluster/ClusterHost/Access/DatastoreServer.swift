@@ -1,0 +1,92 @@
+import ClusterPlan
+import FoundationEssentials
+import Glibc
+import MeshBase
+
+/// Performs ``DatastoreRequest``s in a process that has root.
+package struct DatastoreServer: Sendable {
+    private let executor: ClusterExecutor
+    private let k3s: K3sSettings?
+    private let restore: (any DatastoreRestore)?
+
+    /// - Parameter k3s: `nil` for other datastores.
+    /// - Parameter restore: `nil` if the datastore cannot be restored.
+    package init(executor: ClusterExecutor, k3s: K3sSettings?, restore: (any DatastoreRestore)?) {
+        self.executor = executor
+        self.k3s = k3s
+        self.restore = restore
+    }
+
+    /// Validates and performs a request, and returns the result as JSON. Blocks, except for
+    /// `execute`.
+    package func respond(to request: DatastoreRequest) throws(HostFailure) -> Data {
+        guard request.isValid else {
+            let reason = "a name or a path contains characters that are not allowed"
+            // A command has no other way to fail.
+            if case .execute(.admit(let join)) = request {
+                executor.report(.refused(joiner: join.joiner.node, nonce: join.nonce, .badRequest))
+            } else if case .execute = request {
+                executor.report(.failed(reason: reason))
+            }
+            throw HostFailure(reason)
+        }
+        let result = try perform(request)
+        guard let data = try? JSONEncoder().encode(result) else {
+            throw HostFailure("cannot encode the datastore's response")
+        }
+        return data
+    }
+
+    private func perform(_ request: DatastoreRequest) throws(HostFailure) -> any Encodable {
+        let directory = executor.directory
+        let maintenance = DatastoreMaintenance(k3s: k3s, directory: directory)
+        switch request {
+        case .execute(let command): executor.execute(command)
+        case .shutDown: executor.shutDown()
+        case .pause(let pause): try executor.pause(pause)
+        case .resume: executor.resume()
+        case .restart(let reason): executor.restart(reason: reason)
+        case .takeSnapshot: try maintenance.takeSnapshot(at: UInt64(clamping: time(nil)))
+        case .maintenanceReport: return maintenance.report()
+        case .updateCertificate(let node, let ipv6, let name):
+            return try updateEtcdCertificate(in: directory, node: node, ipv6: ipv6, dnsName: name)
+        case .etcdClientAccess: return try EtcdClientAccess(directory: directory)
+        case .cluster: return try restorable().cluster
+        case .servers: return try restorable().servers
+        case .isReady: return try restorable().isReady
+        case .serves(let address): return try restorable().serves(address)
+        case .checkpoint: return try restorable().note
+        case .remember(let note): try restorable().remember(note)
+        case .restoreProof(let cluster, let number, let restorer):
+            return try restorable().proof(cluster, number: number, restorer: restorer)
+        case .checkRestore(let snapshot, let allowsForeign):
+            try restorable().check(snapshot: snapshot, allowsForeign: allowsForeign)
+        case .reset(let snapshot, let number): try restorable().reset(to: snapshot, number: number)
+        case .commit: try restorable().commit()
+        case .installedVersion: return try upgrade().installed()
+        case .upgradeProof(let number, let hash, let path, let owner):
+            let order = ClusterUpgradeRequest(number: number, phase: .check, hash: hash, path: path)
+            return try K3sRestore(k3s: k3sSettings(), directory: directory)
+                .proof(of: order, owner: owner)
+        case .checkUpgrade(let path, let hash):
+            let found = try upgrade().check(path, expecting: hash)
+            return DatastoreAccess.UpgradeFile(version: found.version, hash: found.hash)
+        case .upgrade(let path, let hash): return try upgrade().replace(with: path, hash: hash)
+        }
+        return true
+    }
+
+    private func restorable() throws(HostFailure) -> any DatastoreRestore {
+        guard let restore else { throw HostFailure("this datastore cannot be restored") }
+        return restore
+    }
+
+    private func k3sSettings() throws(HostFailure) -> K3sSettings {
+        guard let k3s else { throw HostFailure("this datastore is not K3s") }
+        return k3s
+    }
+
+    private func upgrade() throws(HostFailure) -> K3sUpgrade {
+        K3sUpgrade(k3s: try k3sSettings(), directory: executor.directory)
+    }
+}

@@ -1,0 +1,88 @@
+import ClusterHost
+import ClusterPlan
+import Configuration
+import Cryptography
+import Logging
+import MeshNode
+import NetAddress
+import ProcessSupport
+
+/// Starts the datastore's server, in the node's own process or in the root helper.
+package struct DatastoreLaunch: Sendable {
+    /// What the datastore needs to know about the mesh. None of it is secret.
+    package struct Mesh: Codable, Sendable {
+        let zone: String
+        let id: String
+        /// Of the mesh's IPv4 range.
+        let prefixLength: Int
+
+        package init(_ config: DaemonOptions, token: NetworkToken) {
+            zone = config.dnsZone ?? "\(token.name).internal"
+            id = token.meshID.hex
+            prefixLength = token.ipv4Range.length
+        }
+    }
+
+    let mesh: Mesh
+    /// `nil` without the mesh interface, which a datastore requires.
+    let datastore: Datastore?
+    private let setup: DatastoreSetup
+
+    /// - Parameter stateDirectory: `nil` if it cannot be determined.
+    package init(_ config: DaemonOptions, mesh: Mesh, stateDirectory: String?) {
+        self.mesh = mesh
+        datastore = config.interfaceName.flatMap { _ in Datastore.of(config.clusterKind) }
+        let places = K3sDirectories(
+            dataDirectory: config.k3sDataDirectory, configDirectory: config.k3sConfigDirectory)
+        let apiAddress = { @Sendable (server: IPAddress) -> IPAddress? in
+            IPPrefix(server, length: mesh.prefixLength).flatMap { Node.serviceAddress(in: $0) }
+        }
+        // The current hostname comes first, so that certificates follow a rename.
+        let names = [config.hostname, Node.controlPlaneName].map { "\($0).\(mesh.zone)" }
+        var setup = DatastoreSetup(
+            config: config, stateDirectory: stateDirectory,
+            apiNames: { names + (apiAddress($0).map { ["\($0)"] } ?? []) },
+            gate: places.gate(stateDirectory: config.stateDirectory))
+        setup.zone = mesh.zone
+        setup.apiAddress = apiAddress
+        self.setup = setup
+    }
+
+    package var runner: DatastoreRunner { datastore?.runner(setup) ?? .etcd }
+
+    /// Paths outside the state directory whose existence means that a datastore was set up.
+    package var dataPaths: [String] { datastore?.k3s?(setup).datastorePaths ?? [] }
+
+    /// Throws if this machine cannot run the datastore.
+    package func check() throws(CommandFailure) {
+        guard setup.config.clusterRole != .none else { return }
+        do throws(DatastorePreflightError) {
+            try Datastore.of(setup.config.clusterKind)?.check(setup)
+        } catch {
+            throw .operating(error.message, fix: error.fix)
+        }
+    }
+
+    /// - Parameter key: decrypts grants.
+    package func start(
+        in stateDirectory: String, key: StaticPrivateKey, logger: Logger,
+        report: @escaping @Sendable (HostReport) -> Void
+    ) -> DatastoreServer {
+        let directory = "\(stateDirectory)/cluster"
+        var host = ClusterExecutor.Settings(
+            directory: directory, privateKey: key, clusterToken: "edgevpn-\(mesh.id)")
+        host.runner = runner
+        host.log = { logger.warning("\($0)") }
+        if let path = datastore?.adminKubeconfig?(setup) {
+            do throws(HostFailure) {
+                try KubeconfigSource(path: path, prefixLength: mesh.prefixLength)
+                    .store(in: directory)
+            } catch {
+                logger.warning("`cluster kubeconfig` cannot use the shared API address: \(error)")
+            }
+        }
+        return DatastoreServer(
+            executor: ClusterExecutor(settings: host, report: report), k3s: datastore?.k3s?(setup),
+            restore: datastore?.restore?(setup, directory))
+    }
+}

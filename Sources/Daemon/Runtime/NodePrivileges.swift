@@ -1,0 +1,70 @@
+import HostNetwork
+import LinuxIO
+import Logging
+import MeshBase
+import MeshNode
+import NetAddress
+import Storage
+
+/// What a node needs root for, except for its datastore. Calls block.
+package protocol NodePrivileges: Sendable {
+    /// Reaches the state directory.
+    var fileSystem: any FileSystem { get }
+    /// Whether the service manager is restarting this process.
+    var isServiceRestarting: Bool { get }
+
+    func stateLocation(chosen: String?) throws(StorageError) -> StateLocation
+    func hardwareFingerprint() -> Bytes32
+    /// This machine's own pod networks.
+    func podNetworks(stateDirectory: String) -> [IPPrefix]
+    /// Returns a descriptor for a ``BoundedTextFile``.
+    func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32
+    func startDeviceGuard(_ interface: String) throws(SystemCallError) -> PersistentDevice.Release
+    /// - Parameter intent: `nil` for a node without an interface.
+    func makeHost(_ intent: HostIntent?, logger: Logger) throws(SystemCallError) -> any HostControl
+    /// The commands that would let the interface's traffic in; `nil` if the rules cannot be read.
+    func firewallRemedies(interface: String) -> [String]?
+    func resolverReport() -> ResolverReport?
+}
+
+/// Uses the privileges of this process.
+package struct OwnPrivileges: NodePrivileges {
+    package init() {}
+
+    package var fileSystem: any FileSystem { LinuxFileSystem() }
+    package var isServiceRestarting: Bool { ServiceRestart.isUnderWay }
+
+    package func stateLocation(chosen: String?) throws(StorageError) -> StateLocation {
+        try StateLocation.find(chosen: chosen)
+    }
+
+    package func hardwareFingerprint() -> Bytes32 { HardwareFingerprint.current() }
+
+    package func podNetworks(stateDirectory: String) -> [IPPrefix] {
+        LocalPods.ownNetworks(stateDirectory: stateDirectory)
+    }
+
+    package func createFoundingLog(_ path: String) throws(SystemCallError) -> Int32 {
+        try BoundedTextFile.create(path)
+    }
+
+    package func startDeviceGuard(
+        _ interface: String
+    ) throws(SystemCallError) -> PersistentDevice.Release {
+        try PersistentDevice.startGuard(interface)
+    }
+
+    package func makeHost(
+        _ intent: HostIntent?, logger: Logger
+    ) throws(SystemCallError) -> any HostControl {
+        try HostReconciler(intent) { text, isWarning in
+            logger.log(level: isWarning ? .warning : .notice, "\(text)")
+        }
+    }
+
+    package func firewallRemedies(interface: String) -> [String]? {
+        HostFirewall.read()?.remedies(for: .input(from: interface, policy: .never))
+    }
+
+    package func resolverReport() -> ResolverReport? { ResolverReport() }
+}

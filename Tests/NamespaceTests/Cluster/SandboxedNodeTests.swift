@@ -1,0 +1,69 @@
+import Foundation
+import Testing
+
+@Suite("Least privilege") struct SandboxedNodeTests {
+    private static let fields = [
+        "Uid", "Gid", "Groups", "CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb", "NoNewPrivs",
+        "Seccomp",
+    ]
+
+    @Test("Only the node drops its privileges, and it exits with its helper")
+    func onlyTheNodeIsConfined() async throws {
+        try await withClusterLab(count: 1, policy: ["--nodes", "1"]) { cluster in
+            let node = cluster.nodes[0]
+            let root = try privileges(at: "/proc/self")
+            try node.start(["--shards", "2"])
+            try await cluster.settle([node], servers: 1, agents: 0, within: .seconds(90))
+            var daemon = try #require(node.daemon)
+
+            // CAP_NET_BIND_SERVICE, CAP_NET_ADMIN and CAP_NET_RAW.
+            let (network, none) = ("0000000000003400", "0000000000000000")
+            let user = "65523 65523 65523 65523"
+            let confined = [user, user, "", none, network, network, network, none, "1", "2"]
+            let tasks = "/proc/\(daemon.identifier)/task"
+            let threads = try FileManager.default.contentsOfDirectory(atPath: tasks)
+                .compactMap { try? privileges(at: "\(tasks)/\($0)") }
+            #expect(threads.count > 5)
+            #expect(Set(threads) == [confined])
+            let helper = try #require(node.helper())
+            #expect(try privileges(at: "/proc/\(helper)") == root)
+            #expect(try privileges(at: "/proc/\(try #require(node.datastore()))") == root)
+            #expect(try await node.ask(["doctor"]).output.contains("handled as user 65523"))
+
+            // Earlier releases require this.
+            let foreign = try await node.host.run(["find", node.state, "!", "-uid", "0"])
+            #expect(foreign.isEmpty)
+
+            kill(helper, SIGKILL)
+            #expect(try await daemon.end(within: waitLimit) == 1)
+            #expect(daemon.output.contains("the root helper has exited"), "\(daemon.output)")
+
+            // Without the capabilities to change its user, the node still runs.
+            let cases: [(options: [String], wrapper: [String], reason: String)] = [
+                (["--sandbox", "off"], [], "the sandbox option is off"),
+                ([], ["setpriv", "--bounding-set", "-setuid"], "requires CAP_SETUID"),
+            ]
+            for (options, wrapper, reason) in cases {
+                try node.start(options, wrapper: wrapper)
+                try await cluster.settle([node], servers: 1, agents: 0, within: .seconds(90))
+                daemon = try #require(node.daemon)
+                #expect(try privileges(at: "/proc/\(daemon.identifier)").first == "0 0 0 0")
+                #expect(node.helper() == nil)
+                #expect(try await node.ask(["doctor"]).output.contains(reason))
+                daemon.send(SIGTERM)
+                #expect(try await daemon.end(within: waitLimit) == 0)
+            }
+        }
+    }
+
+    /// Returns the values of ``fields`` in a directory of /proc.
+    private func privileges(at directory: String) throws -> [String] {
+        guard let status = Lab.contents(of: "\(directory)/status"), !status.isEmpty else {
+            throw CocoaError(.fileNoSuchFile)
+        }
+        let lines = status.split(separator: "\n").map { $0.split(whereSeparator: \.isWhitespace) }
+        return Self.fields.map { field in
+            lines.first { $0.first == "\(field):" }?.dropFirst().joined(separator: " ") ?? "missing"
+        }
+    }
+}
