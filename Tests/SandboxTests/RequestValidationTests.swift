@@ -60,6 +60,25 @@ struct RequestValidationTests {
         #expect(!policy.allows(request))
     }
 
+    @Test("A file that the node could have written is recognized, also behind a link")
+    func forgedFiles() throws {
+        let directory = NSTemporaryDirectory() + "forged-\(UUID().uuidString)"
+        try FileManager.default.createDirectory(
+            atPath: directory, withIntermediateDirectories: false)
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        for (name, mode): (String, mode_t) in [("ledger", 0o700), ("k3s", 0o755), ("open", 0o666)] {
+            try SystemFile.write("", to: "\(directory)/\(name)")
+            chmod("\(directory)/\(name)", mode)
+        }
+        #expect(symlink("ledger", "\(directory)/link") == 0)
+        let policy = StateFilePolicy(directory: directory, dataPaths: [])
+        let forged = ["ledger", "k3s", "open", "link"].filter {
+            policy.isWritable("\(directory)/\($0)", by: geteuid() + 1)
+        }
+        #expect(forged == ["ledger", "open", "link"])
+        #expect(policy.isWritable("\(directory)/k3s", by: geteuid()))
+    }
+
     @Test("A host request must concern the node's own interface")
     func interfaces() throws {
         var intent = HostIntent(interface: "edgevpn0")

@@ -26,8 +26,8 @@ static const char *const allowed[] = {
     // Signals and time
     "clock_getres", "clock_gettime", "clock_nanosleep", "gettimeofday", "nanosleep", "pause",
     "restart_syscall", "rt_sigaction", "rt_sigpending", "rt_sigprocmask", "rt_sigreturn",
-    "rt_sigtimedwait", "sigaltstack", "signalfd4", "time", "timerfd_create", "timerfd_gettime",
-    "timerfd_settime",
+    "rt_sigsuspend", "rt_sigtimedwait", "sigaltstack", "signalfd4", "time", "timerfd_create",
+    "timerfd_gettime", "timerfd_settime", "times",
     // The process and the machine
     "getegid", "geteuid", "getgid", "getpid", "getppid", "getrandom", "getrlimit", "getrusage",
     "getuid", "prlimit64", "sysinfo", "uname", "wait4",

@@ -1,3 +1,5 @@
+import Glibc
+import LinuxIO
 import Storage
 
 /// The calls of ``FileSystem`` that take a path. The others work on the descriptor that `open` returns.
@@ -42,7 +44,9 @@ package struct StateFilePolicy: Sendable {
                 ["\(directory)/\($0)", "\(directory)/\($0)\(Self.temporarySuffix)"]
             })
         ancestors = Set(
-            directory.indices.filter { directory[$0] == "/" }.map { String(directory[..<$0]) } + [
+            directory.indices.dropFirst().filter { directory[$0] == "/" }.map {
+                String(directory[..<$0])
+            } + [
                 "/"
             ])
         visible = Set(
@@ -65,6 +69,15 @@ package struct StateFilePolicy: Sendable {
         case .rename(let source, let target): writable.contains(source) && writable.contains(target)
         case .remove(let path): writable.contains(path) || isTemporary(path)
         }
+    }
+
+    /// Whether the network process, which runs as `user`, could have written the file at `path`. That
+    /// process cannot rename files or create links, so it cannot swap the file after this check.
+    package func isWritable(_ path: String, by user: UInt32) -> Bool {
+        var status = stat()
+        guard let real = SystemFile.realPath(path), stat(real, &status) == 0 else { return false }
+        return status.st_uid == user || status.st_mode & S_IWOTH != 0
+            || writable.contains { SystemFile.realPath($0) == real }
     }
 
     /// A start removes every temporary file, including those of other releases.

@@ -141,6 +141,11 @@ extension RootHelper {
 
     private func perform(_ request: DatastoreRequest) throws -> Response {
         let server = try require(session.withLock { $0.datastore })
+        if let path = request.inputFile, policy.isWritable(path, by: setup.user) {
+            throw HelperFailure(
+                "\(path) could have been written by the node's unprivileged process; use a copy "
+                    + "that only root can write, outside the state directory")
+        }
         defer { if case .shutDown = request { session.withLock { $0.datastore = nil } } }
         return Response(call: 0, body: try server.respond(to: request))
     }

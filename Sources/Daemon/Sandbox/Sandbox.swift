@@ -36,7 +36,7 @@ package enum Sandbox {
             logger.warning("running as root, without the sandbox: \(obstacle)")
             return (nil, SandboxModel(inactiveBecause: obstacle))
         }
-        let setup = try HelperSetup(start)
+        let setup = try HelperSetup(start, user: user)
         try setup.launch(start.config).check()
         if let name = start.config.interfaceName { PersistentDevice.waitForPreviousGuard(name) }
         do throws(SystemCallError) {
@@ -85,6 +85,8 @@ package enum Sandbox {
 /// The helper's first message. It is sent before privileges are dropped, and is the only one that the
 /// helper trusts: every path and program that the helper uses follows from it.
 struct HelperSetup: Codable, Sendable {
+    /// Of the network process.
+    let user: UInt32
     let configFile: String?
     let inputs: SettingsLoader.Inputs
     let mesh: DatastoreLaunch.Mesh
@@ -94,7 +96,8 @@ struct HelperSetup: Codable, Sendable {
     private let chosenStateDirectory: String?
     private let hasCluster: Bool
 
-    init(_ start: StartSettings) throws(CommandFailure) {
+    init(_ start: StartSettings, user: UInt32) throws(CommandFailure) {
+        self.user = user
         configFile = start.loader.configFile
         inputs = start.inputs
         mesh = DatastoreLaunch.Mesh(start.config, token: start.token)

@@ -9,11 +9,12 @@ import Testing
 
     @Test("Only the node drops its privileges, and it exits with its helper")
     func onlyTheNodeIsConfined() async throws {
-        try await withClusterLab(count: 1, policy: ["--nodes", "1"]) { cluster in
+        try await withClusterLab(count: 3, policy: ["--nodes", "3"]) { cluster in
             let node = cluster.nodes[0]
             let root = try privileges(at: "/proc/self")
             try node.start(["--shards", "2"])
-            try await cluster.settle([node], servers: 1, agents: 0, within: .seconds(90))
+            for other in cluster.nodes.dropFirst() { try other.start() }
+            try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(90))
             var daemon = try #require(node.daemon)
 
             // CAP_NET_BIND_SERVICE, CAP_NET_ADMIN and CAP_NET_RAW.
@@ -25,10 +26,19 @@ import Testing
                 .compactMap { try? privileges(at: "\(tasks)/\($0)") }
             #expect(threads.count > 5)
             #expect(Set(threads) == [confined])
+            // A thread that retries a denied system call never sleeps.
+            for thread in try FileManager.default.contentsOfDirectory(atPath: tasks) {
+                try await eventually("thread \(thread) sleeps") {
+                    Lab.contents(of: "\(tasks)/\(thread)/stat")?.contains(") R ") != true
+                }
+            }
             let helper = try #require(node.helper())
             #expect(try privileges(at: "/proc/\(helper)") == root)
             #expect(try privileges(at: "/proc/\(try #require(node.datastore()))") == root)
             #expect(try await node.ask(["doctor"]).output.contains("handled as user 65523"))
+
+            let forged = try await node.ask(["cluster", "restore", "\(node.state)/ledger"])
+            #expect(forged.output.contains("could have been written"), "\(forged.output)")
 
             // Earlier releases require this.
             let foreign = try await node.host.run(["find", node.state, "!", "-uid", "0"])
@@ -45,7 +55,7 @@ import Testing
             ]
             for (options, wrapper, reason) in cases {
                 try node.start(options, wrapper: wrapper)
-                try await cluster.settle([node], servers: 1, agents: 0, within: .seconds(90))
+                try await cluster.settle(cluster.nodes, servers: 3, agents: 0, within: .seconds(90))
                 daemon = try #require(node.daemon)
                 #expect(try privileges(at: "/proc/\(daemon.identifier)").first == "0 0 0 0")
                 #expect(node.helper() == nil)

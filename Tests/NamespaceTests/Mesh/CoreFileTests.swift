@@ -65,9 +65,8 @@ struct CoreFileTests {
                     "unix:\(lab.directory)/api",
                 ]
             let daemon = try host.start(command)
-            try await eventually("the node answers\n\(daemon.output)") {
-                FileManager.default.fileExists(atPath: "\(lab.directory)/api")
-            }
+            // The socket exists before the crash handler does.
+            try await daemon.waitForOutput("notice: starting")
             // Positive control: another process does dump core.
             let other = try host.start(allowed + ["sleep", "60"])
             try await eventually("it sleeps") {
