@@ -84,6 +84,7 @@ let package = Package(
             name: "CLwIPSystem", path: "Sources/C/CLwIPSystem", pkgConfig: "lwip",
             providers: [.apt(["liblwip-dev"])]),
         .target(name: "CLwIP", dependencies: ["CLwIPSystem"], path: "Sources/C/CLwIP"),
+        .target(name: "CWebAssets", path: "Sources/C/CWebAssets"),
         .target(name: "CChecksum", path: "Sources/C/CChecksum"),
         .target(
             name: "CPacketCipher", dependencies: ["CSodium"], path: "Sources/C/CPacketCipher",
@@ -139,6 +140,10 @@ let package = Package(
         module(
             "Services/BridgedSockets",
             ["LinuxIO", "MeshBase", "NetAddress", "PathDiscovery", "Transport", logging]),
+        .target(
+            name: "WebPage",
+            dependencies: values + ["CWebAssets", "Configuration", "HTTPAPI", "LinuxIO"],
+            path: "Sources/Services/WebPage", exclude: ["Assets"], swiftSettings: settings),
 
         // Cluster: the datastore drivers
         module(
@@ -156,14 +161,14 @@ let package = Package(
             "Daemon/Operations",
             values + cores + [
                 "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
-                "PortForwarding", "ProcessSupport", "Runtime", logging,
+                "PortForwarding", "ProcessSupport", "Runtime", "WebPage", logging,
             ]),
         module(
             "Daemon/Daemon",
             values + cores + [
                 "ClusterHost", "Configuration", "DataPlane", "HTTPAPI", "HostNetwork", "Kairos",
                 "LinuxIO", "MeshNode", "Operations", "PortForwarding", "ProcessSupport", "Runtime",
-                "Storage", "YAML",
+                "Storage", "WebPage", "YAML",
                 boringSSL, logging,
             ]),
         module(
@@ -340,6 +345,9 @@ let package = Package(
                 "Runtime", "Configuration", "Storage", "MeshNode", "ClusterPlan", "Consensus",
                 "AdminLog", "Ledger", "LinuxIO", "Membership", "ProcessSupport", logging,
             ]),
+        tests(
+            "WebPageTests", ["Configuration", "HTTPAPI", "MeshBase", "NetAddress", "WebPage"],
+            exclude: ["Browser"]),
         tests("ProcessSupportTests", ["ProcessSupport"]),
         tests("EdgeVPNTests", ["EdgeVPN", "MeshNode"]),
         tests("TunnelTests", ["Cryptography", "MeshBase", "Tunnel"]),

@@ -5,7 +5,7 @@ import Testing
 private let layers: [String: Int] = [
     "MeshBase": 0, "CSodium": 0, "CLinux": 0, "CNetlink": 0, "CPacketCipher": 0,
     "CFileSystem": 0, "CProcess": 0, "COpenSSL": 0, "CChecksum": 0,
-    "CQRCode": 0, "CLwIP": 0, "CLwIPSystem": 0,
+    "CQRCode": 0, "CLwIP": 0, "CLwIPSystem": 0, "CWebAssets": 0,
     "Cryptography": 1, "NetAddress": 1,
     "WireGuard": 2, "Kademlia": 2, "PathDiscovery": 2, "DNS": 2, "Membership": 2, "Ledger": 2,
     "Consensus": 2, "ClusterPlan": 2, "Pairing": 2, "Proxy": 2, "AdminLog": 2,
@@ -13,6 +13,7 @@ private let layers: [String: Int] = [
     "DataPlane": 4, "Storage": 4, "Configuration": 4, "Transport": 4,
     "HostNetwork": 5, "Simulator": 5, "YAML": 5, "HTTPAPI": 5, "ProcessSupport": 5,
     "DNSService": 6, "PortForwarding": 6, "BridgedSockets": 6, "ClusterHost": 6, "Kairos": 6,
+    "WebPage": 6,
     "Runtime": 7, "Tunnel": 7,
     "Operations": 8,
     "Daemon": 10,

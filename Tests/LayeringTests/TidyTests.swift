@@ -94,6 +94,18 @@ struct TidyTests {
         #expect(code == 0, "\(output)")
     }
 
+    @Test(
+        "ESLint and the type checker find no problem in the web page",
+        arguments: [
+            ["eslint", "Sources/Services/WebPage/Assets", "Tests/WebPageTests/Browser"],
+            ["tsc", "--project", "Sources/Services/WebPage/Assets/jsconfig.json"],
+        ])
+    func javaScriptIsChecked(_ command: [String]) throws {
+        // A Node.js that is not Debian's does not search Debian's modules.
+        let (code, output) = try SourceTree.output(of: ["NODE_PATH=/usr/share/nodejs"] + command)
+        #expect(code == 0, "\(output)")
+    }
+
     @Test("swift format finds no problem")
     func theFormatterHasNothingToSay() throws {
         let (code, output) = try SourceTree.output(of: [

@@ -62,6 +62,15 @@ extension DocumentedRoute {
                     + "options apply before the response. An error leaves the node unchanged.",
                 request: OptionChange.self),
             Self(ReloadConfig.self, "reloadConfig", "Reread the configuration files"),
+            Self(
+                CreateLogin.self, "createLogin", "Create a one-time login for the web page",
+                "`listen` is `ADDRESS:PORT` (default: a free port on 127.0.0.1). The node listens "
+                    + "there until the last login and session have expired."),
+            Self(
+                CreateReadOnlyLogin.self, "createReadOnlyLogin",
+                "Create a read-only login for the web page on loopback",
+                "Read-only access to the API is enough."),
+            Self(CloseWebPage.self, "closeWebPage", "End all logins and sessions of the web page"),
             Self(CheckConfig.self, "checkConfig", "Validate the node's configuration files"),
             Self(route: "GET /metrics", id: "scrapeMetrics", summary: "Get Prometheus metrics"),
             Self(route: "GET /v1/metrics", id: "getMetrics", summary: "Get Prometheus metrics"),

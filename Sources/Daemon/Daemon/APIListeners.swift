@@ -4,6 +4,7 @@ import HTTPAPI
 import Logging
 import ProcessSupport
 import Runtime
+import WebPage
 
 /// Where the API of a node listens.
 enum APIListeners {
@@ -96,4 +97,11 @@ struct APIService: Service {
     func run() async throws {
         try await server.run(routes)
     }
+}
+
+/// Closes the web page's listeners when the node stops.
+struct WebPageService: Service {
+    let server: WebPageServer
+
+    func run() async { await server.run() }
 }

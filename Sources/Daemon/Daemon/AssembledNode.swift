@@ -102,6 +102,7 @@ package struct AssembledNode: Sendable {
         }
         node.settings = self.settings
         let routes = Routes(on: node)
+        services.append(WebPageService(server: node.webPage))
         services += servers.map { APIService(server: $0, routes: routes) }
         self.service = service
         self.renewal = renewal

@@ -4,6 +4,7 @@ import MeshBase
 import MeshNode
 import PortForwarding
 import Runtime
+import WebPage
 
 /// An operation on a running node. Each has its own file in this directory, with its arguments,
 /// route, response, implementation and errors.
@@ -22,6 +23,7 @@ package struct RunningNode: Sendable {
     package var ciphers: [PacketCipherModel] = []
     /// `nil` if the node's options cannot be changed through the API.
     package var settings: (any SettingsManager)?
+    package let webPage = WebPageServer()
     /// `nil` without an interface.
     package var firewall: FirewallService?
     /// `nil` unless the node has no interface and a proxy is configured.

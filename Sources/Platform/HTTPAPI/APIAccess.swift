@@ -41,11 +41,11 @@ final class APIAccess: Sendable {
     }
 
     /// Returns the error for a request that `level` does not allow, or `nil`.
-    static func problem(_ level: Level, method: String) -> APIError? {
+    static func problem(_ level: Level, isRead: Bool) -> APIError? {
         switch level {
         case .everything: nil
         case .reading:
-            method == "GET"
+            isRead
                 ? nil
                 : APIError(
                     .refused, "permission denied: this user has read-only access to the API",

@@ -6,6 +6,17 @@ struct APIExchange: Sendable {
     let connection: APIConnection
     let head: HTTPRequestHead
     let body: [UInt8]
+
+    /// HEAD is handled as GET, without the body.
+    var request: APIRequest {
+        var request = APIRequest(
+            method: head.method == .HEAD ? "GET" : head.method.rawValue, target: head.uri,
+            body: body)
+        for (name, value) in head.headers {
+            request.headers[name.lowercased(), default: []].append(value)
+        }
+        return request
+    }
 }
 
 /// An HTTP connection that reads a request, hands it to the server and writes the response.
@@ -83,12 +94,13 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
         hasPendingRequest = false
         isClosing = !keepAlive
         lastUse = .now()
-        let headers: HTTPHeaders = [
+        var headers: HTTPHeaders = [
             "content-type": response.contentType,
             "content-length": "\(response.body.count)",
             "cache-control": "no-store",
             "connection": keepAlive ? "keep-alive" : "close",
         ]
+        for (name, value) in response.headers { headers.add(name: name, value: value) }
         let status = HTTPResponseStatus(statusCode: response.status)
         let head = HTTPResponseHead(version: .http1_1, status: status, headers: headers)
         channel.write(HTTPServerResponsePart.head(head), promise: nil)

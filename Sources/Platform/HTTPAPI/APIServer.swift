@@ -11,6 +11,8 @@ package struct APIListenError: Error, Hashable, Sendable, CustomStringConvertibl
     package var message: String
     /// How to fix it, in one sentence.
     package var fix: String
+    /// The reason alone, if the system rejected the address.
+    package var cause: String?
 
     package var description: String { "\(message); \(fix)" }
 }
@@ -92,9 +94,24 @@ package struct APIServer: Sendable {
 
     /// Serves until the task is cancelled, then closes.
     package func run(_ routes: Routes) async throws {
+        try await serve { await answer($0, routes) }
+    }
+
+    /// Serves like ``run(_:)``, but leaves authorization to `respond`.
+    package func run(authorizingIn respond: @escaping @Sendable (APIRequest) async -> APIResponse)
+        async throws
+    {
+        try await serve { await respond($0.request) }
+    }
+
+    private func serve(_ respond: @escaping @Sendable (APIExchange) async -> APIResponse)
+        async throws
+    {
         await withDiscardingTaskGroup { tasks in
             for await exchange in connections.requests {
-                tasks.addTask { await answer(exchange, routes) }
+                tasks.addTask {
+                    exchange.connection.respond(await respond(exchange), to: exchange.head)
+                }
             }
             listener.close(promise: nil)
         }
@@ -108,24 +125,18 @@ package struct APIServer: Sendable {
         try await group.shutdownGracefully()
     }
 
-    private func answer(_ exchange: APIExchange, _ routes: Routes) async {
-        let connection = exchange.connection
+    private func answer(_ exchange: APIExchange, _ routes: Routes) async -> APIResponse {
         let user: UInt32? =
-            if case .unix = address { await connection.channel.peerUser() } else { nil }
-        let head = exchange.head
-        let response: APIResponse
-        if let refusal = refusal(of: head, user: user) {
-            response = refusal
-        } else {
-            response = await routes.respond(
-                to: APIRequest(method: method(of: head), target: head.uri, body: exchange.body))
-        }
-        connection.respond(response, to: head)
+            if case .unix = address { await exchange.connection.channel.peerUser() } else { nil }
+        let request = exchange.request
+        let isRead = routes.allowsReadOnlyClients(request)
+        if let refusal = refusal(of: exchange.head, user: user, isRead: isRead) { return refusal }
+        return await routes.respond(to: request)
     }
 
     /// - Parameter user: the UID of a unix socket's client.
     /// - Returns: `nil` if the request is allowed.
-    private func refusal(of head: HTTPRequestHead, user: UInt32?) -> APIResponse? {
+    private func refusal(of head: HTTPRequestHead, user: UInt32?, isRead: Bool) -> APIResponse? {
         let level =
             user.map { APIAccess.level(ofUser: $0) }
             ?? access.level(ofHeaders: head.headers["authorization"])
@@ -137,14 +148,9 @@ package struct APIServer: Sendable {
                 return APIResponse(ErrorModel(problem), status: 403)
             }
         }
-        return APIAccess.problem(level, method: method(of: head)).map {
+        return APIAccess.problem(level, isRead: isRead).map {
             APIResponse(ErrorModel($0), status: user == nil ? 401 : 403)
         }
-    }
-
-    /// HEAD is handled as GET, without the body.
-    private func method(of head: HTTPRequestHead) -> String {
-        head.method == .HEAD ? "GET" : head.method.rawValue
     }
 }
 
@@ -195,7 +201,7 @@ private func mappingBindError<Result: Sendable>(
         throw APIListenError(
             message: "the API cannot listen on \(address): \(describe(error))",
             fix: "choose another address with --api unix:PATH or --api ADDRESS:PORT, or "
-                + "pass --api off")
+                + "pass --api off", cause: describe(error))
     }
 }
 

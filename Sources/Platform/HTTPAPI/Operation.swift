@@ -11,6 +11,8 @@ package protocol Operation: Sendable {
     associatedtype Answer: Codable & Sendable
 
     static var route: Route { get }
+    /// Whether read-only access is enough, although the method is not GET.
+    static var allowsReadOnlyClients: Bool { get }
 
     /// Decodes the operation from a request.
     init(_ arguments: Arguments) throws(APIError)
@@ -21,6 +23,7 @@ package protocol Operation: Sendable {
 }
 
 extension Operation {
+    package static var allowsReadOnlyClients: Bool { false }
     package var arguments: Arguments { Arguments() }
 }
 

@@ -4,6 +4,8 @@ package struct APIRequest: Hashable, Sendable {
     /// Path and query as the client wrote them.
     package var target: String
     package var body: [UInt8]
+    /// The values of each header, by lowercase name. Only servers set it.
+    package var headers: [String: [String]] = [:]
 
     package init(method: String, target: String, body: [UInt8] = []) {
         self.method = method
@@ -25,13 +27,15 @@ package struct APIResponse: Hashable, Sendable {
     package var status: Int
     package var body: [UInt8]
     package var contentType = "application/json"
+    /// Additional headers, by lowercase name.
+    package var headers: [String: String] = [:]
 
     package init(status: Int, body: [UInt8]) {
         self.status = status
         self.body = body
     }
 
-    init(_ value: some Encodable, status: Int = 200) {
+    package init(_ value: some Encodable, status: Int = 200) {
         do {
             self.init(status: status, body: try encodeJSON(value))
         } catch {
@@ -57,6 +61,7 @@ package struct Endpoint: Sendable {
 
     let route: Route
     let respond: Respond
+    private(set) var allowsReadOnlyClients: Bool = false
 
     package init(_ route: Route, respond: @escaping Respond) {
         self.route = route
@@ -68,6 +73,7 @@ package struct Endpoint: Sendable {
         self.init(Action.route) { arguments throws(APIError) in
             APIResponse(try await Action(arguments).perform(on: node))
         }
+        allowsReadOnlyClients = Action.allowsReadOnlyClients
     }
 }
 
@@ -95,6 +101,11 @@ package struct Routes: Sendable {
         } catch {
             return APIResponse(error)
         }
+    }
+
+    /// Whether a client with read-only access may send `request`.
+    package func allowsReadOnlyClients(_ request: APIRequest) -> Bool {
+        request.method == "GET" || (try? find(request))?.0.allowsReadOnlyClients == true
     }
 
     private func find(_ request: APIRequest) throws(APIError) -> (Endpoint, Arguments) {

@@ -13,8 +13,9 @@ import Storage
 //     | evd<pid>lan            br0                      |
 //     +-------------------------------------------------+
 //
-// None of this is visible on the host. Each lab has a lock file in /run/edgevpn-demo, held while
-// its demo runs, so that the next demo can clean up after a killed one.
+// None of this is visible on the host, except for a kept demo's link to the first node. Each lab has
+// a lock file in /run/edgevpn-demo, held while its demo runs, so that the next demo can clean up
+// after a killed one.
 
 /// The namespaces, processes and files of one demo.
 struct DemoLab: Sendable {
@@ -83,6 +84,21 @@ struct DemoLab: Sendable {
             try ip("-n", node.namespace, "link", "set", "eth0", "up")
             mkdir(node.directory, 0o700)
         }
+    }
+
+    /// Links the host to `node`, for a browser. The link disappears with the node's namespace.
+    ///
+    /// - Returns: the node's address on the link.
+    func connectHost(to node: DemoNode) throws(CommandFailure) -> String {
+        // Each demo has its own /30 in the benchmarking range (RFC 2544).
+        let subnet = getpid() % 16_384
+        let address = { (host: Int32) in "198.19.\(subnet / 64).\(subnet % 64 * 4 + host)" }
+        try ip("link", "add", tag, "type", "veth", "peer", "name", "host0", "netns", node.namespace)
+        try ip("address", "add", "\(address(1))/30", "dev", tag)
+        try ip("link", "set", tag, "up")
+        try ip("-n", node.namespace, "address", "add", "\(address(2))/30", "dev", "host0")
+        try ip("-n", node.namespace, "link", "set", "host0", "up")
+        return address(2)
     }
 
     private func ip(_ arguments: String...) throws(CommandFailure) {

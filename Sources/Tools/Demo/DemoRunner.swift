@@ -200,11 +200,25 @@ struct DemoRunner {
     }
 
     /// Instructions for inspecting a demo that was run with `--keep`.
-    var directions: String {
+    func directions() async -> String {
         let node = lab.nodes[0]
+        let page: String
+        do {
+            let listen = "\(try lab.connectHost(to: node)):8080"
+            let login = try await APIClient(node.api).ask(CreateLogin(listen: listen))
+            page = """
+                Open the web page of \(node.hostname) within \(login.expiresInSeconds / 60) minutes:
+                  \(login.url)
+                To get another login URL:
+                  edgevpn-swift ui --api \(node.api) --listen \(listen)
+                """
+        } catch {
+            page = "The web page is not available: \(error)"
+        }
         return """
 
-            The nodes are still running. To inspect them:
+            The nodes are still running. \(page)
+            To inspect the nodes:
               edgevpn-swift peers --api \(node.api)
               ip netns exec \(node.namespace) ip address
             To remove them:

@@ -45,7 +45,7 @@ package struct DemoSession {
         try present(show.report, show.summary)
         if keep, success {
             show.lab.keep()
-            if !isSilent { print(show.directions) }
+            if !isSilent { print(await show.directions()) }
             return
         }
         if !success, !isSilent, Interruption.signal == nil { print(show.logs()) }

@@ -19,7 +19,11 @@ struct DemoCommand: AsyncParsableCommand {
     @Option(name: .long, help: "Select the datastore to bootstrap: etcd or none.")
     var cluster = "etcd"
 
-    @Flag(name: .long, help: "Leave the nodes running. Remove them later with --clean.")
+    @Flag(
+        name: .long,
+        help:
+            "Leave the nodes running, and print the URL of the web page. Remove them later with --clean."
+    )
     var keep = false
 
     @Flag(name: .long, help: "Remove what earlier demos left behind, then exit.")

@@ -44,7 +44,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 name: "Inspect",
                 subcommands: [
                     StatusCommand.self, PeersCommand.self, PingCommand.self, DoctorCommand.self,
-                    IdentityCommand.self,
+                    UICommand.self, IdentityCommand.self,
                 ]),
             CommandGroup(
                 name: "Network",

@@ -47,6 +47,10 @@ package struct OptionModel: Codable, Hashable, Sendable {
     package var restartPending: Bool = false
     /// That other value; absent if it is the default.
     package var runningValues: [String]?
+    /// The help text; present for live options.
+    package var help: String?
+    /// Whether the option takes several values; present for live options.
+    package var isList: Bool?
 
     init(_ option: NodeOption, _ setting: Setting?) {
         name = option.rawValue
@@ -55,6 +59,7 @@ package struct OptionModel: Codable, Hashable, Sendable {
         source = setting?.source.rawValue ?? "default"
         location = setting?.location
         live = option.isLive
+        if live { (help, isList) = (option.help, option.isList) }
     }
 }
 

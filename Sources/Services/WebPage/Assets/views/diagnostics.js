@@ -1,0 +1,31 @@
+import { Resource } from "../api.js";
+import { button, card, finding, heading, loaded } from "../components.js";
+import { html, redraw } from "../dom.js";
+import { counted, since } from "../format.js";
+
+/** @type {Resource<DoctorReport>} the probes take seconds, so they are not repeated often */
+const report = new Resource("/v1/doctor", 60);
+/** @type {{level: string, title: string, tone: Tone}[]} */
+const groups = [
+  { level: "problem", title: "Problems", tone: "bad" },
+  { level: "note", title: "Notes", tone: "neutral" },
+  { level: "good", title: "Passed", tone: "good" },
+];
+
+/** @param {import("../mesh.js").Mesh} mesh */
+export function diagnosticsView(mesh) {
+  const body = loaded(report, ({ findings }) => [
+    !findings.some(({ level }) => level === "problem") &&
+      html("div", { class: "notice good" }, finding("good", `${mesh.self.name} is healthy.`)),
+    ...groups.map(({ level, title, tone }) => {
+      const rows = findings.filter((entry) => entry.level === level);
+      return rows.length > 0 && card(title, rows.map(({ text, fix, code }) => finding(tone, text, fix, code)),
+        html("small", {}, counted(rows.length, "check")));
+    }),
+  ]);
+  return [
+    heading("Diagnostics", report.pending ? "Running the checks…" : `Checked ${since(report.time)}.`,
+      button("Run again", () => { report.refresh(); redraw(); })),
+    body,
+  ];
+}

@@ -1,0 +1,88 @@
+import { trafficChart } from "../chart.js";
+import {
+  badge, card, empty, eventList, finding, heading, machineLink, searchField, stateBadge, statistic,
+} from "../components.js";
+import { html } from "../dom.js";
+import { milliseconds, rate } from "../format.js";
+import { busyRate, meshMap } from "../map.js";
+import { isReachable, traffic } from "../mesh.js";
+import { clusterStatistic, findingTones } from "./cluster.js";
+
+/** @typedef {import("../mesh.js").Mesh} Mesh */
+
+const listLimit = 5;
+let query = "";
+
+/** @param {Mesh} mesh */
+export function overviewView(mesh) {
+  return [
+    heading("Overview", `The mesh as seen from ${mesh.self.name}.`),
+    problems(mesh),
+    statistics(mesh),
+    html("div", { class: "columns wide-first" },
+      card("Mesh", meshMap(mesh, query), searchField("Find a machine", query, (text) => { query = text; })),
+      html("div", { class: "stack" }, card("Traffic", trafficChart(mesh.self.history)), attention(mesh))),
+    html("div", { class: "columns" },
+      card("Recent changes", eventList(mesh.events.slice(0, listLimit))),
+      card("Busiest paths", busiest(mesh))),
+  ];
+}
+
+/** @param {Mesh} mesh */
+function problems({ status }) {
+  const findings = (status.cluster.findings ?? []).filter(({ level }) => level !== "note");
+  const rows = [
+    ...findings.map(({ level, text }) => finding(findingTones[level], text)),
+    ...(status.node.warnings ?? []).map((text) => finding("warning", text)),
+  ];
+  const tone = findings.some(({ level }) => level === "outage") ? "bad" : "warning";
+  return rows.length > 0 && html("div", { class: `notice ${tone}`, "data-key": "problems" },
+    html("div", {}, rows.slice(0, 3)),
+    html("a", { href: "#/diagnostics", class: "button small" }, rows.length > 3 ? `Show all ${rows.length}`
+      : "Show fixes"));
+}
+
+/** @param {Mesh} mesh */
+function statistics(mesh) {
+  const present = mesh.machines.filter(({ state }) => state !== "left");
+  const up = present.filter(isReachable).length;
+  const down = present.filter(({ state }) => state === "down").length;
+  const left = mesh.machines.length - present.length;
+  /** @param {string} kind */
+  const paths = (kind) => mesh.peers.filter(({ path }) => path === kind).length;
+  const latencies = mesh.peers.flatMap(({ now }) => now.rtt ?? []).sort((a, b) => a - b);
+  const absent = [down && `${down} down`, present.length - up - down && `${present.length - up - down} not seen`,
+    left && `${left} left`].filter(Boolean).join(", ");
+  return html("div", { class: "statistics" },
+    statistic("Machines up", `${up} of ${present.length}`, absent || "All reachable",
+      down ? "bad" : absent ? "neutral" : "good", "#/machines"),
+    statistic("Direct paths", `${paths("direct")} of ${paths("direct") + paths("relay")}`,
+      paths("relay") ? `${paths("relay")} relayed` : "None relayed", paths("relay") ? "warning" : "good", "#/machines"),
+    statistic("Median latency", milliseconds(latencies[latencies.length >> 1]),
+      latencies.length ? `Slowest ${milliseconds(latencies.at(-1))}` : "No peer is reachable", undefined, "#/machines"),
+    clusterStatistic(mesh, "#/cluster"));
+}
+
+/**
+ * Lists failed machines, then relayed ones.
+ * @param {Mesh} mesh
+ */
+function attention(mesh) {
+  const failed = mesh.peers.filter(({ state }) => state === "down" || state === "suspect");
+  const machines = [...failed, ...mesh.peers.filter(({ state, path }) => state === "up" && path === "relay")];
+  if (!machines.length) return card("Needs attention", empty("No machine is down or relayed."));
+  return card("Needs attention",
+    html("ul", { class: "rows" }, machines.slice(0, listLimit).map((machine) =>
+      html("li", { "data-key": machine.id }, machineLink(machine),
+        machine.state === "up" ? badge("Relayed", "warning") : stateBadge(machine)))),
+    machines.length > listLimit && html("a", { href: "#/machines" }, `All ${machines.length}`));
+}
+
+/** @param {Mesh} mesh */
+function busiest(mesh) {
+  const machines = mesh.peers.filter((machine) => traffic(machine) > busyRate)
+    .sort((a, b) => traffic(b) - traffic(a)).slice(0, listLimit);
+  if (!machines.length) return empty("All paths are idle.");
+  return html("ul", { class: "rows" }, machines.map((machine) =>
+    html("li", { "data-key": machine.id }, machineLink(machine), html("small", {}, rate(traffic(machine))))));
+}

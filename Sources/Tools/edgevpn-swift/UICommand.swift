@@ -1,0 +1,69 @@
+import ArgumentParser
+import HTTPAPI
+import NetAddress
+import Operations
+import ProcessSupport
+
+struct UICommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "ui", abstract: "Print a one-time login URL for the node's web page.",
+        discussion: """
+            The node serves the page until every login and session has expired. A user with \
+            read-only access to the API gets a read-only login.
+
+            To open the page of a remote machine, forward its port:
+
+              ssh -L 8080:127.0.0.1:8080 root@MACHINE
+              edgevpn-swift ui --listen 127.0.0.1:8080
+            """)
+
+    @Flag(name: .long, help: "Create a login that cannot change anything.")
+    var readOnly = false
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "Serve the page on this address, with plain HTTP. (default: a free port on 127.0.0.1)",
+            valueName: "address:port"))
+    var listen: String?
+    @Flag(name: .long, help: "End all logins and sessions, and stop serving the page.")
+    var close = false
+    @OptionGroup var node: APIOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        if close {
+            guard !readOnly, listen == nil else {
+                throw CommandFailure.usageError(
+                    "--close", "this flag creates no login", fix: "omit --read-only and --listen")
+            }
+            return try output.show(try await node.ask(CloseWebPage())) { "closed the web page" }
+        }
+        let login = try await createLogin()
+        try output.show(login) { login.url }
+        guard !output.json else { return }
+        printError(
+            "note: this URL grants \(login.readOnly ? "read-only" : "full") access; it works once, "
+                + "within \(login.expiresInSeconds / 60) minutes")
+        if let address = listen.flatMap({ SocketAddress($0) }), !address.ip.isLoopback {
+            printError(
+                "warning: the page uses plain HTTP; open it only through the mesh or another "
+                    + "network that you trust")
+        }
+    }
+
+    private func createLogin() async throws -> LoginModel {
+        let client = try node.client()
+        do throws(APIClientError) {
+            return try await client.ask(CreateLogin(listen: listen, readOnly: readOnly))
+        } catch {
+            guard case .answered(let problem) = error else { throw error }
+            if problem.kind == .notFound {
+                throw CommandFailure.operating(
+                    "the running node is an earlier release that has no web page",
+                    fix: ServiceCommands.current.restartAdvice)
+            }
+            guard problem.kind == .refused, listen == nil else { throw error }
+        }
+        return try await client.ask(CreateReadOnlyLogin())
+    }
+}
