@@ -20,6 +20,7 @@ private func serving(
 ) async throws {
     let server = try await APIServer.bind(to: address)
     server.admit(bearer: "secret")
+    server.admit(readOnlyBearer: "reader")
     try await withThrowingTaskGroup { tasks in
         tasks.addTask { try await server.run(node.routes) }
         try await body(APIClient(server.address, bearer: "secret"))
@@ -172,6 +173,18 @@ struct ServerTests {
                 _ = try await APIServer.bind(to: client.address)
             }
             #expect(failure?.fix.contains("--api") == true)
+        }
+    }
+
+    @Test("The read-only bearer token allows GET, and gets 403 for every other method")
+    func readOnlyBearer() async throws {
+        try await serving(.tcp(SocketAddress(ip: .v4(0x7F00_0001), port: 0))) { client in
+            let reader = APIClient(client.address, bearer: "reader")
+            for method in ["GET", "PUT", "POST", "DELETE"] {
+                let target = method == "GET" ? "/v1/status" : "/v1/ledger/a/b"
+                let answer = try await reader.send(APIRequest(method: method, target: target))
+                #expect(answer.status == (method == "GET" ? 200 : 403), "\(method)")
+            }
         }
     }
 

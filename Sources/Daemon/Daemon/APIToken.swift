@@ -7,11 +7,15 @@ import Storage
 /// state directory, with mode 0600.
 package enum APIToken {
     private static let fileName = "api-token"
+    /// The file of a second token, which allows only GET requests.
+    static let readOnlyFileName = "api-token-read-only"
     /// 32 random bytes in hexadecimal digits.
     private static let length = 64
 
     /// Returns the node's token, and generates one if it is missing or damaged.
-    static func forNode(stateDirectory: String) throws(CommandFailure) -> String {
+    static func forNode(
+        stateDirectory: String, fileName: String = fileName
+    ) throws(CommandFailure) -> String {
         let path = "\(stateDirectory)/\(fileName)"
         if let known = read(path) { return known }
         var generator = SystemRandomNumberGenerator()

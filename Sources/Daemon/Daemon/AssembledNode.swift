@@ -68,6 +68,9 @@ package struct AssembledNode: Sendable {
             guard case .tcp = server.address else { continue }
             let location = try StateLocation.find(chosen: config.stateDirectory)
             server.admit(bearer: try APIToken.forNode(stateDirectory: location.path))
+            server.admit(
+                readOnlyBearer: try APIToken.forNode(
+                    stateDirectory: location.path, fileName: APIToken.readOnlyFileName))
         }
         var node = RunningNode(service.runtime, zone: zone, version: productVersion)
         node.proxy = service.proxy

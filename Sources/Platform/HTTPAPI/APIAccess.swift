@@ -7,18 +7,18 @@ import Synchronization
 /// On a unix socket, root and the user running the node have full access. Any other user who can
 /// open the socket has read-only access. The kernel reports the user (`SO_PEERCRED`, unix(7)).
 ///
-/// On TCP, a request with the bearer token (RFC 6750 section 2.1) has full access. All other
-/// requests are rejected.
+/// On TCP, a request with the bearer token (RFC 6750 section 2.1) has full access, and one with
+/// the read-only token has read-only access. All other requests are rejected.
 final class APIAccess: Sendable {
     enum Level: Sendable {
         case everything, reading, nothing
     }
 
     /// Empty until the node has loaded its token. Until then, all requests are rejected.
-    private let bearer = Mutex<[UInt8]>([])
+    private let bearers = Mutex<[Level: [UInt8]]>([:])
 
-    func setBearer(_ text: String) {
-        bearer.withLock { $0 = Array(text.utf8) }
+    func setBearer(_ text: String, for level: Level) {
+        bearers.withLock { $0[level] = Array(text.utf8) }
     }
 
     /// Returns the access level that these `Authorization` headers grant.
@@ -27,12 +27,15 @@ final class APIAccess: Sendable {
         let words = header.split(separator: " ")
         guard words.count == 2, words[0].lowercased() == "bearer" else { return .nothing }
         let given = Array(words[1].utf8)
-        return bearer.withLock { known in
-            guard !known.isEmpty, known.count == given.count else { return .nothing }
+        // If both tokens are the same, the lower level applies.
+        let granted = [Level.reading, .everything].first { level in
+            guard let known = bearers.withLock({ $0[level] }), known.count == given.count else {
+                return false
+            }
             // Compare in constant time.
-            let difference = zip(known, given).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) }
-            return difference == 0 ? .everything : .nothing
+            return zip(known, given).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0
         }
+        return granted ?? .nothing
     }
 
     /// Returns the access level of a unix socket client.
@@ -48,8 +51,9 @@ final class APIAccess: Sendable {
             method == "GET"
                 ? nil
                 : APIError(
-                    .refused, "permission denied: this user has read-only access to the API",
-                    fix: "retry as root, or as the user that runs the node")
+                    .refused, "permission denied: this client has read-only access to the API",
+                    fix: "retry as root, or as the user that runs the node; over TCP, send the "
+                        + "token in api-token")
         case .nothing:
             APIError(
                 .invalid, "the API bearer token is missing or wrong",

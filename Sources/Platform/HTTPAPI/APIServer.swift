@@ -74,7 +74,12 @@ package struct APIServer: Sendable {
 
     /// Sets the bearer token for TCP. Until then, all TCP requests are rejected.
     package func admit(bearer: String) {
-        access.setBearer(bearer)
+        access.setBearer(bearer, for: .everything)
+    }
+
+    /// Sets the bearer token that allows only GET requests over TCP.
+    package func admit(readOnlyBearer: String) {
+        access.setBearer(readOnlyBearer, for: .reading)
     }
 
     private static func configure(
@@ -132,13 +137,13 @@ package struct APIServer: Sendable {
         if case .tcp(let listening) = address {
             let problem = OriginCheck.problem(
                 host: head.headers["host"], origin: head.headers["origin"], listening: listening,
-                hasToken: level == .everything)
+                hasToken: level != .nothing)
             if let problem {
                 return APIResponse(ErrorModel(problem), status: 403)
             }
         }
         return APIAccess.problem(level, method: method(of: head)).map {
-            APIResponse(ErrorModel($0), status: user == nil ? 401 : 403)
+            APIResponse(ErrorModel($0), status: level == .nothing ? 401 : 403)
         }
     }
 

@@ -50,6 +50,9 @@ extension MeshTests {
                 let bearer = try String(
                     contentsOfFile: "\(machines[3].state)/api-token", encoding: .utf8)
                 secrets["dora's API token"] = Data(bearer.utf8.prefix(64))
+                secrets["dora's read-only API token"] = try Data(
+                    contentsOf: URL(filePath: "\(machines[3].state)/api-token-read-only")
+                ).prefix(64)
 
                 var places: [String: Data] = [:]
                 for (machine, process) in zip(machines, processes) {
