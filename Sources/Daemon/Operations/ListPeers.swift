@@ -5,6 +5,7 @@ import MeshBase
 import MeshNode
 import NetAddress
 import PathDiscovery
+import ProcessSupport
 import WireGuard
 
 /// Lists this node's peers.
@@ -15,7 +16,7 @@ package struct ListPeers: NodeOperation {
 
     package func perform(on node: RunningNode) async -> [PeerModel] {
         let status = await node.runtime.status()
-        return status.peers.map { PeerModel($0, names: status.names) }
+        return status.peers.map { PeerModel($0, in: status) }
     }
 }
 
@@ -38,15 +39,34 @@ package struct PeerModel: Codable, Hashable, Sendable {
         case relay
     }
 
+    /// Whether the path in `path` is known to work.
+    package enum PathState: String, Codable, Hashable, Sendable, CaseIterable {
+        /// The path responds to probes.
+        case active
+        /// No path is needed, so none is probed. `path` is the last one used, if any.
+        case idle
+        /// The path does not respond, and the node is looking for another.
+        case probing
+    }
+
     package var id: String
     package var hostname: String?
     package var ipv4: String?
     package var ipv6: String?
     package var state: State
+    /// Seconds since this node last received a packet from the peer; absent if it has received none
+    /// since it started.
+    package var lastSeenSeconds: Double?
+    /// Absent, like every other field about the path, if the peer is dead or has left.
     package var path: Path?
+    package var pathState: PathState?
     /// The underlay address in use, as `address:port`.
     package var endpoint: String?
+    /// The newest round trip measured on the path in use, and the seconds since then.
     package var rttMs: Double?
+    package var rttAgeSeconds: Double?
+    /// The fraction of the last 16 probes of that path that were lost, from 0 to 1.
+    package var lossRatio: Double?
     /// Seconds since the newest handshake was completed.
     package var lastHandshakeSeconds: Double?
     package var rxBytes: UInt64?
@@ -70,39 +90,55 @@ package struct PeerModel: Codable, Hashable, Sendable {
     /// an exit node.
     package var exit: [String]?
 
-    /// - Parameter names: hostnames by node ID.
-    init(_ peer: MemberStatus, names: [NodeID: String]) {
+    /// Whether the peer is alive or suspect.
+    package var isOnline: Bool { state == .alive || state == .suspect }
+
+    /// The hostname, or the short ID while the hostname is unknown.
+    package var displayName: String { hostname ?? shortID(id) }
+
+    init(_ peer: MemberStatus, in status: NodeStatus) {
         id = "\(peer.id)"
         hostname = peer.hostname
         ipv4 = peer.ipv4.map { "\($0)" }
         ipv6 = "\(peer.ipv6)"
         state = State(peer.state)
-        path = peer.endpoint.map(Path.init)
-        endpoint = peer.endpoint.flatMap { $0.isRelayed ? nil : "\($0)" }
-        rttMs = peer.roundTrip?.inMilliseconds
+        lastSeenSeconds = peer.lastSeen.map { max(0, (status.time - $0).inSeconds) }
         lastHandshakeSeconds = peer.sinceHandshake?.inSeconds
         rxBytes = peer.receivedBytes
         txBytes = peer.sentBytes
         suite = peer.suite.map(name)
-        if peer.refusesJoined { refusesJoined = true }
         exit = peer.offeredExit?.names
-        if let path = peer.path, path.address != nil { add(path, names: names) }
+        // The node remembers a departed peer's path only to try it first if the peer returns.
+        guard state != .dead, state != .left else { return }
+        path = peer.endpoint.map(Path.init)
+        endpoint = peer.endpoint.flatMap { $0.isRelayed ? nil : "\($0)" }
+        if peer.refusesJoined { refusesJoined = true }
+        pathState =
+            switch peer.path?.condition {
+            case .active: .active
+            case .probing: .probing
+            case .idle, nil: .idle
+            }
+        if let path = peer.path, path.address != nil { add(path, in: status) }
     }
 
-    private mutating func add(_ path: PathReport, names: [NodeID: String]) {
+    private mutating func add(_ path: PathReport, in status: NodeStatus) {
+        let age = { (sample: RoundTripSample) in (status.time - sample.time).inSeconds }
         via = path.stream.map { $0 == .tls ? "tls" : "tcp" }
-        relay = path.relay.map { names[$0] ?? $0.short }
+        relay = path.relay.map { status.names[$0] ?? $0.short }
         pathReason =
             path.isGuessing ? "birthday punching: probing ports" : path.reason.rawValue
         ways = path.paths.filter(\.isUsable).map {
             PathModel(
                 address: $0.address.isRelayed ? "relayed" : "\($0.address)",
-                rttMs: $0.roundTrip?.inMilliseconds, lost: $0.lost)
+                rttMs: $0.lastSample?.value.inMilliseconds, rttAgeSeconds: $0.lastSample.map(age),
+                lost: $0.lost)
         }
         if !path.candidates.isEmpty { candidates = path.candidates.map { "\($0)" } }
-        if rttMs == nil {
-            rttMs = path.paths.first { $0.address == path.address }?.roundTrip?.inMilliseconds
-        }
+        if path.condition != .idle { lossRatio = path.loss }
+        guard path.condition != .probing else { return }
+        rttMs = path.sample?.value.inMilliseconds
+        rttAgeSeconds = path.sample.map(age)
     }
 }
 
@@ -110,7 +146,9 @@ package struct PeerModel: Codable, Hashable, Sendable {
 package struct PathModel: Codable, Hashable, Sendable {
     /// `address:port`, or `relayed`.
     package var address: String
+    /// The newest round trip, and the seconds since it was measured.
     package var rttMs: Double?
+    package var rttAgeSeconds: Double?
     /// How many of the last 16 probes were lost.
     package var lost: Int
 }

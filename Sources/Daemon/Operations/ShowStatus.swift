@@ -68,7 +68,7 @@ package struct StatusModel: Codable, Hashable, Sendable {
 
     package init(_ status: NodeStatus, version: String, cluster: ClusterModel) {
         node = NodeModel(status, version: version)
-        peers = status.peers.map { PeerModel($0, names: status.names) }
+        peers = status.peers.map { PeerModel($0, in: status) }
         self.cluster = cluster
         dht = DHTModel(status.dht)
         drops = status.drops

@@ -1,3 +1,4 @@
+import DataPlane
 import LinuxIO
 import MeshBase
 import MeshNode
@@ -27,9 +28,14 @@ extension NodeRuntime {
     /// Returns the status including the cluster findings, which requires examining every machine.
     package func statusWithFindings() -> NodeStatus {
         var status = status()
-        status.cluster.findings = node.clusterFindings(at: SystemClock.boot())
+        let health = node.clusterHealth(at: SystemClock.boot())
+        status.cluster.findings = health.findings
+        if !health.voters.isEmpty { status.servers = (health.voters.count, health.responding) }
         return status
     }
+
+    /// The keys of the packet threads' counters in ``NodeStatus/drops``, which omits zeros.
+    package static let packetDropKeys: [String] = PacketDropReason.allCases.map { "packet \($0)" }
 
     /// The mesh's name in the token, which is not unique.
     package var meshName: String { node.configuration.token.name }

@@ -3,6 +3,9 @@ import MeshBase
 // MARK: - Input
 
 extension SwimInstance {
+    /// When an authenticated packet last arrived from a member; `nil` if none has.
+    package func lastHeard(from node: NodeID) -> BootInstant? { members[node]?.lastHeard }
+
     /// Records an authenticated packet from `node`, which proves it alive regardless of rumors.
     package mutating func heard(
         from node: NodeID, at now: BootInstant, into actions: inout [SwimAction]

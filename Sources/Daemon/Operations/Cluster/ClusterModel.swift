@@ -22,7 +22,25 @@ package struct ClusterModel: Codable, Hashable, Sendable {
         case alarm
     }
 
+    /// The phase and the findings, in one word.
+    package enum Health: String, Codable, Hashable, Sendable, CaseIterable {
+        /// `--cluster none`.
+        case none
+        /// This machine is waiting for the bootstrap, or is joining.
+        case pending
+        case healthy
+        /// Something is broken, but the cluster is still available.
+        case degraded
+        /// The cluster is down, or this machine cannot use it.
+        case unavailable
+    }
+
     package var phase: Phase
+    /// Absent in responses from older nodes.
+    package var health: Health?
+    /// The number of voting servers, and how many of them respond; absent until they are known.
+    package var servers: Int?
+    package var serversResponding: Int?
     package var generation: Int?
     /// The founder's node ID, which is the same on every node.
     package var founder: String?
@@ -42,6 +60,9 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     package var leaseVoters: [String]?
     /// The age of the newest datastore snapshot on any machine; absent if there is none.
     package var snapshotAgeSeconds: UInt64?
+    /// When the first K3s certificate on any machine, and the first CA, expires.
+    package var certificateExpiryUnixSeconds: UInt64?
+    package var caExpiryUnixSeconds: UInt64?
     /// The cluster's problems, most severe first; absent if there are none.
     package var findings: [FindingModel]?
 
@@ -50,6 +71,19 @@ package struct ClusterModel: Codable, Hashable, Sendable {
     package var works: Bool {
         (phase == .ready || phase == .joined)
             && !(findings ?? []).contains { $0.level == .outage }
+    }
+
+    /// The value of ``health``, also for a response that lacks it.
+    package var derivedHealth: Health {
+        let levels = (findings ?? []).map(\.level)
+        switch phase {
+        case .none: return .none
+        case .refused, .fenced, .alarm: return .unavailable
+        case .waiting, .claiming, .starting, .joining:
+            return levels.contains(.outage) ? .unavailable : .pending
+        case .ready, .joined:
+            return !works ? .unavailable : levels.contains(.problem) ? .degraded : .healthy
+        }
     }
 }
 
@@ -81,10 +115,14 @@ extension RunningNode {
         var model = ClusterModel(status)
         let upkeep = await runtime.upkeep()
         model.snapshotAgeSeconds = upkeep.machines.compactMap(\.snapshotAgeSeconds).min()
+        model.certificateExpiryUnixSeconds =
+            upkeep.machines.compactMap(\.certificateExpiryUnixSeconds).min()
+        model.caExpiryUnixSeconds = upkeep.machines.compactMap(\.caExpiryUnixSeconds).min()
         let findings =
             await firewallFindings(status) + (model.findings ?? [])
             + upkeep.findings.map(FindingModel.init)
         model.findings = findings.isEmpty ? nil : findings
+        model.health = model.derivedHealth
         return model
     }
 }
@@ -96,6 +134,8 @@ extension ClusterModel {
         let cluster = status.cluster
         let hasPolicy = founding.quorum > 0
         phase = Phase(rawValue: cluster.phase.rawValue) ?? .none
+        servers = status.servers?.voting
+        serversResponding = status.servers?.responding
         generation = hasPolicy ? Int(founding.generation) : nil
         founder = founding.owner.map { "\($0)" }
         role =

@@ -28,6 +28,9 @@ package struct MachineUpkeepModel: Codable, Hashable, Sendable {
     package var snapshotAgeSeconds: UInt64?
     /// Days until the first expiry among the certificates that K3s renews at startup.
     package var certificateDays: Int?
+    /// When the first of those certificates, and the first CA, expires.
+    package var certificateExpiryUnixSeconds: UInt64?
+    package var caExpiryUnixSeconds: UInt64?
     /// The K3s version.
     package var version: String?
 
@@ -35,6 +38,8 @@ package struct MachineUpkeepModel: Codable, Hashable, Sendable {
         self.hostname = hostname
         snapshotAgeSeconds = report.newestSnapshot.map { now > $0 ? now - $0 : 0 }
         certificateDays = report.certificateExpiry.map { $0 > now ? Int(($0 - now) / 86_400) : 0 }
+        certificateExpiryUnixSeconds = report.certificateExpiry
+        caExpiryUnixSeconds = report.caExpiry
         version = report.version.isEmpty ? nil : report.version
     }
 }

@@ -6,6 +6,11 @@ import MeshBase
 extension Node {
     /// Returns the cluster problems that this machine sees, most severe first.
     package func clusterFindings(at now: BootInstant) -> [ClusterFinding] {
+        clusterHealth(at: now).findings
+    }
+
+    /// Returns the inputs from which the findings and the quorum follow.
+    package func clusterHealth(at now: BootInstant) -> ClusterHealthState {
         var revoked = trust.rules.revokedNodes
         if ownStatus == .revoked { revoked.insert(id) } else { revoked.remove(id) }
         var evidence = cluster.coordinator.evidence(
@@ -15,7 +20,7 @@ extension Node {
             evidence.machines[id]?.standing = ClusterJoinStatus(
                 preference: configuration.clusterRole, obstacle: .alarm)
         }
-        return evidence.findings
+        return evidence
     }
 
     /// Operators often check the status before a suspicion has expired.

@@ -34,7 +34,6 @@ package struct Member: Sendable {
     package var sessions: [TransportSession] = []
     /// Whether the ledger and bootstrap protocols can send to the member now.
     package var isConnected = false
-    package var roundTrip: Duration?
     /// Control frames that wait for a session, oldest first.
     var waiting = BoundedDeque<[UInt8]>(capacity: Member.waitingLimit)
     /// The path MTU search; `nil` until there is a session.

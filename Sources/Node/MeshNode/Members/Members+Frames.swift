@@ -57,9 +57,7 @@ extension Members {
         _ id: UInt32, from member: NodeID, _ context: inout StepContext
     ) {
         guard let ping = pings.removeValue(forKey: id) else { return }
-        let roundTrip = context.now.boot - ping.sentAt
-        known[member]?.roundTrip = roundTrip
-        context.act(.pong(id: id, roundTrip: roundTrip))
+        context.act(.pong(id: id, roundTrip: context.now.boot - ping.sentAt))
     }
 
     mutating func expirePings(_ context: inout StepContext) {

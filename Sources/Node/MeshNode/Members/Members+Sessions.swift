@@ -234,7 +234,6 @@ extension Members {
             pathSelected(path, for: member, &context)
         }
         guard introduction.isProven else { return }
-        if let roundTrip = introduction.roundTrip { known[member]?.roundTrip = roundTrip }
         if wantsSession(with: member) { requestSession(with: member, &context) }
     }
 

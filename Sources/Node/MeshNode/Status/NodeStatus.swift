@@ -48,6 +48,10 @@ package struct NodeStatus: Sendable {
     package var exit: ExitStatus?
     /// The families that this machine forwards as an exit node; `nil` if it is not one.
     package var offeredExit: InternetFamilies?
+    /// When the snapshot was taken.
+    package var time: BootInstant
+    /// The datastore's voting servers. Set together with the cluster's findings, if any is known.
+    package var servers: (voting: Int, responding: Int)?
 }
 
 package struct MemberStatus: Sendable {
@@ -57,7 +61,8 @@ package struct MemberStatus: Sendable {
     package var ipv6: IPAddress
     package var state: MemberState
     package var endpoint: SocketAddress?
-    package var roundTrip: Duration?
+    /// When this node last received a packet from the member; `nil` if it has received none.
+    package var lastSeen: BootInstant?
     /// The time since the last completed handshake.
     package var sinceHandshake: Duration?
     package var receivedBytes: UInt64
@@ -82,7 +87,8 @@ extension Node {
                 id: node, hostname: names[node], ipv4: member.ipv4,
                 ipv6: member.certificate.ipv6, state: member.state,
                 endpoint: member.endpoint.map { reachability.paths.remote(of: $0) },
-                roundTrip: member.roundTrip,
+                lastSeen: [membership.swim.lastHeard(from: node), member.activity?.received]
+                    .compactMap { $0 }.max(),
                 sinceHandshake: tunnel?.lastHandshake.map { now - $0 },
                 receivedBytes: traffic.received, sentBytes: traffic.sent,
                 suite: member.sending == nil ? nil : tunnel?.suite,
@@ -106,7 +112,7 @@ extension Node {
                 mode: configuration.dht.mode,
                 status: reachability.dht?.agent.node.status ?? .off), routes: routeStatus,
             guests: guestStatus(at: now), pods: podStatus, exit: exitStatus,
-            offeredExit: records.facts.offeredExit)
+            offeredExit: records.facts.offeredExit, time: now)
     }
 
     /// Finds a member by node ID, unique ID prefix, hostname or overlay address.

@@ -110,10 +110,8 @@ extension ClusterHealthState {
 
     private var quorumFindings: [ClusterFinding] {
         guard !hasQuorum, isMajorityUnreachable || condition != .starting else { return [] }
-        // Reachable servers cannot work without a quorum, so do not count them as failed.
-        let answering = isMajorityUnreachable ? present : answering
         var finding = ClusterFinding(
-            issue: .quorumLost(answering: answering, voters: voters.count), machine: nil, name: "",
+            issue: .quorumLost(answering: responding, voters: voters.count), machine: nil, name: "",
             isOwn: false)
         finding.unreachableServers = unreachableServers.map(name)
         return [finding]

@@ -136,6 +136,10 @@ extension ClusterHealthState {
     /// Whether unreachable machines alone explain a lost quorum.
     var isMajorityUnreachable: Bool { present * 2 <= voters.count }
 
+    /// The number of responding voters to report. Reachable servers cannot work without a quorum,
+    /// so they do not count as failed while the majority is unreachable.
+    package var responding: Int { isMajorityUnreachable ? present : answering }
+
     /// The unreachable servers.
     var unreachableServers: [NodeID] {
         members.compactMap(\.node).filter { machines[$0]?.presence != .here }

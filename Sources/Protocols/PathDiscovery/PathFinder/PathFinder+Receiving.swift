@@ -138,21 +138,19 @@ extension PathFinder {
             welcome.bootNonce, of: node, at: source, random: &random, into: &actions)
         messages.acceptBoot(welcome.bootNonce, of: node)
         recordObserved(welcome.observed, by: node, at: source, now: now, into: &actions)
-        introduce(
-            credential, welcome, at: source, isProven: true, roundTrip: roundTrip, into: &actions)
+        introduce(credential, welcome, at: source, isProven: true, into: &actions)
         validatePath(to: node, at: source, roundTrip: roundTrip, now: now, into: &actions)
     }
 
     private func introduce(
         _ credential: PeerCredential, _ message: ContactMessage, at address: SocketAddress,
-        isProven: Bool, roundTrip: Duration? = nil, into actions: inout [PathAction]
+        isProven: Bool, into actions: inout [PathAction]
     ) {
         actions.append(
             .introduced(
                 PeerIntroduction(
                     peer: credential, credential: message.credential, suites: message.suites,
-                    capabilities: message.capabilities, address: address, isProven: isProven,
-                    roundTrip: roundTrip)))
+                    capabilities: message.capabilities, address: address, isProven: isProven)))
     }
 
     // MARK: - Member messages

@@ -1,6 +1,16 @@
 import MeshBase
 import NetAddress
 
+/// What a node currently knows about the selected path to a member.
+package enum PathCondition: Hashable, Sendable {
+    /// The path responds to probes.
+    case active
+    /// Neither node needs a path, so none is probed.
+    case idle
+    /// A path is needed, and the selected one does not respond.
+    case probing
+}
+
 /// A summary of the paths to a member, for status output.
 package struct PathReport: Hashable, Sendable {
     /// The peer's address, or the virtual address of a relay channel.
@@ -14,6 +24,11 @@ package struct PathReport: Hashable, Sendable {
     package let candidates: [SocketAddress]
     /// Whether port guessing is in progress.
     package let isGuessing: Bool
+    package let condition: PathCondition
+    /// The newest RTT of the selected path.
+    package let sample: RoundTripSample?
+    /// The fraction of the selected path's recent probes that were lost; `nil` before the first.
+    package let loss: Double?
 }
 
 extension PathFinder {
@@ -24,12 +39,21 @@ extension PathFinder {
         let stream = peer.selected.flatMap { address in
             address.isStream ? streams.kind(of: address) ?? .plain : nil
         }
+        let selected = peer.selected.flatMap { peer.paths[$0] }
+        let condition: PathCondition =
+            switch selected?.state(at: now) {
+            case .live, .doubtful: .active
+            // On a LAN only one side sends keepalives, and the other side's path goes stale.
+            case .stale: peer.isNeeded(at: now) ? .active : .idle
+            case .unvalidated, .broken, nil: peer.isNeeded(at: now) ? .probing : .idle
+            }
         return PathReport(
             address: peer.selected.map { remote(of: $0) },
             relay: peer.selected.flatMap { relayClient.channels[$0]?.relay }, stream: stream,
             reason: peer.reason, paths: paths,
             candidates: peer.candidates.filter { !peer.isUsable($0, at: now) },
-            isGuessing: guessing.peer == node)
+            isGuessing: guessing.peer == node, condition: condition, sample: selected?.lastSample,
+            loss: selected.flatMap { $0.probed > 0 ? Double($0.lost) / Double($0.probed) : nil })
     }
 
     /// Returns the selected path to a member, or `nil` if there is none yet.

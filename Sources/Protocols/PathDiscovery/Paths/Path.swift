@@ -22,6 +22,12 @@ package enum PathState: Hashable, Sendable {
     }
 }
 
+/// One measurement of a path's RTT.
+package struct RoundTripSample: Hashable, Sendable {
+    package let value: Duration
+    package let time: BootInstant
+}
+
 /// One path to a peer: a remote address and its probe history.
 struct Path {
     /// A probe that awaits a response.
@@ -32,6 +38,8 @@ struct Path {
 
     /// The RTT, smoothed over about eight samples; `nil` before the first response.
     private(set) var roundTrip: Duration?
+    /// The newest measurement. On an idle path, ``roundTrip`` takes minutes to follow a change.
+    private(set) var lastSample: RoundTripSample?
     private(set) var lastResponse: BootInstant?
     private(set) var lastProbe: BootInstant?
     /// Whether an authenticated packet from the peer has arrived on this path.
@@ -121,7 +129,7 @@ struct Path {
             late.removeFirst(index + 1)
             // Undo the most recent loss, since this probe was only late.
             history &= history &- 1
-            validate(at: now)
+            validate(at: now, roundTrip: sample)
             return true
         }
         guard let index = outstanding.firstIndex(where: { $0.id == id }) else { return false }
@@ -133,7 +141,7 @@ struct Path {
                 sample * 2 < usual ? (usual + sample * 3) / 4 : (usual * 7 + sample) / 8
             } ?? sample
         outstanding.removeFirst(index + 1)
-        validate(at: now)
+        validate(at: now, roundTrip: sample)
         record(isLost: false)
         return true
     }
@@ -151,6 +159,7 @@ struct Path {
         lastResponse = now
         hasReceived = true
         if roundTrip == nil { roundTrip = measured }
+        if let measured { lastSample = RoundTripSample(value: measured, time: now) }
     }
 
     private mutating func record(isLost: Bool) {

@@ -14,10 +14,13 @@ package struct PathSnapshot: Hashable, Sendable {
     package var probed: Int
     /// Whether an authenticated packet from the peer has arrived on this path.
     package var hasReceived: Bool
+    /// The newest RTT, for status output.
+    package var lastSample: RoundTripSample?
 
     package init(
         _ address: SocketAddress, _ state: PathState, isSuperseded: Bool = false,
-        roundTrip: Duration? = nil, lost: Int = 0, probed: Int = 16, hasReceived: Bool = true
+        roundTrip: Duration? = nil, lost: Int = 0, probed: Int = 16, hasReceived: Bool = true,
+        lastSample: RoundTripSample? = nil
     ) {
         self.address = address
         self.state = state
@@ -26,6 +29,7 @@ package struct PathSnapshot: Hashable, Sendable {
         self.lost = lost
         self.probed = probed
         self.hasReceived = hasReceived
+        self.lastSample = lastSample
     }
 
     /// Whether the path can carry traffic.

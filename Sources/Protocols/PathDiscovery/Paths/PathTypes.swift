@@ -126,7 +126,6 @@ package struct PeerIntroduction: Sendable {
     package let address: SocketAddress
     /// Whether the address responded to a fresh request. A hello alone may be a replay.
     package let isProven: Bool
-    package let roundTrip: Duration?
 }
 
 package enum PathDropReason: String, Error, CaseIterable {

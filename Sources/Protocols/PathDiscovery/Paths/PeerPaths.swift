@@ -158,7 +158,7 @@ struct PeerPaths {
             PathSnapshot(
                 address, path.state(at: now), isSuperseded: isSuperseded(path, at: address, now),
                 roundTrip: path.roundTrip, lost: path.lost, probed: path.probed,
-                hasReceived: path.hasReceived)
+                hasReceived: path.hasReceived, lastSample: path.lastSample)
         }.sorted { $0.address < $1.address }
     }
 
