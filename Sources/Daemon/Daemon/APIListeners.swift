@@ -2,6 +2,8 @@ import Configuration
 import Glibc
 import HTTPAPI
 import Logging
+import Membership
+import MeshNode
 import ProcessSupport
 import Runtime
 
@@ -11,7 +13,9 @@ enum APIListeners {
     /// the node without `--api`.
     ///
     /// Failing to bind that socket is only a warning, because the requested address works.
-    static func bind(_ config: DaemonOptions, _ logger: Logger) async throws -> [APIServer] {
+    static func bind(
+        _ config: DaemonOptions, token: NetworkToken, _ logger: Logger
+    ) async throws -> [APIServer] {
         guard let address = config.api else { return [] }
         let permissions: SocketPermissions
         do throws(ConfigError) {
@@ -19,11 +23,19 @@ enum APIListeners {
         } catch {
             throw CommandFailure.invalid([error])
         }
-        let servers = try await bind(address, permissions, logger)
+        let servers = try await bind(address, permissions, token, logger)
         for case .unix(let path) in servers.map(\.address) {
             openDirectory(of: path, permissions, logger)
         }
         return servers
+    }
+
+    /// The node assigns its mesh addresses only after the API is bound.
+    private static func isInMesh(_ address: APIAddress, _ token: NetworkToken) -> Bool {
+        guard case .tcp(let socket) = address else { return false }
+        let ranges =
+            MeshAddressRanges(token).candidates + [MeshAddressing.prefix(meshID: token.meshID)]
+        return ranges.contains { $0.contains(socket.ip) }
     }
 
     /// Looks the group up in /etc/group, because a static binary cannot load NSS modules.
@@ -67,11 +79,13 @@ enum APIListeners {
     }
 
     private static func bind(
-        _ address: APIAddress, _ permissions: SocketPermissions, _ logger: Logger
+        _ address: APIAddress, _ permissions: SocketPermissions, _ token: NetworkToken,
+        _ logger: Logger
     ) async throws -> [APIServer] {
         let chosen: APIServer
         do {
-            chosen = try await APIServer.bind(to: address, permissions: permissions)
+            chosen = try await APIServer.bind(
+                to: address, permissions: permissions, isAssignedLater: isInMesh(address, token))
         } catch let failure as APIListenError {
             throw CommandFailure.operating(failure.message, fix: failure.fix)
         }

@@ -42,7 +42,7 @@ package struct AssembledNode: Sendable {
         let setup = Self.datastoreSetup(config, zone: zone, token: token)
         if config.clusterRole != .none { try datastore.map { try Self.check($0, setup) } }
         // Report an address conflict before the node changes anything.
-        let servers = try await APIListeners.bind(config, logger)
+        let servers = try await APIListeners.bind(config, token: token, logger)
         let service: NodeService
         var config = config
         let executors = ExecutorSlot()

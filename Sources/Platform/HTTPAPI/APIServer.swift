@@ -33,12 +33,15 @@ package struct APIServer: Sendable {
     /// Starts listening.
     ///
     /// A missing directory of a unix socket is created, and a stale socket file is replaced.
+    ///
+    /// - Parameter isAssignedLater: whether to accept a TCP address that no interface has yet.
     package static func bind(
-        to address: APIAddress, permissions: SocketPermissions = SocketPermissions()
+        to address: APIAddress, permissions: SocketPermissions = SocketPermissions(),
+        isAssignedLater: Bool = false
     ) async throws -> APIServer {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
-            return try await APIServer(address, permissions, group)
+            return try await APIServer(address, permissions, isAssignedLater, group)
         } catch {
             try? await group.shutdownGracefully()
             throw error
@@ -46,7 +49,7 @@ package struct APIServer: Sendable {
     }
 
     private init(
-        _ address: APIAddress, _ permissions: SocketPermissions,
+        _ address: APIAddress, _ permissions: SocketPermissions, _ isAssignedLater: Bool,
         _ group: MultiThreadedEventLoopGroup
     ) async throws {
         let connections = APIConnections()
@@ -62,6 +65,10 @@ package struct APIServer: Sendable {
             }
             self.address = address
         case .tcp(let socket):
+            // IP_FREEBIND of ip(7), which also applies to IPv6 sockets.
+            let freeBind = ChannelOptions.Types.SocketOption(level: .ip, name: .init(rawValue: 15))
+            let bootstrap =
+                isAssignedLater ? bootstrap.serverChannelOption(freeBind, value: 1) : bootstrap
             listener = try await mappingBindError(address) {
                 try await bootstrap.bind(host: "\(socket.ip)", port: Int(socket.port)).get()
             }
