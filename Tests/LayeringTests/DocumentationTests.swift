@@ -24,7 +24,7 @@ struct DocumentationTests {
         "air-gapped": ["guides/discovery"],
         "leader election": ["guides/leader-election"],
         "uninstall": ["getting-started/install"],
-        "Prometheus": ["reference/api"],
+        "Prometheus": ["guides/monitoring"],
     ]
 
     private let pages: [MarkdownPage]

@@ -4,12 +4,12 @@ import Operations
 import ProcessSupport
 import Testing
 
-private func model<Model: Decodable>(_ json: String) throws -> Model {
+func model<Model: Decodable>(_ json: String) throws -> Model {
     try JSONDecoder().decode(Model.self, from: Data(json.utf8))
 }
 
 /// The lines of a table, with the padding between columns reduced to one space.
-private func rows(_ text: String) -> [String] {
+func rows(_ text: String) -> [String] {
     text.split(separator: "\n").map { $0.split(separator: " ").joined(separator: " ") }
 }
 
@@ -22,9 +22,9 @@ private func rows(_ text: String) -> [String] {
              "peers": [{"id": "bb", "state": "alive"}, {"id": "cc", "state": "dead"}],
              "cluster": {"phase": "ready", "snapshotAgeSeconds": 7200}}
             """)
-        let lines = rows(StatusText.text(status))
+        let lines = rows(StatusText.text(status, TextLayout(isTerminal: false)))
         #expect(lines.contains("ipv4 not assigned"))
-        #expect(lines.contains("peers 2 known, 1 alive"))
+        #expect(lines.contains("peers 1 alive, 1 dead"))
         #expect(lines.contains("snapshot 2 h old"))
     }
 
@@ -32,8 +32,9 @@ private func rows(_ text: String) -> [String] {
     func peers() throws {
         let peers: [PeerModel] = try model(
             #"[{"id": "bb", "hostname": "be\u001b[2Jta", "state": "alive", "relay": "gamma"}]"#)
-        let text = PeerTable.text(peers, on: -1)
-        #expect(rows(text).count == 2)
+        let pipe = TextLayout(isTerminal: false)
+        #expect(rows(PeerTable(pipe).text(peers)).count == 2)
+        let text = PeerTable(pipe, isVerbose: true).text(peers)
         #expect(text.contains("via gamma") && !text.contains("\u{1B}"))
     }
 

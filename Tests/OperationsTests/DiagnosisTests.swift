@@ -27,6 +27,25 @@ struct DiagnosisTests {
     private let ignoredRoute: String =
         #", "routes": [{"network": "192.0.2.0/24", "state": "ignored", "offeredBy": ["b"]}]"#
 
+    @Test("Direct and idle paths share one finding, and an idle mesh has no problem")
+    func paths() throws {
+        var diagnosis = try diagnosis()
+        func findings(_ states: [String]) throws -> [String] {
+            let peers = states.map {
+                #"{"id": "b", "state": "alive", "pathState": "\#($0)""#
+                    + ($0 == "idle" ? "}" : #", "path": "direct"}"#)
+            }
+            diagnosis.status.peers = try decodeJSON(
+                [PeerModel].self, from: Array("[\(peers.joined(separator: ","))]".utf8))
+            return diagnosis.report.findings.filter { $0.code.hasPrefix("peer") }.map(\.text)
+        }
+        #expect(try findings(["idle", "idle"]) == ["2 peers are idle"])
+        #expect(
+            try findings(["active", "active", "idle", "probing"]) == [
+                "2 peers are connected directly, 1 peer is idle", "b has not responded",
+            ])
+    }
+
     @Test("Advice to extend a list keeps its current values")
     func lists() throws {
         let details = Diagnosis.NodeDetails(peers: ["[fd00::1]:7"], acceptedRoutes: ["10.9.0.0/16"])

@@ -117,7 +117,8 @@ struct GeneratedReferenceTests {
         ])
         let bearer: [String: String] = [
             "type": "http", "scheme": "bearer",
-            "description": "The contents of api-token in the node's state directory. Required over "
+            "description": "The contents of api-token in the node's state directory, or of "
+                + "api-token-read-only for GET requests. Required over "
                 + "TCP. The Unix socket authorizes by user ID and needs no token.",
         ]
         let server = JSONObject([

@@ -111,6 +111,20 @@ func slowAnswers(roundTrip: Int64) {
         "\(perMinute) probes and answers a minute")
 }
 
+@Test("The reported RTT follows a change within one probe, and a path that is not needed is idle")
+func reportedRoundTrip() throws {
+    var network = SlowNetwork(.microseconds(600)...(.microseconds(600)))
+    network.run(for: .seconds(60))
+    network.delay = .milliseconds(76)...(.milliseconds(77))
+    network.run(for: .seconds(30))
+    let report = { (now: BootInstant) in network.finders[0].report(of: network.node(1), at: now) }
+    let sample = try #require(report(network.now)?.sample)
+    #expect(sample.value >= .milliseconds(152) && sample.value <= .milliseconds(155))
+    #expect(network.now - sample.time <= .seconds(30))
+    #expect(report(network.now)?.condition == .active && report(network.now)?.loss == 0)
+    #expect(report(network.now + .seconds(120))?.condition == .idle)
+}
+
 @Test("A hello is not retransmitted while a slow welcome is in flight")
 func slowWelcome() {
     var network = SlowNetwork(.milliseconds(400)...(.milliseconds(600)))

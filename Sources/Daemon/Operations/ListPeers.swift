@@ -96,6 +96,14 @@ package struct PeerModel: Codable, Hashable, Sendable {
     /// The hostname, or the short ID while the hostname is unknown.
     package var displayName: String { hostname ?? shortID(id) }
 
+    /// The round trip with its age, such as `0.42 ms (12 s ago)`; `nil` for an offline peer.
+    package var roundTripText: String? {
+        guard isOnline, let rttMs else { return nil }
+        // An earlier release reports no age, and a value that may be days old.
+        let age = rttAgeSeconds.map { "\(timeSpan($0)) ago" } ?? "age unknown"
+        return "\(rounded(rttMs, rttMs < 1 ? 2 : rttMs < 10 ? 1 : 0)) ms (\(age))"
+    }
+
     init(_ peer: MemberStatus, in status: NodeStatus) {
         id = "\(peer.id)"
         hostname = peer.hostname
@@ -140,6 +148,13 @@ package struct PeerModel: Codable, Hashable, Sendable {
         rttMs = path.sample?.value.inMilliseconds
         rttAgeSeconds = path.sample.map(age)
     }
+}
+
+/// Formats seconds in the largest unit that leaves a count of at least two, such as `90 s` or `3 h`.
+package func timeSpan(_ seconds: Double) -> String {
+    let units: [(name: String, size: Double)] = [("days", 86_400), ("h", 3_600), ("min", 60)]
+    let unit = units.first { seconds >= 2 * $0.size } ?? ("s", 1)
+    return "\(Int(exactly: (seconds / unit.size).rounded(.down)) ?? 0) \(unit.name)"
 }
 
 /// A path to a peer.

@@ -50,7 +50,7 @@ extension TrustModel {
         guard let match = matches.first else {
             throw .usageError(
                 option, "no member matches \(shown)",
-                fix: "run `edgevpn-swift peers` to list the members")
+                fix: "run `edgevpn-swift peers --all` to list the members")
         }
         guard matches.count == 1 else {
             throw .usageError(

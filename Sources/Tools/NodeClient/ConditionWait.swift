@@ -46,32 +46,76 @@ package struct ConditionWait {
         self.timeout = timeout
     }
 
+    /// A short wait prints nothing, and a long one at most a line every five seconds.
+    private static let firstReport = Duration.milliseconds(500)
+    private static let reportInterval = Duration.seconds(5)
+
+    /// Prints what is missing to standard error whenever that changes.
     package func run(_ client: APIClient) async throws {
         let begin = SystemClock.boot()
-        while (try? await isMet(client)) != true {
-            if timeout > 0, SystemClock.boot() - begin >= .seconds(timeout) {
+        var nextReport = begin + Self.firstReport
+        var reported: String?
+        while let missing = await obstacle(client)?.printable {
+            let now = SystemClock.boot()
+            if timeout > 0, now - begin >= .seconds(timeout) {
                 throw CommandFailure.operating(
-                    "timed out after \(timeout) s waiting for \(text)",
-                    fix: "run `edgevpn-swift status` and `edgevpn-swift cluster explain` to "
-                        + "see what is missing")
+                    "timed out after \(timeout) s waiting for \(text.printable): \(missing)",
+                    fix: condition == .cluster
+                        ? "run `edgevpn-swift cluster explain` for the next step"
+                        : "run `edgevpn-swift doctor` to look for the cause")
+            }
+            if now >= nextReport, missing != reported {
+                printError("waiting for \(text.printable): \(missing)")
+                (reported, nextReport) = (missing, now + Self.reportInterval)
             }
             try await Task.sleep(for: .milliseconds(300))
         }
     }
 
-    private func isMet(_ client: APIClient) async throws(APIClientError) -> Bool {
-        if case .ledger(let bucket, let key) = condition {
-            return try await !client.ask(ListEntries(bucket: bucket, key: key)).isEmpty
+    private func obstacle(_ client: APIClient) async -> String? {
+        do throws(APIClientError) {
+            guard case .ledger(let bucket, let key) = condition else {
+                return obstacle(in: try await client.ask(ShowStatus()))
+            }
+            let entries = try await client.ask(ListEntries(bucket: bucket, key: key))
+            return entries.isEmpty ? Self.missingEntry : nil
+        } catch {
+            switch error {
+            case .unreachable: return "the node is not running, or listens at another address"
+            case .forbidden: return "this user may not open the node's API socket"
+            case .timedOut: return "the node does not respond"
+            case .invalidResponse: return "the node's response is invalid"
+            case .answered(let problem):
+                return problem.kind == .notFound ? Self.missingEntry : problem.message
+            }
         }
-        let status = try await client.ask(ShowStatus())
-        let alive = status.peers.filter { $0.state == .alive }
+    }
+
+    private static let missingEntry = "the entry does not exist"
+
+    /// Returns what keeps `status` from meeting the condition, or `nil` if nothing does.
+    package func obstacle(in status: StatusModel) -> String? {
         switch condition {
-        case .peers(let count): return alive.count >= count
+        case .node, .ledger: return nil
+        case .peers(let count):
+            let alive = status.peers.count { $0.state == .alive }
+            return alive >= count ? nil : "\(counted(alive, "peer is", "peers are")) alive"
         case .machine(let name):
-            return status.node.hostname == name
-                || alive.contains { $0.hostname == name || $0.id == name }
-        case .cluster: return status.cluster.works
-        case .node, .ledger: return true
+            let named = status.peers.filter { $0.hostname == name || $0.id == name }
+            if status.node.hostname == name || named.contains(where: { $0.state == .alive }) {
+                return nil
+            }
+            return named.first.map { "its state is \($0.state.rawValue)" }
+                ?? "no machine with that name has been discovered"
+        case .cluster:
+            let cluster = status.cluster
+            if cluster.works { return nil }
+            if cluster.phase == .none { return "this node runs without a cluster (--cluster none)" }
+            if let outage = cluster.findings?.first(where: { $0.level == .outage }) {
+                return outage.text
+            }
+            let reason = cluster.reason ?? ""
+            return reason.isEmpty ? "the phase is \(cluster.phase.rawValue)" : reason
         }
     }
 }

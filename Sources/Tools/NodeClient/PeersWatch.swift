@@ -6,10 +6,12 @@ import ProcessSupport
 /// Refreshes the peer list until interrupted.
 package struct PeersWatch {
     let client: APIClient
+    let table: PeerTable
     let json: Bool
 
-    package init(client: APIClient, json: Bool) {
+    package init(client: APIClient, table: PeerTable, json: Bool) {
         self.client = client
+        self.table = table
         self.json = json
     }
 
@@ -25,7 +27,7 @@ package struct PeersWatch {
                 shown =
                     json
                     ? String(decoding: try line(peers), as: UTF8.self)
-                    : PeerTable.text(peers, on: STDOUT_FILENO)
+                    : table.text(peers)
             } catch {
                 // The node may be restarting, so keep watching until interrupted.
                 guard isScreen else { throw error }

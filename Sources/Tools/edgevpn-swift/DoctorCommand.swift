@@ -1,6 +1,7 @@
 import Administration
 import ArgumentParser
 import Daemon
+import NodeClient
 import Operations
 import ProcessSupport
 
@@ -22,23 +23,9 @@ struct DoctorCommand: AsyncParsableCommand {
         var report = await Doctor.report(
             client: client, slowClient: try node.client(timeout: Doctor.diagnosisTimeout))
         report.findings += await AdminKeyStore.current.findings(for: client)
-        let problems = report.findings.count { $0.level == .problem }
-        try output.show(report.findings, isProse: true) {
-            let verdict = problems == 0 ? "is healthy" : "has \(counted(problems, "problem"))"
-            return (["\(report.hostname) \(verdict):"] + report.findings.map(line))
-                .joined(separator: "\n")
+        try output.show(report.findings) { DoctorText.text(report, .standardOutput) }
+        if report.findings.contains(where: { $0.level == .problem }) {
+            exitProgram(.operatingFailure)
         }
-        if problems > 0 { exitProgram(.operatingFailure) }
-    }
-
-    private func line(_ finding: DoctorFinding) -> String {
-        let mark =
-            switch finding.level {
-            case .good: "ok     "
-            case .note: "note   "
-            case .problem: "PROBLEM"
-            }
-        return "\(mark)  \(finding.section): \(finding.text)"
-            + (finding.fix.map { "\n         \($0)" } ?? "")
     }
 }

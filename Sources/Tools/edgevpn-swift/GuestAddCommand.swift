@@ -24,11 +24,12 @@ struct GuestAddCommand: AsyncParsableCommand {
     var allowExit = false
     @OptionGroup var endpoint: GuestEndpointOption
     @OptionGroup var node: APIOptions
+    @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let guest = NewGuest(
             name: name, file: file, allowExit: allowExit, endpoint: GuestEndpoint(endpoint.endpoint)
         )
-        try await guest.add(through: try node.client())
+        try await guest.add(through: try node.client(), printsJSON: output.json)
     }
 }

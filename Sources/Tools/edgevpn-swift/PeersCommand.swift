@@ -9,6 +9,9 @@ struct PeersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "peers", abstract: "List this node's peers and the path to each.",
         discussion: """
+            PATH is direct, relay, tcp or tls. It is idle if no path is needed at the moment, and \
+            probing if the path does not respond. RTT is the newest measurement and its age.
+
             Examples:
 
               edgevpn-swift peers
@@ -17,6 +20,12 @@ struct PeersCommand: AsyncParsableCommand {
 
     @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
+    @Flag(name: .long, help: "List every peer that is dead or has left, however many there are.")
+    var all = false
+    @Flag(
+        name: [.long, .short],
+        help: "Add each peer's endpoint, the reason for its path, loss, handshake and traffic.")
+    var verbose = false
     @Flag(name: .long, help: "Refresh the list every second until interrupted.")
     var watch = false
     @Flag(name: .long, help: "List the nodes that tried to join but are not members.")
@@ -32,16 +41,17 @@ struct PeersCommand: AsyncParsableCommand {
             let nodes = try await client.trust().pending
             return try output.show(nodes) { pendingTable(nodes) }
         }
+        let table = PeerTable(.standardOutput, showsAll: all, isVerbose: verbose)
         if watch {
-            return try await PeersWatch(client: client, json: output.json).run()
+            return try await PeersWatch(client: client, table: table, json: output.json).run()
         }
         let peers = try await client.ask(ListPeers())
         // Scripts expect only the peer table, and nodes of earlier releases do not support guests.
         let showsGuests = !output.json && isatty(STDOUT_FILENO) == 1
         let guests = showsGuests ? (try? await client.ask(ListGuests())) ?? [] : []
         try output.show(peers) {
-            PeerTable.text(peers, on: STDOUT_FILENO)
-                + (guests.isEmpty ? "" : "\n\n\(guestTable(guests))")
+            table.text(peers)
+                + (guests.isEmpty ? "" : "\n\n\(guestSummary(guests))")
         }
     }
 }

@@ -14,10 +14,13 @@ struct StatusCommand: AsyncParsableCommand {
 
     @OptionGroup var node: APIOptions
     @OptionGroup var output: OutputOptions
+    @Flag(
+        name: [.long, .short],
+        help: "Add the full node ID, the UDP port, the NAT type, the DHT, and every peer.")
+    var verbose = false
 
     func run() async throws {
         let status = try await node.ask(ShowStatus())
-        try output.show(status, isProse: true) { StatusText.text(status) }
+        try output.show(status) { StatusText.text(status, .standardOutput, isVerbose: verbose) }
     }
-
 }

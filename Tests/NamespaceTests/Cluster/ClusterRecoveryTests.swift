@@ -159,13 +159,29 @@ extension ClusterLab {
         #expect(try await last.ask(["wait-for", "cluster", "--timeout", "1"]).status == 1)
     }
 
+    /// Scrapes a node until it counts this many responding servers.
+    private func metrics(of node: ClusterNode, responding: Int) async throws -> String {
+        var text = ""
+        try await eventually("\(responding) servers respond", within: .seconds(60)) {
+            text = try await node.host.run([
+                "curl", "--silent", "--unix-socket", "\(node.directory)/api", "http://node/metrics",
+            ])
+            return text.contains("\nedgevpn_cluster_servers_responding \(responding)\n")
+        }
+        return text.hasSuffix("\n") ? text : text + "\n"
+    }
+
     /// The survivor reports the outage, does not bootstrap again, and recovers when the others
     /// return.
     fileprivate func majorityDies(leaving last: ClusterNode) async throws {
         let dead = nodes.filter { $0 !== last }
+        let promtool = Promtool(lab: lab)
+        try await promtool.expect([], from: try await metrics(of: last, responding: 3))
         for node in dead { node.killAllProcesses() }
         for node in dead { try await node.daemon?.end(within: .seconds(5)) }
         try await expectOutageReported(on: last, about: dead)
+        try await promtool.expect(
+            ["EdgeVPNQuorumLost"], from: try await metrics(of: last, responding: 1))
         try await eventually("the last one says so", within: .seconds(90)) {
             let cluster = try #require(try await last.status()).cluster
             #expect(["ready", "joined"].contains(cluster.phase))

@@ -176,7 +176,7 @@ struct TroubleshootingAdviceTests {
             let command = try pair[0].command("edgevpn-swift set --hostname", in: words)
             // Find the node that was renamed.
             let name = try #require(command.split(separator: " ").last)
-            let status = try await pair[0].types("edgevpn-swift status")
+            let status = try await pair[0].types("edgevpn-swift status | grep ^hostname")
             let renamed = status.contains(name) ? 0 : 1
             try await pair[renamed].types(command)
             for one in pair { try await one.waitUntilHealthy(beside: "anna") }

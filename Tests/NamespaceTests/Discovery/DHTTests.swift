@@ -50,7 +50,7 @@ extension MeshTests {
                 let doctor = try await world.anna.ask(["doctor"]).output
                 #expect(doctor.contains("dht: private, "), "\(doctor)")
                 #expect(doctor.contains("dht: this node's external address is 10.91.0.2:"))
-                let shown = try await world.anna.ask(["status"]).output
+                let shown = try await world.anna.ask(["status", "--verbose"]).output
                 #expect(shown.contains("private, "), "\(shown)")
                 #expect(
                     try await world.anna.status().dht?.observedIPv4?.hasPrefix("10.91.0.2:") == true

@@ -19,7 +19,8 @@ struct SimulatedOperator {
     /// - Returns: its status and its output, with the lines joined.
     func reads(_ command: String) async throws -> (status: Int32, words: String) {
         let answer = try await host.attempt(
-            shell(["script", "-qec", command, "/dev/null"]), within: .seconds(120))
+            shell(["env", "NO_COLOR=1", "script", "-qec", command, "/dev/null"]),
+            within: .seconds(120))
         let lines = answer.output.replacing("\r\n", with: "\n").split(separator: "\n")
         for line in lines where line.count > 80 {
             // Only a single command or word may exceed the width.

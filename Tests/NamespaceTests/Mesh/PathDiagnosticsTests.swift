@@ -41,14 +41,16 @@ extension MeshTests {
                     "the NAT maps each connection to a different port (symmetric)",
                     "`edgevpn-swift set --birthday-punching on`", "bert is relayed through ",
                     "(only working path)",
-                    "; no response from ", "45.18.3.2:", "rosa is direct at 45.18.1.2:7001",
+                    "; no response from ", "45.18.3.2:", "2 peers are connected directly",
                 ] {
                     #expect(doctor.contains(words), "\(words) in\n\(doctor)")
                 }
-                let status = try await trio.anna.ask(["status"]).output
+                let status = try await trio.anna.ask(["status", "--verbose"]).output
                 #expect(status.contains("symmetric") && status.contains("45.18.2.2:"), "\(status)")
-                let peers = try await trio.anna.ask(["peers"]).output
-                let line = peers.split(separator: "\n").first { $0.contains("bert") }
+                let peers = try await trio.anna.ask(["peers", "--verbose"]).output
+                #expect(peers.contains("45.18.1.2:7001"), "\(peers)")
+                let line = peers.split(separator: "\n").drop { !$0.contains("bert") }.dropFirst()
+                    .first
                 #expect(line?.contains("only working path") == true, "\(peers)")
             }
         }
@@ -63,7 +65,7 @@ extension MeshTests {
                 try await anna.waitForPeer(bert, "alive")
                 let command = [try Lab.binary(), "peers", "--watch", "--api", anna.api]
                 let terminal = ["python3", "-c", "import pty, sys; pty.spawn(sys.argv[1:])"]
-                let screen = try anna.host.start(terminal + command)
+                let screen = try anna.host.start(["env", "NO_COLOR=1"] + terminal + command)
                 let list = try anna.host.start(command + ["--json"])
                 try await screen.waitForOutput("alive")
                 try await list.waitForOutput("\"alive\"")

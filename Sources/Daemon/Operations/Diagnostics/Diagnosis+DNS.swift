@@ -9,6 +9,7 @@ extension Diagnosis {
     }
 
     var dnsFindings: [DoctorFinding] {
+        guard hasProbes else { return [] }
         let resolver = Diagnosis.finding(for: probes.resolver)
         if status.proxy?.address != nil {
             return [

@@ -7,7 +7,9 @@ extension Diagnosis {
         var findings = [nat(status)]
         if let gateway = gateway(status) { findings.append(gateway) }
         findings += reach(status)
-        for other in status.peers where other.state == .alive { findings.append(peer(other)) }
+        let alive = status.peers.filter { $0.state == .alive }
+        if let summary = healthyPaths(alive) { findings.append(summary) }
+        findings += alive.compactMap(peer)
         if let segmentation = segmentation(status) { findings.append(segmentation) }
         return findings
     }
@@ -72,7 +74,7 @@ extension Diagnosis {
 
     /// Checks whether UDP works at all.
     private func reach(_ status: StatusModel) -> [DoctorFinding] {
-        let alive = status.peers.filter { $0.path != nil && $0.state == .alive }
+        let alive = status.peers.filter { $0.state == .alive }
         if status.peers.isEmpty {
             return [
                 // This is normal for a mesh's first machine.
@@ -86,7 +88,7 @@ extension Diagnosis {
             ]
         }
         let streams = alive.filter { $0.via != nil }
-        let direct = alive.filter { $0.path == .direct && $0.via == nil }
+        let direct = alive.filter { $0.path == .direct && $0.via == nil && $0.pathState != .idle }
         if alive.isEmpty {
             return [
                 DoctorFinding(
@@ -105,9 +107,22 @@ extension Diagnosis {
         ]
     }
 
-    private func peer(_ peer: PeerModel) -> DoctorFinding {
-        let name = peer.hostname ?? shortID(peer.id)
-        let speed = peer.rttMs.map { ", \(rounded($0, 1)) ms" } ?? ""
+    private func healthyPaths(_ alive: [PeerModel]) -> DoctorFinding? {
+        let idle = alive.count { $0.pathState == .idle }
+        let direct = alive.count { peer($0) == nil } - idle
+        let parts = [
+            direct == 0 ? nil : "\(counted(direct, "peer is", "peers are")) connected directly",
+            idle == 0 ? nil : "\(counted(idle, "peer is", "peers are")) idle",
+        ].compactMap { $0 }
+        return parts.isEmpty
+            ? nil : DoctorFinding(.peerDirect, .good, parts.joined(separator: ", "))
+    }
+
+    /// Returns `nil` if the path is direct or idle.
+    private func peer(_ peer: PeerModel) -> DoctorFinding? {
+        guard peer.pathState != .idle else { return nil }
+        let name = peer.displayName
+        let speed = peer.roundTripText.map { ", \($0)" } ?? ""
         var others = peer.ways ?? []
         let used = others.firstIndex { $0.address == peer.endpoint ?? "relayed" }
         if let used { others.remove(at: used) }
@@ -116,11 +131,8 @@ extension Diagnosis {
         if relays > 0 { spares.append(counted(relays, "relay")) }
         let rest = spares.isEmpty ? "" : "; other paths: " + spares.joined(separator: ", ")
         let why = peer.pathReason.map { " (\($0))" } ?? ""
-        switch (peer.path, peer.via) {
-        case (.direct?, nil):
-            return DoctorFinding(
-                .peerDirect, .good,
-                "\(name) is direct at \(peer.endpoint ?? "?")\(speed)\(why)\(rest)")
+        switch (peer.pathState == .probing ? nil : peer.path, peer.via) {
+        case (.direct?, nil): return nil
         case (.direct?, let via?):
             return DoctorFinding(
                 .peerOverTCP, .note,

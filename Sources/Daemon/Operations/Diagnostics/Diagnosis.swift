@@ -35,6 +35,8 @@ package struct Diagnosis: Sendable {
     package var dnsUpstreams: [String]?
     package var hasOtherEtcd: Bool = false
     package var probes = HostProbes()
+    /// Without probes, the findings about DNS are unknown.
+    var hasProbes = true
 
     package init(status: StatusModel, details: NodeDetails?) {
         self.status = status

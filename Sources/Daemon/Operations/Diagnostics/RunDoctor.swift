@@ -15,18 +15,7 @@ package struct RunDoctor: NodeOperation {
     package init(_ arguments: Arguments = Arguments()) {}
 
     package func perform(on node: RunningNode) async -> DoctorReport {
-        await node.doctorRun.value {
-            let status = await node.runtime.statusWithFindings()
-            let options = node.runtime.options
-            var details = Diagnosis.NodeDetails(
-                warnings: status.problems, peers: options.peers.map(\.description),
-                acceptedRoutes: options.acceptedNetworks.map(\.description),
-                hasInterface: options.interfaceName != nil)
-            details.reloadFailure = await node.settings?.warning
-            return await Diagnosis(
-                collectingFrom: node, status: await node.statusModel(status), details: details
-            ).report
-        }
+        await node.doctorRun.value { await node.diagnosis(isProbing: true).report }
     }
 
     /// Runs the same diagnosis in this process, for a node of an earlier release that lacks the
@@ -35,6 +24,23 @@ package struct RunDoctor: NodeOperation {
         -> DoctorReport
     {
         await Diagnosis(collectingFrom: client, status: status, details: nil).report
+    }
+}
+
+extension RunningNode {
+    /// - Parameter isProbing: whether to probe the host and the network. Without probes, the
+    ///   diagnosis reads only the node's memory.
+    func diagnosis(isProbing: Bool) async -> Diagnosis {
+        let status = await runtime.statusWithFindings()
+        let options = runtime.options
+        var details = Diagnosis.NodeDetails(
+            warnings: status.problems, peers: options.peers.map(\.description),
+            acceptedRoutes: options.acceptedNetworks.map(\.description),
+            hasInterface: options.interfaceName != nil)
+        details.reloadFailure = await settings?.warning
+        return await Diagnosis(
+            collectingFrom: self, status: await statusModel(status), details: details,
+            isProbing: isProbing)
     }
 }
 
@@ -58,10 +64,13 @@ extension APIClient: OperationTarget {
 
 extension Diagnosis {
     fileprivate init(
-        collectingFrom node: some OperationTarget, status: StatusModel, details: NodeDetails?
+        collectingFrom node: some OperationTarget, status: StatusModel, details: NodeDetails?,
+        isProbing: Bool = true
     ) async {
         self.init(status: status, details: details)
         trust = await node.result(of: ShowTrust())
+        hasProbes = isProbing
+        guard isProbing else { return }
         names = await node.result(of: ListNames()) ?? []
         dnsUpstreams = await node.result(of: ShowDNSCounters())?.upstreams
         hasOtherEtcd = await node.result(of: ShowEtcdClient())?.hasOtherLocalEtcd ?? false

@@ -1,11 +1,15 @@
 import HTTPAPI
+import Runtime
 
 extension Endpoint {
     /// Serves the node's metrics in the Prometheus text format (version 0.0.4), also at `/metrics`,
     /// the scrapers' default path.
     static func metrics(of node: RunningNode) -> [Endpoint] {
         let respond: Respond = { _ in
-            let text = MetricsText(await ShowStatus().perform(on: node), await node.dnsCounters())
+            let diagnosis = await node.diagnosis(isProbing: false)
+            let text = MetricsText(
+                diagnosis.status, findings: diagnosis.report.findings,
+                dns: await node.dnsCounters())
             var response = APIResponse(status: 200, body: Array(text.text.utf8))
             response.contentType = "text/plain; version=0.0.4; charset=utf-8"
             return response
@@ -14,61 +18,68 @@ extension Endpoint {
     }
 }
 
-/// Renders metric families as text.
-struct MetricsText {
-    private(set) var text = ""
-    private var name = ""
-
-    enum Kind: String {
-        case counter, gauge
+extension MetricsText {
+    /// Renders all metrics of a node.
+    ///
+    /// - Parameter dns: `nil` if the node's DNS server is off.
+    package init(_ status: StatusModel, findings: [DoctorFinding], dns: NameCountersModel?) {
+        self.init()
+        begin("edgevpn_build_info", .gauge, "Always 1; the label is the node's version.")
+        add(1, ["version": status.node.version])
+        begin("edgevpn_node_info", .gauge, "Always 1; the labels identify the node.")
+        add(
+            1,
+            [
+                "hostname": status.node.hostname, "id": status.node.id,
+                "mesh": status.mesh?.name ?? "",
+            ])
+        addCluster(status.cluster)
+        addFindings(findings)
+        addPeers(status)
+        addDrops(status.drops ?? [:])
+        addTraffic(status)
+        if let dns { addDNS(dns) }
     }
 
-    init(_ status: StatusModel, _ names: NameCountersModel?) {
-        let peers = Dictionary(grouping: status.peers, by: \.state)
-        begin("edgevpn_peers", .gauge, "Known peers, by state.")
-        for (state, members) in peers.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-            add(UInt64(members.count), labels: "state=\"\(state.rawValue)\"")
+    private mutating func addDrops(_ drops: [String: UInt64]) {
+        // `rate()` misses the first drops of a counter that does not start at zero.
+        let counts = NodeRuntime.packetDropKeys.map { ($0, UInt64(0)) } + drops.map { ($0, $1) }
+        let reasons = Dictionary(
+            counts.map { key, count in
+                (String(key.map { $0.isLetter || $0.isNumber ? $0 : "_" }), count)
+            }, uniquingKeysWith: &+)
+        begin("edgevpn_drops_total", .counter, "Dropped packets and messages, by reason.")
+        for (reason, count) in reasons.sorted(by: { $0.key < $1.key }) {
+            add(count, ["reason": reason])
         }
+    }
+
+    private mutating func addTraffic(_ status: StatusModel) {
         let guests = status.guests ?? []
         begin("edgevpn_guests", .gauge, "Guests registered in the mesh.")
-        add(UInt64(guests.count))
+        add(guests.count)
         let here = guests.filter { $0.rxBytes != nil }
         begin(
             "edgevpn_guest_received_bytes_total", .counter,
             "Bytes received from each connected guest.")
-        for guest in here { add(guest.rxBytes ?? 0, labels: "guest=\"\(guest.name)\"") }
+        for guest in here { add(guest.rxBytes, ["guest": guest.name]) }
         begin("edgevpn_guest_sent_bytes_total", .counter, "Bytes sent to each connected guest.")
-        for guest in here { add(guest.txBytes ?? 0, labels: "guest=\"\(guest.name)\"") }
-        begin("edgevpn_drops_total", .counter, "Dropped packets and messages, by reason.")
-        for (reason, count) in (status.drops ?? [:]).sorted(by: { $0.key < $1.key }) {
-            let label = String(reason.map { $0.isLetter || $0.isNumber ? $0 : "_" })
-            add(count, labels: "reason=\"\(label)\"")
-        }
+        for guest in here { add(guest.txBytes, ["guest": guest.name]) }
         begin("edgevpn_sent_bytes_total", .counter, "Bytes of control traffic sent, by kind.")
         for (kind, count) in (status.sentBytes ?? [:]).sorted(by: { $0.key < $1.key }) {
-            add(count, labels: "kind=\"\(kind)\"")
+            add(count, ["kind": kind])
         }
         begin("edgevpn_exits", .gauge, "Reachable exit nodes.")
-        add(UInt64(status.peers.count { $0.exit != nil && $0.state == .alive }))
+        add(status.peers.count { $0.exit != nil && $0.state == .alive })
         if let exit = status.exit {
             begin("edgevpn_exit_up", .gauge, "1 if the selected exit node forwards traffic.")
             for family in ["IPv4", "IPv6"] {
-                add(exit.families.contains(family) ? 1 : 0, labels: "family=\"\(family)\"")
+                add(flag: exit.families.contains(family), ["family": family])
             }
         }
-        if let names { add(names) }
     }
 
-    private mutating func begin(_ name: String, _ kind: Kind, _ help: String) {
-        self.name = name
-        text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n"
-    }
-
-    private mutating func add(_ value: UInt64, labels: String = "") {
-        text += name + (labels.isEmpty ? "" : "{\(labels)}") + " \(value)\n"
-    }
-
-    private mutating func add(_ counters: NameCountersModel) {
+    private mutating func addDNS(_ counters: NameCountersModel) {
         for (name, value, help) in [
             ("queries", counters.queries, "Queries received from clients."),
             ("stream_queries", counters.streamQueries, "Queries received over TCP."),
@@ -94,6 +105,6 @@ struct MetricsText {
             add(value)
         }
         begin("edgevpn_dns_upstreams", .gauge, "Upstream DNS servers in use.")
-        add(UInt64(counters.upstreams.count))
+        add(counters.upstreams.count)
     }
 }

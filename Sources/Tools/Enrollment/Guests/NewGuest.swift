@@ -22,7 +22,16 @@ package struct NewGuest {
         self.endpoint = endpoint
     }
 
-    package func add(through node: APIClient) async throws {
+    /// The output of `guest add --json`.
+    private struct Output: Encodable {
+        let guest: GuestModel
+        /// The WireGuard configuration with the private key; absent if it was written to `file`.
+        let configuration: String?
+        let file: String?
+        let notes: [String]
+    }
+
+    package func add(through node: APIClient, printsJSON: Bool = false) async throws {
         // Validate the options before changing anything.
         try endpoint.check()
         let target = try file.map(makeFile)
@@ -54,12 +63,20 @@ package struct NewGuest {
                         + "again with a file on another disk")
             }
             isWritten = true
+        }
+        if printsJSON {
+            let output = Output(
+                guest: access.guest, configuration: file == nil ? text : nil, file: file,
+                notes: notes(access))
+            return write(bytes: try encodeJSON(output, pretty: true) + [10], to: STDOUT_FILENO)
+        }
+        if let file {
             printError("added the guest \(access.guest.name); its configuration is in \(file)")
         } else {
             write(bytes: Array(text.utf8), to: STDOUT_FILENO)
             if isatty(STDOUT_FILENO) == 1 { showPicture(configuration, secret.base64) }
         }
-        for note in notes(access) { printError("note: \(note)") }
+        for note in notes(access) { printError("note: \(note.printable)") }
     }
 
     private func makeFile(_ path: String) throws(CommandFailure) -> Int32 {

@@ -18,7 +18,7 @@ package enum ClusterText {
         if findings.isEmpty, let reason = cluster.reason, !reason.isEmpty {
             rows.append(["reason", reason])
         }
-        rows += findingRows(findings)
+        rows += findingRows(findings).map { [$0.label, $0.text] }
         if let policy = status.policy { rows.append(["policy", policy]) }
         if let role = cluster.role { rows.append(["role", role]) }
         if let generation = cluster.generation {

@@ -1,75 +1,128 @@
-import Glibc
-import MeshNode
 import Operations
 import ProcessSupport
 
-/// Formats peers as a table: one line per peer for scripts, and three on a terminal, where the
-/// endpoint and the path's reason do not fit in the row.
-package enum PeerTable {
-    package static func text(_ peers: [PeerModel], on descriptor: Int32) -> String {
+/// The tables of peers in `peers` and `status`. Online peers come first, sorted by name.
+package struct PeerTable {
+    private typealias Cell = TextLayout.Cell
+
+    private let layout: TextLayout
+    private let showsAll: Bool
+    private let isVerbose: Bool
+
+    /// Enough to show which servers failed. Machines that left accumulate without limit.
+    private static let offlineLimit = 3
+    /// With the rows above the table, `status` fits a screen of about 30 lines.
+    private static let summaryLimit = 15
+
+    /// - Parameter showsAll: whether to list every offline peer.
+    /// - Parameter isVerbose: whether to add the details of each path and session.
+    package init(_ layout: TextLayout, showsAll: Bool = false, isVerbose: Bool = false) {
+        self.layout = layout
+        self.showsAll = showsAll
+        self.isVerbose = isVerbose
+    }
+
+    /// The output of `peers`.
+    package func text(_ peers: [PeerModel]) -> String {
         if peers.isEmpty { return "no peers yet" }
-        guard isatty(descriptor) == 1 else { return wide(peers) }
-        return narrow(peers)
-    }
-
-    private static func wide(_ peers: [PeerModel]) -> String {
-        let header = [
-            "ID", "HOSTNAME", "IPV4", "STATE", "PATH", "RTT", "HANDSHAKE", "RX", "TX", "ENDPOINT",
-            "WHY",
-        ]
-        let rows = peers.map { peer in
-            let cells: [String?] = [
-                handshake(peer), peer.rxBytes.map(byteCount), peer.txBytes.map(byteCount),
-                peer.endpoint ?? peer.relay.map { "via \($0)" }, peer.pathReason,
-            ]
-            return summary(peer) + cells.map { $0 ?? "-" }
+        let shown = select(peers)
+        let rows = shown.map { peer in
+            let lastSeen = peer.lastSeenSeconds.map { "seen \(timeSpan($0)) ago" }
+            let last = peer.isOnline ? peer.roundTripText : lastSeen
+            return [Cell(shortID(peer.id))] + cells(peer) + [Cell(last ?? "-")]
         }
-        guard peers.contains(where: { $0.exit != nil }) else { return table(header, rows) }
-        return table(header + ["EXIT"], zip(rows, peers).map { $0 + [exitFamilies($1) ?? "-"] })
-    }
-
-    private static func narrow(_ peers: [PeerModel]) -> String {
-        let header = ["ID", "HOSTNAME", "IPV4", "STATE", "PATH", "RTT"]
-        let lines = table(header, peers.map(summary)).split(separator: "\n")
-        let rows = zip(lines.dropFirst(), peers).flatMap { line, peer in
-            [String(line)] + details(peer)
+        let table = layout.table(
+            ["ID", "HOSTNAME", "IPV4", "STATE", "PATH", "RTT"], rows, flexible: 1)
+        let body = zip(table.dropFirst(), shown).flatMap { lines, peer in
+            lines + details(peer).flatMap { layout.paragraph(Cell($0), indent: 4) }
         }
-        return ([String(lines[0])] + rows).joined(separator: "\n")
+        return ((shown.isEmpty ? [] : table[0]) + body + omitted(peers, shown))
+            .joined(separator: "\n")
     }
 
-    private static func summary(_ peer: PeerModel) -> [String] {
-        [
-            shortID(peer.id), peer.hostname ?? "-", peer.ipv4 ?? "-", peer.state.rawValue,
-            peer.via ?? peer.path?.rawValue ?? "-",
-            peer.rttMs.map { "\(rounded($0, 2)) ms" } ?? "-",
+    /// The lines that `status` shows.
+    func summary(_ peers: [PeerModel]) -> [String] {
+        var shown = select(peers)
+        if !showsAll {
+            let trouble = shown.filter { $0.state != .alive }.prefix(Self.summaryLimit)
+            let alive = shown.filter { $0.state == .alive }
+            shown = Array(alive.prefix(Self.summaryLimit - trouble.count) + trouble)
+        }
+        let rows = shown.map { peer in
+            let lastSeen = peer.lastSeenSeconds.map { $0 < 3 ? "now" : "\(timeSpan($0)) ago" }
+            return cells(peer) + [Cell(peer.roundTripText ?? "-"), Cell(lastSeen ?? "-")]
+        }
+        let header = ["HOSTNAME", "IPV4", "STATE", "PATH", "RTT", "LAST SEEN"]
+        let table = shown.isEmpty ? [] : layout.table(header, rows, flexible: 0)
+        return table.flatMap { $0 } + omitted(peers, shown)
+    }
+
+    /// Counts peers by state, as in `2 alive, 1 dead`.
+    static func counts(_ peers: [PeerModel]) -> String {
+        [PeerModel.State.alive, .suspect, .dead, .left, .known].compactMap { state in
+            let count = peers.count { $0.state == state }
+            return count == 0 ? nil : "\(count) \(state.rawValue)"
+        }.joined(separator: ", ")
+    }
+
+    /// Of many offline peers, selects only those that failed most recently.
+    private func select(_ peers: [PeerModel]) -> [PeerModel] {
+        let online = peers.filter(\.isOnline).sorted { $0.displayName < $1.displayName }
+        let offline = peers.filter { !$0.isOnline }.sorted {
+            ($0.lastSeenSeconds ?? .infinity, $0.displayName)
+                < ($1.lastSeenSeconds ?? .infinity, $1.displayName)
+        }
+        if showsAll || offline.count <= Self.offlineLimit { return online + offline }
+        return online + offline.filter { $0.state == .dead }.prefix(Self.offlineLimit)
+    }
+
+    private func omitted(_ peers: [PeerModel], _ shown: [PeerModel]) -> [String] {
+        let listed = Set(shown.map(\.id))
+        let rest = peers.filter { !listed.contains($0.id) }
+        guard !rest.isEmpty else { return [] }
+        return layout.paragraph(
+            Cell("not listed: \(Self.counts(rest)); run `edgevpn-swift peers --all`", .faint))
+    }
+
+    private func cells(_ peer: PeerModel) -> [Cell] {
+        let tone: TextLayout.Tone =
+            switch peer.state {
+            case .alive: .good
+            case .suspect: .warning
+            case .dead: .bad
+            case .left, .known: .faint
+            }
+        return [
+            Cell(peer.displayName), Cell(peer.ipv4 ?? "-"), Cell(peer.state.rawValue, tone),
+            path(peer),
         ]
     }
 
-    /// Returns one line for the path and one for the traffic.
-    private static func details(_ peer: PeerModel) -> [String] {
+    private func path(_ peer: PeerModel) -> Cell {
+        // Nodes of earlier releases report the last path of an offline peer.
+        guard peer.isOnline else { return Cell("-") }
+        if peer.pathState == .probing { return Cell("probing", .warning) }
+        guard let path = peer.path, peer.pathState != .idle else { return Cell("idle") }
+        return Cell(peer.via ?? path.rawValue, path == .direct && peer.via == nil ? nil : .warning)
+    }
+
+    /// Returns one line for the path and one for the session.
+    private func details(_ peer: PeerModel) -> [String] {
+        guard isVerbose else { return [] }
+        let place = peer.endpoint ?? peer.relay.map { "via \($0)" }
         let path: [String?] = [
-            peer.endpoint ?? peer.relay.map { "via \($0)" }, peer.pathReason.map { "(\($0))" },
+            place.map { peer.pathState == .idle ? "last used \($0)" : $0 }
+                .map { $0 + (peer.pathReason.map { " (\($0))" } ?? "") },
+            peer.lossRatio.map { "\(rounded($0 * 100, 0))% probe loss" },
         ]
-        let traffic: [String?] = [
-            handshake(peer).map { "handshake \($0)" },
+        let handshake = peer.lastHandshakeSeconds.map { "handshake \(timeSpan($0)) ago" }
+        let session: [String?] = [
+            peer.isOnline && peer.suite != nil ? handshake : "no session",
             peer.rxBytes.map { "received \(byteCount($0))" },
             peer.txBytes.map { "sent \(byteCount($0))" },
-            exitFamilies(peer).map { "exit node for \($0)" },
+            peer.exit.map { "exit node for \($0.joined(separator: "+"))" },
         ]
-        let lines = [
-            path.compactMap { $0 }.joined(separator: " "),
-            traffic.compactMap { $0 }.joined(separator: ", "),
-        ]
-        return lines.filter { !$0.isEmpty }.flatMap { line in
-            "    \(line.printable)".folded(to: wrapWidth, indent: 4)
-        }
-    }
-
-    private static func exitFamilies(_ peer: PeerModel) -> String? {
-        peer.exit?.joined(separator: "+")
-    }
-
-    private static func handshake(_ peer: PeerModel) -> String? {
-        peer.lastHandshakeSeconds.map { "\(rounded($0, 0)) s ago" }
+        return [peer.isOnline ? path : [], session]
+            .map { $0.compactMap { $0 }.joined(separator: ", ") }.filter { !$0.isEmpty }
     }
 }

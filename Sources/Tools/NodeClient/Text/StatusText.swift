@@ -1,54 +1,105 @@
 import Operations
 import ProcessSupport
 
-/// The output of `status`.
+/// The output of `status`: this machine, the cluster, what needs attention, and the peers.
 package enum StatusText {
-    package static func text(_ status: StatusModel) -> String {
-        let alive = status.peers.count { $0.state == .alive }
-        var rows = [
-            ["node", status.node.id],
-            ["hostname", status.node.hostname],
-            ["ipv4", status.node.ipv4 ?? "not assigned"],
-            ["ipv6", status.node.ipv6 ?? "unknown"],
-            ["udp port", status.node.port.map(String.init) ?? "unknown"],
-            ["version", status.node.version],
-            ["peers", "\(status.peers.count) known, \(alive) alive"],
-            ["cluster", status.cluster.phase.rawValue],
-        ]
-        if let mesh = status.mesh { rows.insert(["mesh", mesh.label], at: 0) }
-        if let nat = status.node.nat { rows.insert(["nat", nat], at: rows.count - 1) }
-        if let seen = status.node.observed?.first {
-            rows.insert(["seen at", seen], at: rows.count - 1)
-        }
-        if let dht = status.dht { rows.insert(["dht", describe(dht)], at: rows.count - 1) }
-        if let exit = status.exit { rows.append(["exit", exit.words]) }
-        if let families = status.node.exit, !families.isEmpty {
-            rows.append(["exit", "advertised to members, " + families.joined(separator: " and ")])
-        }
-        for route in status.routes ?? [] { rows.append(["route", route.words]) }
-        for guest in status.guests ?? [] { rows.append(["guest", guest.words]) }
-        for pods in status.pods ?? [] { rows.append(["pods", pods.words]) }
-        for words in status.proxy?.words ?? [] { rows.append(["proxy", words]) }
-        for port in status.exposed ?? [] { rows.append(["exposed", port.words]) }
-        for warning in status.node.warnings ?? [] { rows.append(["warning", warning]) }
-        for note in status.host ?? [] where !note.isProblem { rows.append(["note", note.warning]) }
-        if let role = status.cluster.role { rows.append(["role", role]) }
-        if let founder = status.cluster.founder { rows.append(["founder", founder]) }
-        if let age = status.cluster.snapshotAgeSeconds {
-            rows.append(["snapshot", "\(describe(seconds: age)) old"])
-        }
-        // Findings include the reason, and add a fix.
-        let findings = status.cluster.findings ?? []
-        if findings.isEmpty, let reason = status.cluster.reason, !reason.isEmpty {
-            rows.append(["", reason])
-        }
-        rows += findingRows(findings)
-        return table(["", ""], rows).split(separator: "\n").dropFirst().joined(separator: "\n")
+    private typealias Cell = TextLayout.Cell
+    private typealias Row = (label: Cell, text: Cell)
+
+    /// - Parameter isVerbose: whether to add discovery details, the full ID and every peer.
+    package static func text(
+        _ status: StatusModel, _ layout: TextLayout, isVerbose: Bool = false
+    ) -> String {
+        let rows =
+            machine(status, isVerbose) + (isVerbose ? internals(status) : []) + features(status)
+            + cluster(status.cluster) + warnings(status)
+        let peers = PeerTable(layout, showsAll: isVerbose).summary(status.peers)
+        return (layout.labeled(rows) + (peers.isEmpty ? [] : [""] + peers)).joined(separator: "\n")
     }
 
-    private static func describe(seconds: UInt64) -> String {
-        if seconds < 7_200 { return "\(seconds / 60) min" }
-        return seconds < 172_800 ? "\(seconds / 3_600) h" : "\(seconds / 86_400) days"
+    /// Omits the rows without a text.
+    private static func rows(_ pairs: [(String, String?)]) -> [Row] {
+        pairs.compactMap { label, text in text.map { (Cell(label), Cell($0)) } }
+    }
+
+    private static func machine(_ status: StatusModel, _ isVerbose: Bool) -> [Row] {
+        rows([
+            ("hostname", status.node.hostname),
+            ("node", isVerbose ? status.node.id : shortID(status.node.id)),
+            ("mesh", status.mesh?.label),
+            ("ipv4", status.node.ipv4 ?? "not assigned"),
+            ("ipv6", status.node.ipv6 ?? "unknown"),
+            ("version", status.node.version),
+            ("peers", status.peers.isEmpty ? "none yet" : PeerTable.counts(status.peers)),
+        ])
+    }
+
+    private static func internals(_ status: StatusModel) -> [Row] {
+        let founder = status.cluster.founder.map { id in
+            id == status.node.id
+                ? status.node.hostname
+                : status.peers.first { $0.id == id }?.displayName ?? shortID(id)
+        }
+        return rows([
+            ("udp port", status.node.port.map(String.init)),
+            ("nat", status.node.nat),
+            ("seen at", status.node.observed?.first),
+            ("dht", status.dht.map(describe)),
+            ("phase", status.cluster.phase == .none ? nil : status.cluster.phase.rawValue),
+            ("founder", founder),
+        ])
+    }
+
+    private static func features(_ status: StatusModel) -> [Row] {
+        var pairs: [(String, String?)] = [("exit", status.exit?.words)]
+        if let families = status.node.exit, !families.isEmpty {
+            pairs.append(("exit", "advertised to members, " + families.joined(separator: " and ")))
+        }
+        for route in status.routes ?? [] { pairs.append(("route", route.words)) }
+        for guest in status.guests ?? [] { pairs.append(("guest", guest.words)) }
+        for pods in status.pods ?? [] { pairs.append(("pods", pods.words)) }
+        for words in status.proxy?.words ?? [] { pairs.append(("proxy", words)) }
+        for port in status.exposed ?? [] { pairs.append(("exposed", port.words)) }
+        return rows(pairs)
+    }
+
+    private static func cluster(_ cluster: ClusterModel) -> [Row] {
+        let health = cluster.derivedHealth
+        let tone: TextLayout.Tone? =
+            switch health {
+            case .none: nil
+            case .healthy: .good
+            case .pending, .degraded: .warning
+            case .unavailable: .bad
+            }
+        var details: [String] = []
+        if ![.none, .ready, .joined].contains(cluster.phase) {
+            details.append(cluster.phase.rawValue)
+        }
+        if let servers = cluster.servers, let responding = cluster.serversResponding {
+            details.append("\(responding) of \(counted(servers, "server")) responding")
+        }
+        if let agents = cluster.agents, !agents.isEmpty {
+            details.append(counted(agents.count, "agent"))
+        }
+        let summary =
+            health.rawValue + (details.isEmpty ? "" : ": ") + details.joined(separator: ", ")
+        // Findings include the reason, and add a fix.
+        let hasReason = (cluster.findings ?? []).isEmpty && cluster.reason?.isEmpty == false
+        return [(Cell("cluster"), Cell(summary, tone))]
+            + rows([
+                ("", hasReason ? cluster.reason : nil),
+                ("role", health == .none ? nil : cluster.role),
+                ("snapshot", cluster.snapshotAgeSeconds.map { "\(timeSpan(Double($0))) old" }),
+            ])
+    }
+
+    private static func warnings(_ status: StatusModel) -> [Row] {
+        var all: [Row] = findingRows(status.cluster.findings ?? []).map { label, text in
+            (Cell(label, label == "note" ? nil : .bad), Cell(text))
+        }
+        all += (status.node.warnings ?? []).map { (Cell("warning", .warning), Cell($0)) }
+        return all + rows((status.host ?? []).filter { !$0.isProblem }.map { ("note", $0.warning) })
     }
 
     private static func describe(_ dht: DHTModel) -> String {
@@ -59,8 +110,8 @@ package enum StatusText {
 }
 
 /// Returns each finding and its fix as rows of a two-column table.
-func findingRows(_ findings: [FindingModel]) -> [[String]] {
+func findingRows(_ findings: [FindingModel]) -> [(label: String, text: String)] {
     findings.flatMap { finding in
-        [[finding.level == .note ? "note" : "PROBLEM", finding.text], ["", finding.fix]]
+        [(finding.level == .note ? "note" : "PROBLEM", finding.text), ("", finding.fix)]
     }
 }

@@ -57,6 +57,18 @@ package func exposedPortTable(_ ports: [ExposedPortModel]) -> String {
         })
 }
 
+/// The guests below the peers. `guest list` has the columns that do not fit 80 columns.
+package func guestSummary(_ guests: [GuestModel]) -> String {
+    table(
+        ["GUEST", "IPV4", "SERVED BY", "HANDSHAKE"],
+        guests.map { guest in
+            [
+                guest.name, guest.ipv4 ?? "-", guest.member ?? "-",
+                guest.lastHandshakeSeconds.map { "\(timeSpan($0)) ago" } ?? "-",
+            ]
+        })
+}
+
 package func guestTable(_ guests: [GuestModel]) -> String {
     table(
         ["GUEST", "IPV4", "IPV6", "SERVED BY", "HANDSHAKE", "RX", "TX", "ENDPOINT", "EXIT"],

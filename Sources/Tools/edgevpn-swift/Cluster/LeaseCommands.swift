@@ -103,7 +103,8 @@ struct WaitForCommand: AsyncParsableCommand {
         commandName: "wait-for",
         abstract: "Wait until the node, its peers or the cluster are ready.",
         discussion: """
-            Exits with status 0 when the condition is met, or 1 on timeout. Conditions:
+            Prints what is missing to standard error while it waits. Exits with status 0 when the \
+            condition is met, or 1 on timeout. Conditions:
 
               node               the local node responds
               peers:N            at least N peers are alive
