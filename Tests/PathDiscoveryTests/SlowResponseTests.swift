@@ -120,7 +120,7 @@ func reportedRoundTrip() throws {
     let report = { (now: BootInstant) in network.finders[0].report(of: network.node(1), at: now) }
     let sample = try #require(report(network.now)?.sample)
     #expect(sample.value >= .milliseconds(152) && sample.value <= .milliseconds(155))
-    #expect(network.now - sample.time <= .seconds(30))
+    #expect(network.now - sample.measuredAt <= .seconds(30))
     #expect(report(network.now)?.condition == .active && report(network.now)?.loss == 0)
     #expect(report(network.now + .seconds(120))?.condition == .idle)
 }

@@ -110,7 +110,7 @@ package struct PeerModel: Codable, Hashable, Sendable {
         ipv4 = peer.ipv4.map { "\($0)" }
         ipv6 = "\(peer.ipv6)"
         state = State(peer.state)
-        lastSeenSeconds = peer.lastSeen.map { max(0, (status.time - $0).inSeconds) }
+        lastSeenSeconds = peer.lastSeen.map { max(0, (status.takenAt - $0).inSeconds) }
         lastHandshakeSeconds = peer.sinceHandshake?.inSeconds
         rxBytes = peer.receivedBytes
         txBytes = peer.sentBytes
@@ -131,7 +131,7 @@ package struct PeerModel: Codable, Hashable, Sendable {
     }
 
     private mutating func add(_ path: PathReport, in status: NodeStatus) {
-        let age = { (sample: RoundTripSample) in (status.time - sample.time).inSeconds }
+        let age = { (sample: RoundTripSample) in (status.takenAt - sample.measuredAt).inSeconds }
         via = path.stream.map { $0 == .tls ? "tls" : "tcp" }
         relay = path.relay.map { status.names[$0] ?? $0.short }
         pathReason =

@@ -48,8 +48,7 @@ package struct NodeStatus: Sendable {
     package var exit: ExitStatus?
     /// The families that this machine forwards as an exit node; `nil` if it is not one.
     package var offeredExit: InternetFamilies?
-    /// When the snapshot was taken.
-    package var time: BootInstant
+    package var takenAt: BootInstant
     /// The datastore's voting servers. Set together with the cluster's findings, if any is known.
     package var servers: (voting: Int, responding: Int)?
 }
@@ -112,7 +111,7 @@ extension Node {
                 mode: configuration.dht.mode,
                 status: reachability.dht?.agent.node.status ?? .off), routes: routeStatus,
             guests: guestStatus(at: now), pods: podStatus, exit: exitStatus,
-            offeredExit: records.facts.offeredExit, time: now)
+            offeredExit: records.facts.offeredExit, takenAt: now)
     }
 
     /// Finds a member by node ID, unique ID prefix, hostname or overlay address.

@@ -25,7 +25,7 @@ package enum PathState: Hashable, Sendable {
 /// One measurement of a path's RTT.
 package struct RoundTripSample: Hashable, Sendable {
     package let value: Duration
-    package let time: BootInstant
+    package let measuredAt: BootInstant
 }
 
 /// One path to a peer: a remote address and its probe history.
@@ -159,7 +159,7 @@ struct Path {
         lastResponse = now
         hasReceived = true
         if roundTrip == nil { roundTrip = measured }
-        if let measured { lastSample = RoundTripSample(value: measured, time: now) }
+        if let measured { lastSample = RoundTripSample(value: measured, measuredAt: now) }
     }
 
     private mutating func record(isLost: Bool) {

@@ -44,9 +44,10 @@ package struct PeerTable {
     func summary(_ peers: [PeerModel]) -> [String] {
         var shown = select(peers)
         if !showsAll {
-            let trouble = shown.filter { $0.state != .alive }.prefix(Self.summaryLimit)
-            let alive = shown.filter { $0.state == .alive }
-            shown = Array(alive.prefix(Self.summaryLimit - trouble.count) + trouble)
+            // Peers that are not alive are the last to be omitted.
+            let ranked = shown.filter { $0.state != .alive } + shown.filter { $0.state == .alive }
+            let kept = Set(ranked.prefix(Self.summaryLimit).map(\.id))
+            shown.removeAll { !kept.contains($0.id) }
         }
         let rows = shown.map { peer in
             let lastSeen = peer.lastSeenSeconds.map { $0 < 3 ? "now" : "\(timeSpan($0)) ago" }
