@@ -42,7 +42,7 @@ package struct AssembledNode: Sendable {
         let setup = Self.datastoreSetup(config, zone: zone, token: token)
         if config.clusterRole != .none { try datastore.map { try Self.check($0, setup) } }
         // Report an address conflict before the node changes anything.
-        let servers = try await APIListeners.bind(config, logger)
+        let servers = try await APIListeners.bind(config, token: token, logger)
         let service: NodeService
         var config = config
         let executors = ExecutorSlot()
@@ -68,6 +68,9 @@ package struct AssembledNode: Sendable {
             guard case .tcp = server.address else { continue }
             let location = try StateLocation.find(chosen: config.stateDirectory)
             server.admit(bearer: try APIToken.forNode(stateDirectory: location.path))
+            server.admit(
+                readOnlyBearer: try APIToken.forNode(
+                    stateDirectory: location.path, fileName: APIToken.readOnlyFileName))
         }
         var node = RunningNode(service.runtime, zone: zone, version: productVersion)
         node.proxy = service.proxy

@@ -35,12 +35,15 @@ package struct APIServer: Sendable {
     /// Starts listening.
     ///
     /// A missing directory of a unix socket is created, and a stale socket file is replaced.
+    ///
+    /// - Parameter isAssignedLater: whether to accept a TCP address that no interface has yet.
     package static func bind(
-        to address: APIAddress, permissions: SocketPermissions = SocketPermissions()
+        to address: APIAddress, permissions: SocketPermissions = SocketPermissions(),
+        isAssignedLater: Bool = false
     ) async throws -> APIServer {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do {
-            return try await APIServer(address, permissions, group)
+            return try await APIServer(address, permissions, isAssignedLater, group)
         } catch {
             try? await group.shutdownGracefully()
             throw error
@@ -48,7 +51,7 @@ package struct APIServer: Sendable {
     }
 
     private init(
-        _ address: APIAddress, _ permissions: SocketPermissions,
+        _ address: APIAddress, _ permissions: SocketPermissions, _ isAssignedLater: Bool,
         _ group: MultiThreadedEventLoopGroup
     ) async throws {
         let connections = APIConnections()
@@ -64,6 +67,10 @@ package struct APIServer: Sendable {
             }
             self.address = address
         case .tcp(let socket):
+            // IP_FREEBIND of ip(7), which also applies to IPv6 sockets.
+            let freeBind = ChannelOptions.Types.SocketOption(level: .ip, name: .init(rawValue: 15))
+            let bootstrap =
+                isAssignedLater ? bootstrap.serverChannelOption(freeBind, value: 1) : bootstrap
             listener = try await mappingBindError(address) {
                 try await bootstrap.bind(host: "\(socket.ip)", port: Int(socket.port)).get()
             }
@@ -76,7 +83,12 @@ package struct APIServer: Sendable {
 
     /// Sets the bearer token for TCP. Until then, all TCP requests are rejected.
     package func admit(bearer: String) {
-        access.setBearer(bearer)
+        access.setBearer(bearer, for: .everything)
+    }
+
+    /// Sets the bearer token that allows only GET requests over TCP.
+    package func admit(readOnlyBearer: String) {
+        access.setBearer(readOnlyBearer, for: .reading)
     }
 
     private static func configure(
@@ -143,13 +155,13 @@ package struct APIServer: Sendable {
         if case .tcp(let listening) = address {
             let problem = OriginCheck.problem(
                 host: head.headers["host"], origin: head.headers["origin"], listening: listening,
-                hasToken: level == .everything)
+                hasToken: level != .nothing)
             if let problem {
                 return APIResponse(ErrorModel(problem), status: 403)
             }
         }
         return APIAccess.problem(level, isRead: isRead).map {
-            APIResponse(ErrorModel($0), status: user == nil ? 401 : 403)
+            APIResponse(ErrorModel($0), status: level == .nothing ? 401 : 403)
         }
     }
 }
