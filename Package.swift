@@ -47,7 +47,7 @@ let arguments = Target.Dependency.product(
 
 let cores: [Target.Dependency] = [
     "WireGuard", "Kademlia", "PathDiscovery", "DNS", "Membership", "Ledger", "Consensus",
-    "ClusterPlan", "AdminLog",
+    "ClusterPlan", "AdminLog", "AccessPolicy",
 ]
 
 let package = Package(
@@ -101,6 +101,7 @@ let package = Package(
         module("Protocols/DNS", ["MeshBase", "NetAddress"]),
         module("Protocols/Membership", values),
         module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
+        module("Protocols/AccessPolicy", ["MeshBase", "NetAddress"]),
         module("Protocols/Ledger", values),
         module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
         module("Protocols/ClusterPlan", values),
@@ -117,7 +118,9 @@ let package = Package(
 
         // Platform: Linux
         module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
-        module("Platform/DataPlane", values + ["CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
+        module(
+            "Platform/DataPlane",
+            values + ["AccessPolicy", "CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
         module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
         module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
         module("Platform/HTTPAPI", ["Configuration", "NetAddress"] + nio),

@@ -14,7 +14,7 @@ struct MachineCodeTests {
         "writeFlow", "writeFlows", "writeUncoalesced",
         "transmitLarge", "transmitFragments", "sendTooBigError", "deliverNonIP",
         "deliverReassembled",
-        "forward", "decapsulate", "forwardGuestTraffic", "isFromStandby",
+        "forward", "decapsulate", "forwardGuestTraffic", "isFromStandby", "isAllowed",
     ]
 
     /// The allowed callees: each other, system calls, memory copies and slow-path exits. Reference
@@ -24,9 +24,11 @@ struct MachineCodeTests {
         "9DataPlane12PacketWorkerV", "9DataPlane12SegmentationV", "9DataPlane16StagedPacketPoolV",
         "9DataPlane9FlowTableV6remove", "9DataPlane15ReassemblyTableV4take",
         "9DataPlane15ReassemblyTableV4find",
-        "9DataPlane10ICMPTooBigO", "9DataPlane16RelayTokenBucketV5spend",
+        "9DataPlane9ICMPErrorO", "9DataPlane16RelayTokenBucketV5spend",
         "9DataPlane8ECNFieldO11decapsulate",
         "9WireGuard12ReplayWindowV6accept", "7LinuxIO8TunQueueV", "7LinuxIO11UDPEndpointV",
+        "12AccessPolicy12ParsedPacketV", "12AccessPolicy16PacketClassifierV7verdict",
+        "9DataPlane12UDPFlowTableV",
         "checksum_add_words", "memcpy", "memset", "memmove", "__stack_chk_fail",
     ]
 

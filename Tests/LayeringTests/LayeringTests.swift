@@ -9,6 +9,7 @@ private let layers: [String: Int] = [
     "Cryptography": 1, "NetAddress": 1,
     "WireGuard": 2, "Kademlia": 2, "PathDiscovery": 2, "DNS": 2, "Membership": 2, "Ledger": 2,
     "Consensus": 2, "ClusterPlan": 2, "Pairing": 2, "Proxy": 2, "AdminLog": 2,
+    "AccessPolicy": 2,
     "MeshNode": 3, "LinuxIO": 3,
     "DataPlane": 4, "Storage": 4, "Configuration": 4, "Transport": 4,
     "HostNetwork": 5, "Simulator": 5, "YAML": 5, "HTTPAPI": 5, "ProcessSupport": 5,

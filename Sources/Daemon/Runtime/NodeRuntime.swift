@@ -197,6 +197,8 @@ package actor NodeRuntime {
                 step(.sessionConfirmed(localIndex: index))
             case .endpointMoved(let peer, let address):
                 step(.endpointMoved(peer, to: address))
+            case .denied:
+                break
             }
         }
     }

@@ -11,6 +11,8 @@ enum EventKind: UInt8 {
     case bulkSent
     case sessionConfirmed
     case endpointMoved
+    /// The payload is a `ParsedPacket`, and `localIndex` is its direction.
+    case denied
 }
 
 /// The fixed part of a ring entry; a payload may follow it.

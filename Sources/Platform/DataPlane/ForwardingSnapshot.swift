@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cryptography
 import MeshBase
 import NetAddress
@@ -7,12 +8,16 @@ import WireGuard
 package struct ForwardingSnapshot: Sendable {
     package var peers: [ForwardingPeer]
     package var channels: ForwardingChannels
+    /// The access policy, compiled for the addresses of ``peers``. `nil` allows all traffic.
+    package var filter: PacketFilter?
 
     package init(
-        peers: [ForwardingPeer] = [], channels: ForwardingChannels = ForwardingChannels()
+        peers: [ForwardingPeer] = [], channels: ForwardingChannels = ForwardingChannels(),
+        filter: PacketFilter? = nil
     ) {
         self.peers = peers
         self.channels = channels
+        self.filter = filter
     }
 }
 
@@ -34,6 +39,9 @@ package enum DataPlaneEvent: Hashable, Sendable {
     /// An authenticated packet arrived from a new source. With `roamsEndpoints`, the data plane has
     /// already switched to it. Otherwise the event repeats every second.
     case endpointMoved(peer: StaticPublicKey, SocketAddress)
+    /// The access policy denied a packet. Each worker reports at most ten per second, after a burst
+    /// of twenty.
+    case denied(AccessDenial)
 }
 
 /// Why a packet was dropped. Drops are counted, and the peer is not notified.
@@ -47,6 +55,8 @@ package enum PacketDropReason: Int, Hashable, Sendable, CaseIterable {
     case tooLarge
     /// The socket buffer stayed full, or the kernel rejected the destination.
     case sendFailed
+    /// The access policy denied the packet. Its sender got an ICMP error or a TCP reset.
+    case deniedOutbound
     // Inbound, from the network.
     /// Neither a transport packet nor a control datagram.
     case unrecognized
@@ -72,6 +82,8 @@ package enum PacketDropReason: Int, Hashable, Sendable, CaseIterable {
     case wrongSource
     /// A guest sent to a destination that it may not reach.
     case forbiddenDestination
+    /// The access policy denied a packet from a member or a guest.
+    case deniedInbound
     /// There is no interface, or it rejected the packet.
     case deviceRefused
 }

@@ -1,3 +1,4 @@
+import AccessPolicy
 import CLinux
 import Cryptography
 import LinuxIO
@@ -10,15 +11,23 @@ final class ForwardingTable: @unchecked Sendable {
     let epoch: UInt64
     /// Retains the sessions that the handles in `view` point to.
     private let sessions: [TransportSession]
+    /// Retains what `view.access` points to.
+    private let filter: (compiled: PacketFilter, flows: UDPFlowMemory)?
 
     /// - Parameters:
     ///   - slots: The slot and generation of each peer in the snapshot.
     ///   - slotCount: Greater than the highest slot index.
+    ///   - flows: Evaluated only if the snapshot has a filter.
     init(
         _ snapshot: ForwardingSnapshot, slots: [PeerSlot], slotCount: Int, epoch: UInt64,
-        mtu: Int
+        mtu: Int, flows: @autoclosure () -> UDPFlowMemory
     ) {
         self.epoch = epoch
+        filter = snapshot.filter.map { ($0, flows()) }
+        let access = filter.map { compiled, flows in
+            PacketMemory.prefaulted(
+                1, of: AccessView(classifier: compiled.classifier, flows: flows.table))
+        }
         let peers = UnsafeMutablePointer<PeerEntry>.allocate(capacity: max(slotCount, 1))
         peers.initialize(repeating: PeerEntry(), count: max(slotCount, 1))
         var routes: [(IPPrefix, Int32)] = []
@@ -54,7 +63,7 @@ final class ForwardingTable: @unchecked Sendable {
             peers: peers, peerCount: slotCount, sessions: SessionTable(entries),
             channels: ChannelTable(snapshot.channels, peersAt: slotsByAddress),
             hasGuests: hasGuests,
-            guestDestinations: GuestDestinationTable(guests, slotCount: slotCount))
+            guestDestinations: GuestDestinationTable(guests, slotCount: slotCount), access: access)
     }
 
     deinit {
@@ -62,6 +71,7 @@ final class ForwardingTable: @unchecked Sendable {
         view.routesWithoutExit?.deallocate()
         view.standbys?.deallocate()
         view.guestDestinations?.deallocate()
+        view.access?.deallocate()
         view.peers.deallocate()
         view.sessions.deallocate()
         view.channels.deallocate()
@@ -88,6 +98,8 @@ struct ForwardingView: BitwiseCopyable {
     /// Whether this node may have to forward packets between peers.
     let hasGuests: Bool
     let guestDestinations: GuestDestinationTable?
+    /// `nil` without an access policy.
+    let access: UnsafeMutablePointer<AccessView>?
 }
 
 struct PeerEntry: BitwiseCopyable {

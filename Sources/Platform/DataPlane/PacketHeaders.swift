@@ -63,6 +63,7 @@ enum TransportProtocol {
 
     static let finish: UInt8 = 0x01
     static let synchronize: UInt8 = 0x02
+    static let reset: UInt8 = 0x04
     static let push: UInt8 = 0x08
     static let acknowledge: UInt8 = 0x10
     static let congestionReduced: UInt8 = 0x80

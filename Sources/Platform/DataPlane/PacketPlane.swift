@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cryptography
 import LinuxIO
 import MeshBase
@@ -66,6 +67,8 @@ package final class PacketPlane: Sendable {
         var threads: [ThreadHandle] = []
         /// Set before the first worker looks at a table.
         var isRunning = false
+        /// Allocated with the first access policy.
+        lazy var flows = UDPFlowMemory()
     }
 
     private final class ThreadHandle: @unchecked Sendable {
@@ -96,7 +99,8 @@ package final class PacketPlane: Sendable {
         let bell = try Doorbell()
         self.bell = bell
         let empty = ForwardingTable(
-            ForwardingSnapshot(), slots: [], slotCount: 0, epoch: 1, mtu: configuration.mtu)
+            ForwardingSnapshot(), slots: [], slotCount: 0, epoch: 1, mtu: configuration.mtu,
+            flows: UDPFlowMemory())
         var made: [WorkerShared] = []
         for (index, socket) in configuration.sockets.enumerated() {
             let device = index < configuration.devices.count ? configuration.devices[index] : nil
@@ -163,7 +167,7 @@ package final class PacketPlane: Sendable {
     @discardableResult
     package func publish(_ snapshot: ForwardingSnapshot) -> [StaticPublicKey] {
         control.withLock { control in
-            var accepted = ForwardingSnapshot(channels: snapshot.channels)
+            var accepted = ForwardingSnapshot(channels: snapshot.channels, filter: snapshot.filter)
             var slots: [PeerSlot] = []
             var refused: [StaticPublicKey] = []
             control.slots.release(except: Set(snapshot.peers.map(\.key)))
@@ -178,7 +182,7 @@ package final class PacketPlane: Sendable {
             let epoch = (control.tables.last?.epoch ?? 0) + 1
             let table = ForwardingTable(
                 accepted, slots: slots, slotCount: control.slots.count, epoch: epoch,
-                mtu: configuration.mtu)
+                mtu: configuration.mtu, flows: control.flows)
             control.tables.append(table)
             for worker in workers { worker.publish(table) }
             release(&control)
@@ -268,9 +272,14 @@ package final class PacketPlane: Sendable {
     private func event(_ header: EventHeader, _ bytes: [UInt8]) -> DataPlaneEvent? {
         guard let kind = EventKind(rawValue: header.kind) else { return nil }
         if kind == .datagram { return .datagram(bytes, from: header.address.socketAddress) }
+        if kind == .denied {
+            let packet = bytes.withUnsafeBytes { $0.loadUnaligned(as: ParsedPacket.self) }
+            return PacketDirection(rawValue: UInt8(truncatingIfNeeded: header.localIndex))
+                .map { .denied(AccessDenial(packet, $0)) }
+        }
         guard let key = control.withLock({ $0.slots.key(at: header.peer) }) else { return nil }
         switch kind {
-        case .datagram: return nil
+        case .datagram, .denied: return nil
         case .controlFrame: return .controlFrame(peer: key, bytes)
         case .sessionWanted: return .sessionWanted(peer: key)
         case .bulkSent: return .bulkSent(peer: key)

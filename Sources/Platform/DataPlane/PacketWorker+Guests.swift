@@ -32,6 +32,9 @@ extension PacketWorker {
             drop(.noRoute)
             return true
         }
+        if view.access != nil, !isAllowed(packet, count: count, from: current.slot, to: slot) {
+            return true
+        }
         let limit = view.peers[Int(slot)].innerLimit
         clampMSS(packet, count: count, to: limit, hasFullChecksum: true)
         guard count <= limit else {
@@ -51,7 +54,8 @@ extension PacketWorker {
     }
 
     /// - Parameter packet: Must have a complete IP header.
-    private func slots(
+    @inline(__always)
+    func slots(
         of packet: UnsafePointer<UInt8>, in routes: RouteTable
     ) -> (source: Int32, target: Int32) {
         packet[0] >> 4 == 4

@@ -80,7 +80,7 @@ extension PacketWorker {
         else {
             return
         }
-        let length = ICMPTooBig.write(scratch, about: packet, count: count, limit: limit)
+        let length = ICMPError.write(scratch, .tooBig(mtu: limit), about: packet, count: count)
         guard length > 0 else { return }
         lastTooBigErrorAt = now
         writeUncoalesced(scratch, count: length)
@@ -143,80 +143,4 @@ extension PacketWorker {
     /// A sender needs only one ICMP error to adapt, so 1,000 per second are enough for many
     /// senders.
     private static var tooBigErrorInterval: UInt64 { 1_000_000 }
-}
-
-/// Builds ICMP "fragmentation needed" and ICMPv6 "packet too big" errors for the inner sender.
-enum ICMPTooBig {
-    /// The maximum size of an error. ICMPv6 quotes as much as fits the minimum MTU.
-    static let capacity = 1280
-
-    /// - Returns: The number of bytes written to `output`, or 0 if no error may be sent.
-    static func write(
-        _ output: UnsafeMutablePointer<UInt8>, about packet: UnsafePointer<UInt8>, count: Int,
-        limit: Int
-    ) -> Int {
-        packet[0] >> 4 == 6
-            ? writeIPv6(output, about: packet, count: count, limit: limit)
-            : writeIPv4(output, about: packet, count: count, limit: limit)
-    }
-
-    private static func writeIPv4(
-        _ output: UnsafeMutablePointer<UInt8>, about packet: UnsafePointer<UInt8>, count: Int,
-        limit: Int
-    ) -> Int {
-        let header = Int(packet[0] & 15) * 4
-        // Never respond to non-initial fragments, multicast or ICMP errors (RFC 1122 section
-        // 3.2.2).
-        guard count >= header + 8, packet.network16(6) & 0x1FFF == 0, packet[16] < 224,
-            packet[9] != TransportProtocol.icmp || packet[header] == 8 || packet[header] == 0
-        else { return 0 }
-        // Quote as much as fits in 576 bytes (RFC 1812 section 4.3.2.3).
-        let quoted = min(count, 576 - 28)
-        let total = 28 + quoted
-        memset(output, 0, 28)
-        output[0] = 0x45
-        output.storeNetwork(UInt16(total), at: 2)
-        output[8] = 64
-        output[9] = TransportProtocol.icmp
-        // Use the packet's destination, which is routed through the tunnel, as the source. The
-        // kernel would drop an inbound packet with a local source address.
-        memcpy(output + 12, packet + 16, 4)
-        memcpy(output + 16, packet + 12, 4)
-        InternetChecksum.writeIPv4Header(output, count: 20)
-        output[20] = 3
-        output[21] = 4
-        output.storeNetwork(UInt16(truncatingIfNeeded: limit), at: 26)
-        memcpy(output + 28, packet, quoted)
-        let sum = InternetChecksum.fold(
-            InternetChecksum.add(output + 20, count: total - 20, to: 0))
-        UnsafeMutableRawPointer(output).storeBytes(of: ~sum, toByteOffset: 22, as: UInt16.self)
-        return total
-    }
-
-    private static func writeIPv6(
-        _ output: UnsafeMutablePointer<UInt8>, about packet: UnsafePointer<UInt8>, count: Int,
-        limit: Int
-    ) -> Int {
-        // Never respond to ICMPv6 errors. Multicast is allowed (RFC 4443 section 2.4).
-        guard count >= 48, packet[6] != TransportProtocol.icmp6 || packet[40] >= 128 else {
-            return 0
-        }
-        let quoted = min(count, capacity - 48)
-        memset(output, 0, 48)
-        output[0] = 0x60
-        output.storeNetwork(UInt16(8 + quoted), at: 4)
-        output[6] = TransportProtocol.icmp6
-        output[7] = 64
-        memcpy(output + 8, packet + 24, 16)
-        memcpy(output + 24, packet + 8, 16)
-        output[40] = 2
-        output.storeNetwork(UInt32(truncatingIfNeeded: limit), at: 44)
-        memcpy(output + 48, packet, quoted)
-        let pseudo = InternetChecksum.pseudoHeader(
-            output, isIPv6: true, transport: TransportProtocol.icmp6, count: 8 + quoted)
-        let sum = InternetChecksum.fold(
-            InternetChecksum.add(output + 40, count: 8 + quoted, to: pseudo))
-        UnsafeMutableRawPointer(output).storeBytes(of: ~sum, toByteOffset: 42, as: UInt16.self)
-        return 48 + quoted
-    }
 }

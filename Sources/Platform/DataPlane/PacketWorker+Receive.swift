@@ -2,7 +2,8 @@ import CLinux
 import LinuxIO
 import WireGuard
 
-// Inbound path, first half: receive, classify, decrypt, reject replays and validate the source.
+// Inbound path, first half: receive, classify, decrypt, reject replays, validate the source and
+// apply the access policy.
 extension PacketWorker {
     /// Receives one batch. Returns whether anything arrived.
     @inline(never)
@@ -120,6 +121,11 @@ extension PacketWorker {
             return
         }
         if view.hasGuests, forwardGuestTraffic(packet, count: length) { return }
+        if view.access != nil,
+            !isAllowed(packet, count: length, from: current.slot, to: RouteTable.none)
+        {
+            return
+        }
         guard hasDevice else {
             drop(.deviceRefused)
             return

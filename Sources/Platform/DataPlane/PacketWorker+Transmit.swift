@@ -3,7 +3,7 @@ import Glibc
 import LinuxIO
 import WireGuard
 
-// Outbound path: read, route, segment, encrypt, batch and send.
+// Outbound path: read, route, filter, segment, encrypt, batch and send.
 extension PacketWorker {
     /// Reads and sends packets from the interface. Returns whether there were any.
     @inline(never)
@@ -34,6 +34,9 @@ extension PacketWorker {
         }
         guard slot >= 0 else {
             drop(.noRoute)
+            return
+        }
+        if view.access != nil, !isAllowed(packet, count: length, from: RouteTable.none, to: slot) {
             return
         }
         if readBuffer[1] == VirtioHeader.none {
@@ -256,6 +259,9 @@ extension PacketWorker {
             let queue = queues + Int(slot)
             let isStale = now &- queue.pointee.since > PacketWorker.queueTimeout
             while let (packet, count) = waiting.popFirst(of: queue, slot: slot) {
+                if !isStale, view.access != nil, !isStillAllowed(packet, count: count, to: slot) {
+                    continue
+                }
                 let limit = view.peers[Int(slot)].innerLimit
                 if !isStale, count > limit {
                     transmitLarge(packet, count: count, to: slot)

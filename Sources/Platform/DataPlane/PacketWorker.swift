@@ -7,9 +7,10 @@ import WireGuard
 /// The state and main loop of one packet thread.
 ///
 /// 1. Adopt the latest table from the control thread.
-/// 2. Read the interface until it is empty, at most 16 times: route, segment, encrypt, batch, send.
-/// 3. Receive once from the socket: decrypt, reject replays, validate the inner source, coalesce
-///    flows, write to the interface.
+/// 2. Read the interface until it is empty, at most 16 times: route, filter, segment, encrypt,
+///    batch, send.
+/// 3. Receive once from the socket: decrypt, reject replays, validate the inner source, filter,
+///    coalesce flows, write to the interface.
 /// 4. Block only if both were idle.
 ///
 /// All memory is allocated at startup, and the loop does no reference counting.
@@ -67,6 +68,7 @@ package struct PacketWorker: ~Copyable {
     let scratch: UnsafeMutablePointer<UInt8>
     /// When the last ICMP "packet too big" error was sent.
     var lastTooBigErrorAt: UInt64 = 0
+    var access = AccessState()
 
     /// Interface reads per round. Bounds the delay of inbound packets.
     static let readsPerRound = 16
@@ -103,7 +105,7 @@ package struct PacketWorker: ~Copyable {
         template = PacketWorker.bytes(Segmentation.templateCapacity)
         waiting = StagedPacketPool(mtu: shared.mtu)
         pieces = ReassemblyTable(mtu: shared.mtu)
-        scratch = PacketWorker.bytes(max(shared.mtu, ICMPTooBig.capacity) + 64)
+        scratch = PacketWorker.bytes(max(shared.mtu, ICMPError.capacity) + 64)
         let messages = PacketWorker.receivedPerRound
         received = PacketWorker.bytes(messages * PacketWorker.messageCapacity)
         incoming = PacketMemory.prefaulted(messages, of: clinux_incoming())
@@ -183,6 +185,7 @@ package struct PacketWorker: ~Copyable {
     /// packets.
     private mutating func adoptTable() {
         view = PacketWorker.view(at: tableAddress)
+        access.allowedAt = 0
         guard let table = PacketWorker.table(at: tableAddress) else { return }
         let slots = min(view.peerCount, peerCapacity)
         while knownSlots < slots {

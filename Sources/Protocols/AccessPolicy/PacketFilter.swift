@@ -1,0 +1,148 @@
+import MeshBase
+import NetAddress
+
+/// A policy that is compiled for one node's packet threads. It is immutable; create a new one when
+/// the policy or the directory changes.
+package final class PacketFilter: @unchecked Sendable {
+    package let evaluator: AccessEvaluator
+    package let directory: AccessDirectory
+    /// Valid for as long as this object is retained.
+    package let classifier: PacketClassifier
+
+    private let local: AddressOwners
+    private let remote: AddressOwners
+
+    package init(_ evaluator: AccessEvaluator, directory: AccessDirectory) {
+        self.evaluator = evaluator
+        self.directory = directory
+        var machines: [NodeID: AccessDirectory.Machine] = [:]
+        for machine in directory.peers + [directory.local] { machines[machine.id] = machine }
+        let guests = directory.guests.flatMap { guest in
+            let server = machines[guest.server].map {
+                evaluator.machine($0.id, invitedGroups: $0.invitedGroups)
+            }
+            let endpoint = evaluator.guest(guest.key, servedBy: server ?? .unknown)
+            return guest.addresses.map { ($0, endpoint) }
+        }
+        local = AddressOwners([directory.local], guests: [], evaluator)
+        remote = AddressOwners(directory.peers, guests: guests, evaluator)
+
+        var compiler = FilterCompiler(evaluator: evaluator, reserved: directory.reserved)
+        let (inner, outer) = (compiler.table(for: local), compiler.table(for: remote))
+        classifier = PacketClassifier(
+            local: inner, remote: outer, rows: .copy(of: compiler.rows),
+            rowLength: evaluator.rules(from: .unknown).words.count, index: evaluator.index)
+    }
+
+    deinit {
+        classifier.deallocate()
+    }
+
+    /// Returns the endpoint of any address, for `explain`. It does not depend on whether this node
+    /// has a route to a network or uses an exit node.
+    package func endpoint(at address: IPAddress) -> AccessEndpoint {
+        for case .endpoint(let endpoint)? in [local, remote].map({ $0.owner(of: address) })
+        where endpoint != .unknown {
+            return endpoint
+        }
+        let host = evaluator.host(at: address)
+        return host.selectors.contains(.internet) && directory.reserved.contain(address)
+            ? .unknown : host
+    }
+}
+
+/// Flattens address owners into tables of rule sets.
+private struct FilterCompiler {
+    let evaluator: AccessEvaluator
+    let reserved: [IPPrefix]
+    /// For each distinct endpoint, its rules as a source and then its rules as a destination.
+    private(set) var rows: [UInt64] = []
+    private var offsets: [AccessEndpoint: Int] = [:]
+
+    init(evaluator: AccessEvaluator, reserved: [IPPrefix]) {
+        (self.evaluator, self.reserved) = (evaluator, reserved)
+        _ = offset(of: .unknown)
+    }
+
+    mutating func table(for side: AddressOwners) -> AddressTable {
+        let prefixes =
+            side.owners.keys + evaluator.policy.networks.values.flatMap(\.ranges) + reserved
+            + AccessEvaluator.nonPublic
+        // An address's endpoint can change only where a prefix starts or ends.
+        var starts: Set<IPAddress> = [.v4(0), .v6(0, 0)]
+        for prefix in prefixes {
+            starts.insert(prefix.address)
+            if let next = prefix.nextAddress { starts.insert(next) }
+        }
+        var ipv4: [(start: UInt32, value: Int)] = []
+        var ipv6: [(start: UInt128, value: Int)] = []
+        for start in starts.sorted() {
+            let row = offset(of: endpoint(at: start, on: side))
+            switch start {
+            case .v4(let number): if ipv4.last?.value != row { ipv4.append((number, row)) }
+            case .v6(let high, let low):
+                if ipv6.last?.value != row { ipv6.append((UInt128(high: high, low: low), row)) }
+            }
+        }
+        return AddressTable(ipv4: RangeTable(ipv4), ipv6: RangeTable(ipv6))
+    }
+
+    private func endpoint(at address: IPAddress, on side: AddressOwners) -> AccessEndpoint {
+        switch side.owner(of: address) {
+        case nil: return .unknown
+        case .endpoint(let endpoint): return endpoint
+        case .router: return evaluator.host(at: address)
+        case .exitNode:
+            // An exit node must not stand in for a network that it may not advertise.
+            let host = evaluator.host(at: address)
+            return host.selectors.contains(.internet) && !reserved.contain(address)
+                ? host : .unknown
+        }
+    }
+
+    private mutating func offset(of endpoint: AccessEndpoint) -> Int {
+        if let offset = offsets[endpoint] { return offset }
+        let offset = rows.count
+        offsets[endpoint] = offset
+        rows += evaluator.rules(from: endpoint).words + evaluator.rules(to: endpoint).words
+        return offset
+    }
+}
+
+extension [IPPrefix] {
+    fileprivate func contain(_ address: IPAddress) -> Bool {
+        contains { $0.contains(address) }
+    }
+}
+
+extension IPPrefix {
+    /// The address that follows the prefix's last one, unless that is the last of its family.
+    fileprivate var nextAddress: IPAddress? {
+        guard length > 0 else { return nil }
+        switch address {
+        case .v4(let number):
+            let (next, overflow) = number.addingReportingOverflow(1 << (32 - length))
+            return overflow ? nil : .v4(next)
+        case .v6(let high, let low):
+            let (next, overflow) = UInt128(high: high, low: low)
+                .addingReportingOverflow(1 << (128 - length))
+            return overflow ? nil : IPAddress(next, isIPv6: true)
+        }
+    }
+}
+
+extension UInt128 {
+    @inline(__always)
+    init(high: UInt64, low: UInt64) {
+        self = UInt128(high) << 64 | UInt128(low)
+    }
+}
+
+extension IPAddress {
+    init(_ number: UInt128, isIPv6: Bool) {
+        self =
+            isIPv6
+            ? .v6(UInt64(truncatingIfNeeded: number >> 64), UInt64(truncatingIfNeeded: number))
+            : .v4(UInt32(truncatingIfNeeded: number))
+    }
+}
