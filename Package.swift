@@ -114,6 +114,9 @@ let package = Package(
         module("Node/Configuration", values + ["ClusterPlan", "MeshNode", logging]),
         // Yams is here for libyaml, which it contains.
         module("Node/YAML", ["Configuration", .product(name: "Yams", package: "Yams")]),
+        module(
+            "Node/PolicyFile",
+            values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
         module("Node/Kairos", ["Configuration", "Consensus", "MeshNode", "YAML"]),
 
         // Platform: Linux
@@ -159,7 +162,7 @@ let package = Package(
             "Daemon/Operations",
             values + cores + [
                 "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
-                "PortForwarding", "ProcessSupport", "Runtime", logging,
+                "PolicyFile", "PortForwarding", "ProcessSupport", "Runtime", logging,
             ]),
         module(
             "Daemon/Daemon",
@@ -199,7 +202,7 @@ let package = Package(
             "Tools/Administration",
             [
                 "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
-                "LinuxIO",
+                "AccessPolicy", "LinuxIO", "NetAddress", "PolicyFile",
                 "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
             ]),
         module(
@@ -221,7 +224,7 @@ let package = Package(
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
-                "Administration",
+                "Administration", "PolicyFile",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "SimulationRunner", "Simulator",
@@ -317,6 +320,9 @@ let package = Package(
                 "Configuration", "Daemon", "HTTPAPI", "Operations", "ProcessSupport", "Storage",
                 logging,
             ]),
+        tests(
+            "PolicyFileTests",
+            values + ["AccessPolicy", "Configuration", "MeshNode", "PolicyFile"]),
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(
             "KairosTests",
@@ -369,7 +375,10 @@ let package = Package(
         tests("NodeClientTests", ["NodeClient", "Operations", "ProcessSupport"]),
         tests(
             "AdministrationTests",
-            ["Administration", "Cryptography", "MeshBase", "Operations", "ProcessSupport"]),
+            [
+                "Administration", "Cryptography", "MeshBase", "Operations", "PolicyFile",
+                "ProcessSupport",
+            ]),
         tests("CommandTests", []),
         tests(
             "ReleasedTests",

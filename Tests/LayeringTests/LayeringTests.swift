@@ -14,6 +14,7 @@ private let layers: [String: Int] = [
     "DataPlane": 4, "Storage": 4, "Configuration": 4, "Transport": 4,
     "HostNetwork": 5, "Simulator": 5, "YAML": 5, "HTTPAPI": 5, "ProcessSupport": 5,
     "DNSService": 6, "PortForwarding": 6, "BridgedSockets": 6, "ClusterHost": 6, "Kairos": 6,
+    "PolicyFile": 6,
     "Runtime": 7, "Tunnel": 7,
     "Operations": 8,
     "Daemon": 10,

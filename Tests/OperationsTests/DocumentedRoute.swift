@@ -55,6 +55,13 @@ extension DocumentedRoute {
             Self(
                 ImportAdminLog.self, "importAdminLog", "Import another node's admin log",
                 "The node keeps the valid entries and reports the others."),
+            Self(
+                ShowAccess.self, "getAccess",
+                "Get the access policy, each machine's groups and recent denials"),
+            Self(
+                ExplainAccess.self, "explainAccess", "Find the rule that allows a request",
+                "FROM and TO are machines, guests, groups, networks, IP addresses or `internet`. "
+                    + "SERVICE and PORT are as in a policy file, such as `tcp/443` or `ping`."),
             Self(ShowConfig.self, "getConfig", "Get each option's value and source"),
             Self(
                 ChangeConfig.self, "changeConfig", "Save or remove option values",

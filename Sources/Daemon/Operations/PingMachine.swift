@@ -39,7 +39,8 @@ package struct PingMachine: NodeOperation, Codable {
         return PingModel(
             id: "\(target)", hostname: peer?.hostname, rttMs: roundTrip?.inMilliseconds,
             path: peer?.endpoint.map(PeerModel.Path.init),
-            endpoint: peer?.endpoint.flatMap { $0.isRelayed ? nil : "\($0)" })
+            endpoint: peer?.endpoint.flatMap { $0.isRelayed ? nil : "\($0)" },
+            denied: await asked.pingDenial(to: target))
     }
 }
 
@@ -52,4 +53,6 @@ package struct PingModel: Codable, Hashable, Sendable {
     package var rttMs: Double?
     package var path: PeerModel.Path?
     package var endpoint: String?
+    /// Present if the access policy denies ICMP echo to the node. The probe itself is not filtered.
+    package var denied: AccessExplanationModel?
 }

@@ -43,7 +43,7 @@ extension NodeRuntime {
         else { return }
         if nameServer == nil {
             do throws(SystemCallError) {
-                nameServer = try DNSServer(configuration, table: node.names) { [logger] in
+                nameServer = try DNSServer(configuration, table: visibleNames) { [logger] in
                     logger.warning("DNS: \($0)")
                 }
             } catch {

@@ -1,3 +1,4 @@
+import AccessPolicy
 import BridgedSockets
 import ClusterPlan
 import Configuration
@@ -56,6 +57,8 @@ package actor NodeRuntime {
     let logger: Logger
     private var foundingLog: FoundingLogFile
     private var forwardingIsDirty = true
+    /// The published filter; `nil` without an access policy.
+    private var filter: PacketFilter?
     /// Datagrams deferred until ``publish()``, so that a session is installed before a response to
     /// it can arrive.
     private var deferredSends: [NodeAction] = []
@@ -197,8 +200,8 @@ package actor NodeRuntime {
                 step(.sessionConfirmed(localIndex: index))
             case .endpointMoved(let peer, let address):
                 step(.endpointMoved(peer, to: address))
-            case .denied:
-                break
+            case .denied(let denial):
+                step(.denied(denial))
             }
         }
     }
@@ -349,20 +352,24 @@ package actor NodeRuntime {
     func publish() {
         if forwardingIsDirty {
             forwardingIsDirty = false
-            dataPlane.publish(
-                ForwardingSnapshot(
-                    node.forwarding, relaying: node.relaying, budget: node.configuration.relay))
+            var snapshot = ForwardingSnapshot(
+                node.forwarding, relaying: node.relaying, budget: node.configuration.relay)
+            snapshot.filter = node.packetFilter(reusing: filter)
+            if snapshot.filter !== filter { (filter, namesAreDirty) = (snapshot.filter, true) }
+            dataPlane.publish(snapshot)
             updateHost()
             for held in deferredSends { transmit(held) }
             deferredSends = []
         }
         if namesAreDirty {
             namesAreDirty = false
-            nameServer?.publish(node.names)
-            proxy?.publish(node.names)
+            nameServer?.publish(visibleNames)
+            proxy?.publish(visibleNames)
             if nameServer?.setAdvertisedRoutes(node.nameRoutes) == true { updateSystemResolver() }
         }
     }
+
+    var visibleNames: NameTable { node.names(filteredBy: filter) }
 
     // MARK: - For the API
 

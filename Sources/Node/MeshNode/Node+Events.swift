@@ -300,8 +300,9 @@ extension Node {
         case .machinesChanged:
             [
                 { $0.cluster.followRevocations($0.trust.rules.state.revoked, &$0.context) },
+                { $0.updateFounders() },
                 {
-                    let peers = $0.records.clusterPeers(among: $0.members)
+                    let peers = $0.clusterPeers
                     $0.cluster.stepCoordinator(.peers(peers), &$0.context)
                 },
                 { $0.updateGuestAddresses() },

@@ -43,6 +43,8 @@ extension Node {
             { $0.beginIdentityCheck() },
             { $0.cluster.beginLog($0.configuration, record: restored.founding, &$0.context) },
             { $0.cluster.followOwner($0.trust.rules, rereading: [], &$0.context) },
+            { $0.access.logPolicy(&$0.context) },
+            { $0.updateFounders() },
             { for alarm in $0.trust.alarms { $0.context.log(.error, "alarm: \(alarm.text)") } },
             { $0.records.readEntries(of: LedgerBucket.policy, &$0.context) },
             { $0.records.readEntries(of: LedgerBucket.members, &$0.context) },

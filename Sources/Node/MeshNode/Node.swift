@@ -2,11 +2,12 @@ import Cryptography
 import MeshBase
 import PathDiscovery
 
-/// The state machine of one mesh node: seven components that own the protocol state machines.
+/// The state machine of one mesh node: eight components that own the protocol state machines.
 ///
 ///     NodeInput
 ///         |   handled by one component
 ///     Trust          the admin log, and which nodes are members
+///     Access         the access policy
 ///     Reachability   paths to members: first contact, probes, the DHT, port mapping
 ///     Members        membership, liveness, sessions and control frames
 ///     Records        the ledger, IPv4 addresses and DNS
@@ -21,6 +22,7 @@ package struct Node {
     package internal(set) var configuration: NodeParameters
     var context: StepContext
     var trust: Trust
+    var access: Access
     var reachability: Reachability
     var membership: Members
     var records: Records
@@ -45,6 +47,7 @@ package struct Node {
         self.configuration = configuration
         var random = SeededGenerator(seed: seed)
         trust = Trust(configuration, restored: restored, at: now)
+        access = Access(trust.log.state.policy)
         reachability = Reachability(
             configuration, restored: restored, rules: trust.rules, at: now.boot, random: &random)
         context = StepContext(now: now, random: random)
@@ -121,6 +124,8 @@ package struct Node {
             guestMoved(key, to: address)
         case .bulkSent(let key):
             membership.bulkSent(to: key, &context)
+        case .denied(let denial):
+            recordDenial(denial)
         case .command(.ping(let id, let member)):
             membership.ping(member, id: id, &context)
         case .command(.leave):
@@ -128,7 +133,9 @@ package struct Node {
         case .outsideNetworks(let networks):
             records.outsideNetworksChanged(networks, &context)
             routes.outsideNetworksChanged(networks, settings, at: context.now.boot)
-            if routes.exit.machine != nil { context.act(.forwardingChanged) }
+            if routes.exit.machine != nil || access.evaluator != nil {
+                context.act(.forwardingChanged)
+            }
             publishNetworks()
         case .pods(let local):
             podsChanged(local)

@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterPlan
 import Cryptography
 import DNS
@@ -20,6 +21,8 @@ package enum NodeInput: Sendable {
     case sessionConfirmed(localIndex: UInt32)
     /// An authenticated packet of this peer came from another address.
     case endpointMoved(StaticPublicKey, to: SocketAddress)
+    /// A sample of the packets that the access policy denied.
+    case denied(AccessDenial)
     /// A multicast DNS datagram.
     case multicast([UInt8], from: SocketAddress, interface: UInt32, toGroup: Bool)
     /// This machine's interfaces, at startup and after every change.

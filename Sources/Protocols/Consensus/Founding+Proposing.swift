@@ -9,10 +9,15 @@ struct ActiveProposal: Hashable, Sendable {
 }
 
 extension Founding {
+    func isAllowedFounder(_ node: NodeID) -> Bool { allowedFounders?.contains(node) ?? true }
+
     /// Why this node cannot be the founder, regardless of other nodes.
     var foundingProblem: String? {
         guard let policy else { return votingProblem }
         if !configuration.mayFound { return "this node is not allowed to bootstrap a cluster" }
+        if !isAllowedFounder(node) {
+            return "the access policy does not list this machine under cluster.servers"
+        }
         if lacksAddress {
             return "this machine has no IPv4 address in the mesh (see `edgevpn-swift status`)"
         }

@@ -89,7 +89,7 @@ extension Founding {
         }
         if proposal != nil { return (.claiming, "requesting the bootstrap claim from the voters") }
         if let problem = foundingProblem ?? votingProblem {
-            let hopes = configuration.mayFound && !isOtherDesignated
+            let hopes = configuration.mayFound && !isOtherDesignated && isAllowedFounder(node)
             return (hopes ? .refused : .waiting, problem + "; waiting for a founder")
         }
         if let policy, !policy.foundsFromTokenAlone, !operatorWantsInit {
@@ -183,5 +183,9 @@ extension Founding {
         fingerprint.mix(lastFailure ?? "")
         // Mixed in only when set, so that logs from earlier releases still match.
         if lacksAddress { fingerprint.mix(lacksAddress) }
+        if let allowedFounders {
+            fingerprint.mix(allowedFounders.count)
+            for founder in allowedFounders.sorted() { fingerprint.mix(founder) }
+        }
     }
 }

@@ -99,6 +99,12 @@ extension Founding {
             actions.append(.dropped(ballot.node == peer ? .notAVoter : .forbidden))
             return false
         }
+        // The proposer is checked, not the value, so that a claim that some voters accepted before
+        // the access policy arrived can still be decided.
+        guard register != .claim || isAllowedFounder(peer) else {
+            actions.append(.dropped(.forbidden))
+            return false
+        }
         if generation > record.generation, !rules.requiresAbandonment, canVote {
             enter(generation: generation, proof: nil, at: now)
         }

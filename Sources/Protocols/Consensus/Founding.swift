@@ -76,6 +76,8 @@ package struct Founding: Sendable {
     var wasFenced = false
     /// A datastore needs an IPv4 address of the mesh; see ``FoundingInput/addressable(_:)``.
     var lacksAddress = false
+    /// See ``FoundingInput/founders(_:)``.
+    var allowedFounders: Set<NodeID>?
     var lastFailure: String?
 
     /// - Parameters:

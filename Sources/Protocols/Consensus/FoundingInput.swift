@@ -17,6 +17,9 @@ package enum FoundingInput: Hashable, Sendable {
     case datastoreFenced
     /// Whether this machine has the IPv4 address that a datastore needs, or can have one.
     case addressable(Bool)
+    /// The nodes that the access policy allows to be servers; `nil` without a policy. The others
+    /// still vote, but cannot propose a claim.
+    case founders(Set<NodeID>?)
     /// The mesh has another owner, or none for now. Of what previous owners signed, only the resets
     /// and choices whose SHA-256 is in `keeping` count.
     case owner(NodeID?, keeping: [Bytes32])
@@ -50,6 +53,9 @@ extension Founding {
         case .datastoreFenced: datastoreFenced(at: now, random: &random, into: &actions)
         case .addressable(let isAddressable):
             lacksAddress = !isAddressable
+            timeout(at: now, random: &random, into: &actions)
+        case .founders(let nodes):
+            allowedFounders = nodes
             timeout(at: now, random: &random, into: &actions)
         case .owner(let owner, let kept):
             (configuration.root, configuration.keptOrders) = (owner, Set(kept))

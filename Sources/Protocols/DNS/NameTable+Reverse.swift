@@ -34,7 +34,10 @@ struct ReverseHost: Hashable, Comparable, Sendable {
 extension NameTable {
     /// Answers a reverse query by parsing the name into a prefix, so no table of reverse names is
     /// needed. A name exists if a host address lies within its prefix.
-    func resolveReverse(_ question: DNSQuestion, apex: DNSName, into answer: inout NameAnswer) {
+    func resolveReverse(
+        _ question: DNSQuestion, apex: DNSName, for client: IPAddress?,
+        into answer: inout NameAnswer
+    ) {
         if question.name == apex {
             answer.answers = apexRecords(apex).selected(by: question.type)
             answer.needsAuthority = answer.answers.isEmpty
@@ -46,13 +49,15 @@ extension NameTable {
             return
         }
         let first = firstHost(notBefore: prefix.address)
-        guard first < reverseHosts.count, prefix.contains(reverseHosts[first].address) else {
+        let isHost = prefix.length == prefix.address.bitWidth
+        guard first < reverseHosts.count, prefix.contains(reverseHosts[first].address),
+            !isHost || isHidden?(prefix.address, client) != true
+        else {
             answer.code = .nameError
             answer.needsAuthority = true
             return
         }
-        if prefix.length == prefix.address.bitWidth, question.type == .ptr || question.type == .any
-        {
+        if isHost, question.type == .ptr || question.type == .any {
             for host in reverseHosts[first...].prefix(while: { $0.address == prefix.address }) {
                 answer.answers.append(
                     ResourceRecord(question.name, .ptr(host.name), ttl: NameTable.positiveTTL))

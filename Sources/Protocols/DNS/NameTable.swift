@@ -21,6 +21,8 @@ package struct NameTable: Sendable {
     private let patterns: [PatternRecords]
     private let startOfAuthority: StartOfAuthority
     private let nameServer: DNSName
+    /// Whether an address is omitted from the responses to a client, which is `nil` on this machine.
+    package var isHidden: (@Sendable (IPAddress, _ client: IPAddress?) -> Bool)?
 
     /// The TTL of positive answers in seconds. It is short because machines join and leave.
     package static let positiveTTL: UInt32 = 20
@@ -84,7 +86,9 @@ package struct NameTable: Sendable {
     }
 
     /// Answers `question`, or returns `nil` if the table is not authoritative for it.
-    package func answer(_ question: DNSQuestion) -> NameAnswer? {
+    ///
+    /// - Parameter client: `nil` for a client on this machine.
+    package func answer(_ question: DNSQuestion, for client: IPAddress? = nil) -> NameAnswer? {
         guard let apex = authority(over: question.name) else { return nil }
         var answer = NameAnswer()
         if question.type == .axfr || question.type == .ixfr {
@@ -92,9 +96,9 @@ package struct NameTable: Sendable {
             return answer
         }
         if apex == zone {
-            resolve(question, into: &answer)
+            resolve(question, for: client, into: &answer)
         } else {
-            resolveReverse(question, apex: apex, into: &answer)
+            resolveReverse(question, apex: apex, for: client, into: &answer)
         }
         if answer.needsAuthority {
             answer.authorities.append(
@@ -103,7 +107,9 @@ package struct NameTable: Sendable {
         return answer
     }
 
-    private func resolve(_ question: DNSQuestion, into answer: inout NameAnswer) {
+    private func resolve(
+        _ question: DNSQuestion, for client: IPAddress?, into answer: inout NameAnswer
+    ) {
         var name = question.name
         var patternInput = 0
         for _ in 0..<NameTable.maximumAliases {
@@ -113,7 +119,7 @@ package struct NameTable: Sendable {
                 guard patternInput <= NameTable.maximumPatternInput else { break }
                 found = matchPattern(name)
             }
-            guard let records = found else {
+            guard let records = found.flatMap({ visible($0, to: client) }) else {
                 answer.code = .nameError
                 answer.needsAuthority = true
                 return
@@ -121,7 +127,7 @@ package struct NameTable: Sendable {
             let matching = records.selected(by: question.type)
             if !matching.isEmpty {
                 answer.answers += matching
-                answer.additionals += glue(for: matching)
+                answer.additionals += visible(glue(for: matching), to: client) ?? []
                 return
             }
             guard let alias = records.first(where: { $0.type == .cname }),
@@ -159,6 +165,27 @@ package struct NameTable: Sendable {
             ancestor = candidate.parent
         }
         return nil
+    }
+
+    /// Omits hidden addresses and the records that point to a hidden host. Returns `nil` if the name
+    /// has no other records, so that it appears not to exist.
+    private func visible(_ records: [ResourceRecord], to client: IPAddress?) -> [ResourceRecord]? {
+        guard let isHidden, !records.isEmpty else { return records }
+        func isShown(_ record: ResourceRecord) -> Bool {
+            if case .address(let address) = record.data { !isHidden(address, client) } else { true }
+        }
+        func isShown(host: DNSName) -> Bool {
+            let records = owners[host] ?? []
+            return records.isEmpty || records.contains(where: isShown)
+        }
+        let shown = records.filter { record in
+            switch record.data {
+            case .srv(let service): isShown(host: service.target)
+            case .cname(let name), .mx(_, let name): isShown(host: name)
+            case .address, .ns, .ptr, .soa, .txt, .opaque: isShown(record)
+            }
+        }
+        return shown.isEmpty ? nil : shown
     }
 
     private func matchPattern(_ name: DNSName) -> [ResourceRecord]? {

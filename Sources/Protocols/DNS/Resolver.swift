@@ -201,7 +201,9 @@ package struct Resolver {
         let mayRecurse = query.flags.contains(.recursionDesired)
         // Zone transfers are only for a zone's own servers.
         let isTransfer = query.question.type == .axfr || query.question.type == .ixfr
-        if let answer = table.answer(query.question) {
+        let source = client.address.ip.unmapped
+        let remote = configuration.localClients.contains(source) ? nil : source
+        if let answer = table.answer(query.question, for: remote) {
             guard let target = answer.externalTarget, mayRecurse,
                 !servers(for: target).isEmpty
             else {

@@ -33,9 +33,10 @@ package struct Prompt {
         return answer
     }
 
-    func confirm(_ action: String) throws(CommandFailure) {
+    func confirm(_ action: String, isPermanent: Bool = true) throws(CommandFailure) {
         guard !isAssumed else { return }
-        let answer = try line("\(action) You cannot undo this. Type yes to continue:")
+        let caution = isPermanent ? " You cannot undo this." : ""
+        let answer = try line("\(action)\(caution) Type yes to continue:")
         guard listed(in: [answer.lowercased()]) == ["yes"] else {
             throw .refused("nothing was changed", fix: "to continue, type yes")
         }

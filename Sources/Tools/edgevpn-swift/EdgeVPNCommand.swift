@@ -50,6 +50,7 @@ struct EdgeVPNCommand: AsyncParsableCommand {
                 name: "Network",
                 subcommands: [
                     DNSCommand.self, ExposeCommand.self, ExitCommand.self, GuestCommand.self,
+                    AccessCommand.self,
                 ]),
             CommandGroup(
                 name: "Membership",

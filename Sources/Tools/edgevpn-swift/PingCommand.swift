@@ -8,7 +8,8 @@ struct PingCommand: AsyncParsableCommand {
         commandName: "ping", abstract: "Ping a peer through its tunnel.",
         discussion: """
             The probes are sent inside the tunnel and need neither a TUN interface nor root. \
-            Exits with status 0 if the peer responds at least once, and 1 otherwise.
+            Exits with status 0 if the peer responds at least once, and 1 otherwise. If the access \
+            policy does not allow ping, the command names the missing rule and exits with status 1.
 
             Example:
 
@@ -49,10 +50,16 @@ struct PingCommand: AsyncParsableCommand {
             let reply = try await client.ask(PingMachine(node: target, timeoutMs: timeout))
             replies.append(reply)
             if !output.json { print(PingText.reply(reply, sequence, target: target)) }
+            if reply.denied != nil { break }
         }
         if output.json { try output.show(replies) { "" } }
         let answered = replies.compactMap(\.rttMs)
         if !output.json { print(PingText.summary(answered, sent: replies.count)) }
+        if let denied = replies.last?.denied {
+            throw CommandFailure.operating(
+                ((answered.isEmpty ? "" : "the tunnel works, but ") + denied.text).printable,
+                fix: denied.fix?.printable ?? "run `edgevpn-swift access show`")
+        }
         if answered.isEmpty {
             throw CommandFailure.operating(
                 "no answer from \(target)", fix: "run `edgevpn-swift peers` to check its state")

@@ -17,6 +17,11 @@ extension Diagnosis {
                     .routeUnused, .note, route.words,
                     fix: "on each node that needs this route, `edgevpn-swift doctor` prints the "
                         + "command that accepts it")
+            case .refused where route.reason == RouteModel.deniedReason:
+                DoctorFinding(
+                    .routeRejected, .note, route.words,
+                    fix: "list \(route.network) under networks in the policy file, with its router "
+                        + "in via, and run `edgevpn-swift access apply FILE`")
             case .refused:
                 DoctorFinding(
                     .routeRejected, .note, route.words,

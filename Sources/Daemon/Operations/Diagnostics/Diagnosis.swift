@@ -30,6 +30,8 @@ package struct Diagnosis: Sendable {
     package var details: NodeDetails?
     /// `nil` for a node of an earlier release.
     package var trust: TrustModel?
+    /// `nil` for a node of an earlier release.
+    package var access: AccessModel?
     package var names: [NameModel] = []
     /// `nil` if the node's DNS server is not running.
     package var dnsUpstreams: [String]?
@@ -46,6 +48,7 @@ package struct Diagnosis: Sendable {
             pathFindings, routeFindings, exitFindings, podFindings, guestFindings, proxyFindings,
             portFindings, Diagnosis.findings(for: status.packetCiphers ?? [], verb: "uses"),
             dnsFindings, dhtFindings, clusterFindings, etcdFindings, trustFindings,
+            policyFindings,
         ]
         // A section is not reported as good if the host contradicts what the node intends.
         let broken = Set((status.host ?? []).filter(\.isProblem).map(\.subject))

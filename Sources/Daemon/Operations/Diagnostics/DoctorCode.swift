@@ -41,6 +41,13 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
     case adminLogFull = "admin-log-full"
     case awaitingOwner = "awaiting-owner"
 
+    case policyActive = "policy-active"
+    case policyUnreadable = "policy-unreadable"
+    case policyIsolates = "policy-isolates"
+    case policyDeniesExit = "policy-denies-exit"
+    case policyNotEnforced = "policy-not-enforced"
+    case trafficDenied = "traffic-denied"
+
     case hostChangeFailed = "host-change-failed"
     case hostUnreadable = "host-unreadable"
     case ipv6Disabled = "ipv6-disabled"
@@ -137,6 +144,9 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             .ownerKeyOnMember, .rivalTransfer, .revocationVoided, .closingVoided,
             .adminQuotaExceeded, .adminLogFull, .awaitingOwner:
             "membership"
+        case .policyActive, .policyUnreadable, .policyIsolates, .policyDeniesExit,
+            .policyNotEnforced, .trafficDenied:
+            "access"
         case .hostChangeFailed, .hostUnreadable, .ipv6Disabled, .forwardingBlocked, .hostFinding:
             "interface"
         case .natUnknown, .natNone, .natSymmetric, .natTraversable, .portMapped, .portNotMapped,
@@ -180,6 +190,7 @@ package enum DoctorCode: String, Hashable, Sendable, CaseIterable {
             case .unresolvedPeer: .peerUnresolved
             case .stateNotSaved: .stateNotSaved
             case .quarantine: .ledgerQuarantine
+            case .unreadablePolicy: .policyUnreadable
             }
     }
 

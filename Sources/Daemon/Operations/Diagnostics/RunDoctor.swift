@@ -62,6 +62,7 @@ extension Diagnosis {
     ) async {
         self.init(status: status, details: details)
         trust = await node.result(of: ShowTrust())
+        access = await node.result(of: ShowAccess())
         names = await node.result(of: ListNames()) ?? []
         dnsUpstreams = await node.result(of: ShowDNSCounters())?.upstreams
         hasOtherEtcd = await node.result(of: ShowEtcdClient())?.hasOtherLocalEtcd ?? false

@@ -39,7 +39,7 @@ package struct ExitModel: Codable, Hashable, Sendable {
             case .carrying: .carrying
             case .unknown: .unknown
             case .unreached: .unreached
-            case .itself, .outdated, .notOffered, .cutOff: .refused
+            case .itself, .outdated, .notOffered, .denied, .cutOff: .refused
             }
         if state != .carrying { reason = exit.state.text(name: exit.name) }
     }

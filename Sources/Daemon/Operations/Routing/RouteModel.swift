@@ -33,6 +33,8 @@ package struct RouteModel: Codable, Hashable, Sendable {
     /// DNS servers in the subnet, as `SUFFIX=ADDRESS:PORT`.
     package var resolvers: [String]?
 
+    static let deniedReason = "the access policy does not allow its router to advertise it"
+
     /// - Parameter names: hostnames by node ID.
     init(_ route: RouteStatus, names: [NodeID: String]) {
         let name = { (machine: NodeID) in names[machine] ?? machine.short }
@@ -48,6 +50,7 @@ package struct RouteModel: Codable, Hashable, Sendable {
         case .carried(let machine): (state, carrier) = (.accepted, name(machine))
         case .unreached: state = .unreached
         case .refused(let text): (state, reason) = (.refused, text)
+        case .denied: (state, reason) = (.refused, Self.deniedReason)
         case .notAccepted: state = .ignored
         }
     }

@@ -68,6 +68,9 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
             text =
                 "create invitation \(terms.issuer.short) with \(counted(terms.uses, "use")), "
                 + "sponsored by \(list(terms.sponsors.keys))"
+            if !terms.groups.isEmpty {
+                text += ", into \(terms.groups.sorted().joined(separator: ", "))"
+            }
         case .admit(let nodes):
             (kind, ids, text) = ("admit", nodes.sorted(), "admit \(list(nodes))")
         case .revoke(let nodes, let closings):
@@ -85,8 +88,11 @@ package struct AdminEntryModel: Codable, Hashable, Sendable {
         case .rotate(let rotation):
             (kind, ids) = ("rotate", [])
             text = "rotate the discovery secret to version \(rotation.version)"
-        case .policy(let version, _):
-            (kind, ids, text) = ("policy", [], "set the access policy to version \(version)")
+        case .policy(let version, let content):
+            (kind, ids) = ("policy", [])
+            text =
+                content.isEmpty
+                ? "remove the access policy" : "set the access policy to version \(version)"
         case .join(let use):
             (kind, ids, text) = ("join", [use.node], "let \(list([use.node])) join")
         case .forget(let node, _):

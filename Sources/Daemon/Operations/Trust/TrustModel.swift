@@ -128,6 +128,8 @@ package struct InvitationModel: Codable, Hashable, Sendable {
     /// Absent if the invitation never expires.
     package var expiresUnixSeconds: Int64?
     package var sponsors: [String]
+    /// The access policy groups of the machines that join with it. Absent if there are none.
+    package var groups: [String]?
     /// The key that signed the invitation.
     package var admin: String
 
@@ -143,6 +145,7 @@ package struct InvitationModel: Codable, Hashable, Sendable {
             } else if now.seconds > end { .expired } else { .open }
         expiresUnixSeconds = end == .max ? nil : end
         sponsors = terms.sponsors.keys.sorted().map { "\($0)" }
+        groups = terms.groups.isEmpty ? nil : terms.groups.sorted()
         admin = "\(invitation.admin)"
     }
 }

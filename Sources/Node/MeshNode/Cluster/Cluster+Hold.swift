@@ -33,7 +33,7 @@ extension Cluster {
             // Senders retransmit their messages.
             break
         case .certificate, .reset, .voterSeen, .namesVoters, .reachable, .datastoreReady,
-            .datastoreFailed, .datastoreFenced, .addressable:
+            .datastoreFailed, .datastoreFenced, .addressable, .founders:
             hold?.foundingInputs?.append(input)
         }
         return true

@@ -110,8 +110,10 @@ package struct ProtocolRelease: RawRepresentable, Hashable, Comparable, Sendable
     package static let confinesGuests = ProtocolRelease(rawValue: 4)
     /// Replicates and enforces the admin log.
     package static let hasAdminLog = ProtocolRelease(rawValue: 5)
+    /// Filters packets and restricts roles according to the access policy.
+    package static let enforcesAccessPolicy = ProtocolRelease(rawValue: 6)
     /// The version of this build.
-    package static let current = hasAdminLog
+    package static let current = enforcesAccessPolicy
 
     package static func < (first: ProtocolRelease, second: ProtocolRelease) -> Bool {
         first.rawValue < second.rawValue

@@ -16,6 +16,8 @@ package enum ExitState: Hashable, Sendable {
     /// It runs a release without exit node support.
     case outdated
     case notOffered
+    /// The access policy does not allow it to be an exit node.
+    case denied
     /// It is an exit node, but has no default route or cannot install its firewall rules.
     case cutOff
     case unreached
@@ -37,6 +39,7 @@ package enum ExitState: Hashable, Sendable {
         case .outdated: "\(name) runs a release without exit node support: upgrade it"
         case .notOffered:
             "\(name) is not an exit node: run `edgevpn-swift set --offer-exit` there"
+        case .denied: "the access policy does not allow \(name) to be an exit node: add it to exits"
         case .cutOff: "\(name) cannot forward to the Internet: run `edgevpn-swift doctor` there"
         case .unreached: "\(name) does not respond"
         case .carrying(let families):

@@ -32,6 +32,7 @@ extension Node {
         guard let families = member.facts.offeredExit else {
             return member.facts.release == .unnumbered ? .outdated : .notOffered
         }
+        guard mayBeExit(machine) else { return .denied }
         return families.isEmpty ? .cutOff : .carrying(families)
     }
 

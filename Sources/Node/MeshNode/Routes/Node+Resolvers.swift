@@ -11,7 +11,9 @@ extension Node {
     /// that their routers advertise, and for each subnet's reverse zones. If two subnets have the
     /// same suffix, the first one wins.
     var offeredResolvers: [ResolverRoute] {
-        let routers = presentFacts.filter { $0[.networkResolvers] != nil }.map(SubnetResolvers.init)
+        let routers = members.filter { $1.isPresent && $1.facts[.networkResolvers] != nil }
+            .sorted { $0.key < $1.key }
+            .map { node, member in SubnetResolvers(member.facts) { mayAdvertise($0, node) } }
         guard !routers.isEmpty else { return [] }
         let carried = routedSubnets
         var found: [DNSName: ResolverRoute] = [:]
@@ -64,10 +66,11 @@ package struct SubnetResolvers: Sendable {
     private let mappings: [PrefixMapping]
     private let resolvers: [NetworkResolver]
 
-    package init(_ facts: MachineFacts) {
+    /// - Parameter isAllowed: whether the router may advertise a subnet.
+    package init(_ facts: MachineFacts, isAllowed: (IPPrefix) -> Bool = { _ in true }) {
         let mappings = facts.prefixMappings
         self.mappings = mappings
-        networks = facts.offeredNetworks
+        networks = facts.offeredNetworks.filter(isAllowed)
         resolvers = facts.networkResolvers.map { resolver in
             guard let ip = mappings.compactMap({ $0.map(resolver.server.ip) }).first else {
                 return resolver

@@ -27,7 +27,9 @@ extension Node {
         guard let due = routes.deadline, due <= context.now.boot else { return }
         var offers: [IPPrefix: [RouteCandidate]] = [:]
         for (node, member) in members {
-            let networks = member.facts.offeredNetworks.filter(settings.accepts)
+            let networks = member.facts.offeredNetworks.filter {
+                settings.accepts($0) && mayAdvertise($0, node)
+            }
             guard !networks.isEmpty else { continue }
             let candidate = routeCandidate(node, member)
             for network in networks { offers[network, default: []] += candidate }
@@ -83,7 +85,8 @@ extension Node {
             RouteStatus(
                 network: network, lan: lan(of: network), offeredBy: machines,
                 acceptedBy: machinesAccepting(network),
-                resolvers: resolvers(of: network), state: routeState(of: network))
+                resolvers: resolvers(of: network),
+                state: routeState(of: network, offeredBy: machines))
         }
     }
 
@@ -92,8 +95,13 @@ extension Node {
             .keys.sorted()
     }
 
-    private func routeState(of network: IPPrefix) -> RouteStatus.State {
-        if settings.subnets.contains(network) {
+    private func routeState(of network: IPPrefix, offeredBy routers: [NodeID]) -> RouteStatus.State
+    {
+        let isOwn = settings.subnets.contains(network)
+        if !(isOwn ? [id] : routers).contains(where: { mayAdvertise(network, $0) }) {
+            return .denied
+        }
+        if isOwn {
             return routes.advertised(settings).contains(network) ? .offeredHere : .detached
         }
         if let carrier = routes.nextHops[network] { return .carried(by: carrier.machine) }
@@ -117,6 +125,8 @@ package struct RouteStatus: Hashable, Sendable {
         case unreached
         /// The route matches the accepted prefixes but was rejected, for this reason.
         case refused(String)
+        /// The access policy does not allow the routers to advertise the subnet.
+        case denied
         case notAccepted
     }
 

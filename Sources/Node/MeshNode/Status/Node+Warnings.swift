@@ -11,6 +11,7 @@ extension Node {
         }
         warn(.revoked, exclusionWarning)
         warn(.notJoined, joinWarning)
+        warn(.unreadablePolicy, access.warning)
         warn(.duplicateIdentity, twinWarning)
         warn(.addressRange, records.addressProblem(mesh))
         if let rival = records.conflictingClaimant(in: members), let ipv4 {

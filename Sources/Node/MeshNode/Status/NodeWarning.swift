@@ -3,6 +3,7 @@ package struct NodeWarning: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         case revoked, duplicateIdentity, addressRange, duplicateAddress, duplicateHostname
         case recordLimit, differentMesh, unresolvedPeer, stateNotSaved, quarantine, notJoined
+        case unreadablePolicy
     }
 
     package var kind: Kind

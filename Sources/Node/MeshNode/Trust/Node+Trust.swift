@@ -87,6 +87,7 @@ extension Node {
 extension Node {
     /// The handlers of ``NodeEvent/rulesChanged``.
     static let followRules: [EventHandler] = [
+        { $0.access.follow($0.trust.rules.state.policy, &$0.context) },
         { $0.membership.follow($0.trust.rules, &$0.context) },
         { $0.reachability.follow($0.trust.rules, &$0.context) },
         { $0.records.follow($0.trust.rules, &$0.context) },

@@ -225,6 +225,8 @@ extension NodeLogReplay {
         case .operatorReset: tell("an operator runs `cluster reset`")
         case .addressable(let isAddressable):
             tell(isAddressable ? "the node has an IPv4 address" : "the node has no IPv4 address")
+        case .founders(let nodes):
+            tell("the access policy allows as founder: \(nodes.map { list($0.sorted()) } ?? "any")")
         case .owner(let owner, _):
             tell(owner.map { "the owner key is \($0.short)" } ?? "the node awaits its owner")
         case .message, .certificate, .reset, .datastoreReady, .datastoreFailed, .datastoreFenced,

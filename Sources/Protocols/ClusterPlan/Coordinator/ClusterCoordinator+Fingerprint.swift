@@ -51,6 +51,7 @@ extension MeshView {
             print.mix(livenessPeriods[id]?.since)
             print.mix(livenessPeriods[id]?.until)
             print.mix(peer.mayServe)
+            for role in peer.deniedRoles.map(\.rawValue).sorted() { print.mix(UInt64(role)) }
             // Not `routesPods`: bootstrap logs do not record it, so a replay would differ.
         }
         for node in revoked.sorted() { print.mix(node) }

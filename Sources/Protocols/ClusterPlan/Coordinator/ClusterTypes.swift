@@ -62,8 +62,10 @@ package struct ClusterPeer: Hashable, Sendable {
     /// Whether ``isAlive`` was observed since this node started. Until then a peer counts as alive.
     package var isObserved: Bool
     /// Whether it may become a server. In bootstrap mode `voters`, only nodes designated with the
-    /// admin key may; in other modes, all may.
+    /// admin key may; in other modes, all may. The access policy can restrict it further.
     package var mayServe: Bool
+    /// The roles that the access policy does not allow it.
+    package var deniedRoles: Set<DatastoreRole> = []
     /// Whether its release accepts unencapsulated pod traffic.
     package var routesPods: Bool
 
@@ -85,6 +87,21 @@ package struct ClusterPeer: Hashable, Sendable {
     }
 
     var isPresent: Bool { isAlive && isObserved }
+
+    package mutating func deny(_ roles: Set<DatastoreRole>) {
+        deniedRoles = roles
+        if roles.contains(.server) { mayServe = false }
+    }
+
+    /// Narrows a requested role to those that the peer may have.
+    func permitted(_ requested: RolePreference) -> Result<RolePreference, JoinRejectionReason> {
+        let isServer = mayServe && requested != .agent
+        let isAgent = !deniedRoles.contains(.agent) && requested != .server
+        if isServer { return .success(isAgent ? requested : .server) }
+        if isAgent { return .success(.agent) }
+        let isNotVoter = requested != .agent && !deniedRoles.contains(.server)
+        return .failure(isNotVoter ? .notNamed : .deniedByPolicy)
+    }
 }
 
 /// Identifies a cluster by the generation of its claim and the CA hash in the certified outcome.

@@ -156,6 +156,7 @@ extension JoinObstacle {
         case .noPlace: "is waiting for a server slot: all slots are in use"
         case .postponed: "cannot join the datastore: the servers keep postponing its request"
         case .notNamed: "cannot become a server: it was not made a voter with the admin key"
+        case .deniedByPolicy: "cannot join the datastore: the access policy does not allow it"
         case .addressInUse: "cannot join the datastore: another member has its address"
         case .refused: "cannot join the datastore: the servers rejected its request"
         case .startFails: "cannot join the datastore: its local datastore process failed to start"
@@ -177,6 +178,9 @@ extension JoinObstacle {
                 + "`edgevpn-swift cluster remove`"
         case .postponed: "run `edgevpn-swift cluster status` on the servers"
         case .notNamed: "make it a voter with `edgevpn-swift token voter ID` and the admin key"
+        case .deniedByPolicy:
+            "add one of its groups to cluster.servers or cluster.agents and run "
+                + "`edgevpn-swift access apply FILE`, or start \(place) without --cluster"
         case .addressInUse:
             "if the member that has the address is permanently lost, remove it with "
                 + "`edgevpn-swift cluster remove`"

@@ -22,6 +22,8 @@ package enum JoinObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case alarm = 9
     /// Not an error: the agent is rejoining as a server.
     case becomesServer = 10
+    /// The access policy does not allow the role that it requests.
+    case deniedByPolicy = 11
     /// An unknown code from a later release.
     case other = 255
 }

@@ -263,7 +263,7 @@ package enum PostponeReason: UInt8, Hashable, Sendable, CaseIterable {
     }
 }
 
-package enum JoinRejectionReason: UInt8, Hashable, Sendable, CaseIterable {
+package enum JoinRejectionReason: UInt8, Error, Hashable, Sendable, CaseIterable {
     case wrongCluster = 1
     /// Another live member has the joiner's address.
     case addressInUse = 2
@@ -272,6 +272,8 @@ package enum JoinRejectionReason: UInt8, Hashable, Sendable, CaseIterable {
     case notNamed = 4
     /// The cluster uses pod routes, which the joiner's release does not support.
     case withoutPodRoutes = 5
+    /// The access policy does not list the joiner for the role that it requests.
+    case deniedByPolicy = 6
     /// An unknown reason from a later release. Never sent.
     case other = 255
 
@@ -284,6 +286,9 @@ package enum JoinRejectionReason: UInt8, Hashable, Sendable, CaseIterable {
             "only voters can become servers in this mesh; run `edgevpn-swift token voter ID` with "
                 + "the admin key"
         case .withoutPodRoutes: "this machine's release does not support pod routes; upgrade it"
+        case .deniedByPolicy:
+            "the access policy does not allow this machine's role; add one of its groups to "
+                + "cluster.servers or cluster.agents"
         case .other:
             "the server runs a newer release and rejected the request; upgrade this machine to "
                 + "see the reason"

@@ -43,7 +43,8 @@ extension AdminSession {
     /// - Parameter lifetime: `nil` for an invitation that never expires.
     /// - Parameter sponsors: empty for the node that the session is connected to.
     package func invite(
-        from token: NetworkToken, uses: Int, lifetime: Duration?, sponsors names: [String]
+        from token: NetworkToken, uses: Int, lifetime: Duration?, sponsors names: [String],
+        groups groupNames: [String] = []
     ) async throws -> NewInvitation {
         guard token.meshID == key.meshID else {
             throw CommandFailure.usageError(
@@ -60,10 +61,18 @@ extension AdminSession {
             }
             sponsors.insert(try nodeID(member.id, "--sponsor"))
         }
+        let groups = Set(listed(in: groupNames).map { $0.lowercased() })
+        // An unset shell variable must not turn a restricted invitation into an ordinary one.
+        guard groups.isEmpty == groupNames.isEmpty else {
+            throw CommandFailure.usageError("--group", "the name is empty", fix: "specify a group")
+        }
+        let groupWarnings = try await warnings(aboutGroups: groups)
         let issuer = AdminKey(newIn: key.meshID)
         let text = token.invitation(issuerKey: issuer.signingKey, owner: state.owner).text
         let entries = try await submit { signer, _ in
-            try signer.invite(issuer: issuer.id, uses: uses, lifetime: lifetime, sponsors: sponsors)
+            try signer.invite(
+                issuer: issuer.id, uses: uses, lifetime: lifetime, groups: groups,
+                sponsors: sponsors)
         }
         let outcome = try await outcome("", entries: entries)
         let expiry = try await client.trust().invitations.first { $0.id == "\(issuer.id)" }?
@@ -73,6 +82,7 @@ extension AdminSession {
                 + (expiry.map { "expires at \(date($0))" } ?? "never expires")
                 + "; use it as the new machine's token"
         ]
+        notes += groupWarnings
         if trust.tokenOpen {
             notes.append(
                 "note: the mesh's token is still open; to admit only invited machines, run "

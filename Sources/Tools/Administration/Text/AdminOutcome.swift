@@ -30,6 +30,8 @@ package struct AdminOutcome: Encodable {
     /// A new public key, and the file with its private half.
     var key: String?
     var keyFile: String?
+    /// What a new access policy removes and adds.
+    var changes: [String]?
     var notes: [String] = []
 
     init(_ summary: String, entries: [String] = [], trust: TrustModel? = nil) {

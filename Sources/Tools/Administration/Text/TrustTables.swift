@@ -32,12 +32,13 @@ package func pendingTable(_ nodes: [PendingNodeModel]) -> String {
 package func invitationTable(_ trust: TrustModel) -> String {
     let names = Dictionary(trust.members.map { ($0.id, $0.label) }) { first, _ in first }
     return table(
-        ["ID", "STATE", "USES LEFT", "EXPIRES", "SPONSORS"],
+        ["ID", "STATE", "USES LEFT", "EXPIRES", "SPONSORS", "GROUPS"],
         trust.invitations.map {
             [
                 shortID($0.id), $0.state.rawValue, "\($0.remainingUses) of \($0.uses)",
                 $0.expiresUnixSeconds.map(date) ?? "never",
                 $0.sponsors.map { names[$0] ?? shortID($0) }.joined(separator: ", "),
+                $0.groups?.joined(separator: ", ") ?? "-",
             ]
         })
 }
@@ -54,7 +55,7 @@ func date(_ unixSeconds: Int64) -> String {
     return Date(timeIntervalSince1970: Double(unixSeconds)).formatted(.iso8601)
 }
 
-private func age(_ seconds: Int64) -> String {
+func age(_ seconds: Int64) -> String {
     switch seconds {
     case ..<120: "\(seconds) s ago"
     case ..<7_200: "\(seconds / 60) min ago"

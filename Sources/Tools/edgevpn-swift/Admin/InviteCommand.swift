@@ -14,6 +14,7 @@ struct InviteCommand: AsyncParsableCommand {
             Examples:
 
               edgevpn-swift invite > invitation
+              edgevpn-swift invite --group sensors
               edgevpn-swift invite --uses 500 --for ever --sponsor alpha --sponsor beta
             """,
         subcommands: [New.self, List.self, Close.self], defaultSubcommand: New.self)
@@ -43,6 +44,13 @@ struct InviteCommand: AsyncParsableCommand {
         @Option(
             name: .long,
             help: ArgumentHelp(
+                "Put the machines into this group of the access policy. Can be repeated. "
+                    + "(default: by-token)", valueName: "name"))
+        var group: [String] = []
+
+        @Option(
+            name: .long,
+            help: ArgumentHelp(
                 "Read the mesh's token from this file. (default: EDGEVPN_TOKEN, then "
                     + "\(InstalledService.tokenFile))", valueName: "file"))
         var tokenFile: String?
@@ -53,7 +61,7 @@ struct InviteCommand: AsyncParsableCommand {
             let lifetime = try AdminSession.lifetime(lifetime)
             let invitation = try await admin.session().invite(
                 from: try PairingOffer.readToken(tokenFile), uses: uses, lifetime: lifetime,
-                sponsors: sponsor)
+                sponsors: sponsor, groups: group)
             try admin.output.show(invitation) { invitation.token }
             for note in invitation.notes where !admin.output.json { printError(note) }
         }

@@ -49,6 +49,7 @@ extension FoundingInput {
         case .datastoreFailed(let reason): "datastore-failed \(quoted(reason))"
         case .datastoreFenced: "datastore-fenced"
         case .addressable(let isAddressable): "addressable \(word(isAddressable))"
+        case .founders(let nodes): "founders \(nodes.map { words($0.sorted()) { "\($0)" } } ?? "-")"
         case .owner(let owner, let kept):
             "owner \(owner.map { "\($0)" } ?? "-") \(words(kept) { word($0) })"
         case .operatorInit: "operator-init"
@@ -77,6 +78,11 @@ extension FoundingInput {
         case "datastore-failed": self = .datastoreFailed(reason: try words.text())
         case "datastore-fenced": self = .datastoreFenced
         case "addressable": self = .addressable(try words.flag())
+        case "founders":
+            self = .founders(
+                try words.optional { words throws(LogParseError) in
+                    Set(try words.list { words throws(LogParseError) in try words.node() })
+                })
         case "owner":
             self = .owner(
                 try words.optional { words throws(LogParseError) in try words.node() },
@@ -141,6 +147,7 @@ extension ClusterPeer {
     fileprivate var text: String {
         "\(id) \(word(staticKey.bytes)) \(word(ipv4)) \(ipv6) \(quoted(hostname)) "
             + "\(quoted(dnsLabel)) \(isObserved ? word(isAlive) : "-") \(word(mayServe))"
+            + deniedRoles.map { "/\($0.rawValue)" }.sorted().joined()
     }
 
     fileprivate init(_ words: inout LogFieldReader) throws(LogParseError) {
@@ -150,6 +157,9 @@ extension ClusterPeer {
             ipv6: try words.address(), hostname: try words.text(), dnsLabel: try words.text(),
             isAlive: true)
         let state = try words.optional { words throws(LogParseError) in try words.flag() }
-        (isAlive, isObserved, mayServe) = (state ?? true, state != nil, try words.flag())
+        let fields = try words.word().split(separator: "/" as Character)
+        var roles = LogFieldReader(fields.joined(separator: " "))
+        (isAlive, isObserved, mayServe) = (state ?? true, state != nil, try roles.flag())
+        for _ in fields.dropFirst() { deniedRoles.insert(try roles.code(DatastoreRole.self)) }
     }
 }

@@ -102,6 +102,14 @@ extension AdmissionQueue {
         }
         guard !isStale(nonce, of: peer.id) else { return .unexpected }
         guard !members.isNameContested(of: peer) else { return .contestedName }
+        let preference: RolePreference
+        switch peer.permitted(request.preference) {
+        case .success(let permitted): preference = permitted
+        case .failure(let reason):
+            queue.removeAll { $0.joiner.node == peer.id }
+            answer(peer.id, .refusal(nonce: nonce, reason), into: &actions)
+            return nil
+        }
         recordJoinRequest(nonce, of: peer.id)
         if let grant = grants.first(where: { $0.joiner == peer.id && $0.nonce == nonce }) {
             sendGrant(grant, into: &actions)
@@ -114,14 +122,10 @@ extension AdmissionQueue {
         if case .admit(let current) = pending, current.joiner.node == peer.id {
             return nil
         }
-        guard peer.mayServe || request.preference != .server else {
-            answer(peer.id, .refusal(nonce: nonce, .notNamed), into: &actions)
-            return nil
-        }
         var admission = Admission(
             nonce: nonce, joiner: joiner, joinerKey: peer.staticKey,
             request: request.signingRequest,
-            preference: peer.mayServe ? request.preference : .agent,
+            preference: preference,
             serverLimit: members.mesh.wantedServers, replaces: request.replaces,
             cluster: cluster)
         let sameHostnameMachines = members.mesh.peers.values.filter {

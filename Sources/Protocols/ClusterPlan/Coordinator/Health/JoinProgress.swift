@@ -59,6 +59,7 @@ struct JoinProgress: Sendable {
             case .wait:
                 return (.postponed, waitingSince.map { $0 + ClusterTiming.postponementLimit })
             case .refused(.notNamed): return (.notNamed, nil)
+            case .refused(.deniedByPolicy): return (.deniedByPolicy, nil)
             case .refused(.addressInUse): return (.addressInUse, nil)
             case .refused: return (.refused, nil)
             }

@@ -23,7 +23,8 @@ extension MemberView {
     func contactableServers(in cluster: ClusterIdentity) -> [NodeID] {
         var servers = readyServers(of: cluster)
         if let owner = mesh.founding.owner, mesh.peers[owner]?.isAlive == true,
-            mesh.roleFacts[owner]?.cluster != cluster
+            mesh.roleFacts[owner]?.cluster != cluster,
+            mesh.peers[owner]?.deniedRoles.contains(.server) == false
         {
             servers.append(owner)
         }

@@ -1,0 +1,58 @@
+import AccessPolicy
+import AdminLog
+import MeshBase
+
+/// The node component that holds the access policy.
+///
+///     the winning `policy` entry of the admin log
+///          |
+///     AccessEvaluator      decoded once per entry
+///          |
+///     Node+Access          the packet filter, DNS, cluster roles, routers and exit nodes
+///          |
+///     DenialLog            samples of the packets that the filter denied
+struct Access: Sendable {
+    private var entry: SignedPolicy?
+    /// `nil` without a policy, when all traffic is allowed.
+    private(set) var evaluator: AccessEvaluator?
+    /// The allowed founders that were last passed to the bootstrap.
+    var founders: Set<NodeID>?
+    var denials = DenialLog()
+
+    init(_ entry: SignedPolicy?) {
+        self.entry = entry
+        // An entry without content removes the policy.
+        evaluator = entry.flatMap {
+            $0.content.isEmpty ? nil : AccessEvaluator(content: $0.content)
+        }
+    }
+
+    /// Adopts the log's policy. A new join changes a member's groups even if the policy is the same.
+    mutating func follow(_ latest: SignedPolicy?, _ context: inout StepContext) {
+        if evaluator != nil || latest != nil { context.act(.forwardingChanged) }
+        guard latest?.hash != entry?.hash else { return }
+        let former = self
+        self = Access(latest)
+        founders = former.founders
+        if evaluator == nil, former.evaluator != nil {
+            context.log(.warning, "no access policy is in force any more: all traffic is allowed")
+        }
+        logPolicy(&context)
+    }
+
+    func logPolicy(_ context: inout StepContext) {
+        guard let entry, let evaluator else { return }
+        if let warning { return context.log(.error, warning) }
+        context.log(
+            .notice,
+            "access policy version \(entry.version) is in force "
+                + "(rules: \(evaluator.policy.rules.count))")
+    }
+
+    var warning: String? {
+        evaluator?.failure.map { _ in
+            "this release cannot read the mesh's access policy, so it denies all traffic: upgrade "
+                + "this node, or apply the policy again with this release"
+        }
+    }
+}

@@ -1,0 +1,42 @@
+import AccessPolicy
+import MeshBase
+import NetAddress
+
+/// The machines and guests that a policy can refer to, with their names.
+package struct AccessRoster: Sendable {
+    package var directory: AccessDirectory
+    /// The names in the mesh's zone, by node ID or guest key.
+    package var names: [Bytes32: String]
+    /// The names that were requested, which differ from ``names`` after a conflict.
+    package var requestedNames: [Bytes32: String]
+
+    package init(
+        directory: AccessDirectory, names: [Bytes32: String],
+        requestedNames: [Bytes32: String] = [:]
+    ) {
+        self.directory = directory
+        self.names = names
+        self.requestedNames = requestedNames
+    }
+
+    package var machines: [AccessDirectory.Machine] { [directory.local] + directory.peers }
+
+    /// Returns the name of the machine or guest that has `address`.
+    package func name(at address: IPAddress) -> String? {
+        let machine = machines.first {
+            $0.addresses.contains(address) || $0.workloads.contains { $0.contains(address) }
+        }
+        let key =
+            machine?.id.bytes ?? directory.guests.first { $0.addresses.contains(address) }?.key
+        return key.flatMap { names[$0] }
+    }
+
+    /// Describes a denied flow, such as `tcp/22 from alpha (10.1.0.1) to 192.168.7.9`.
+    package func describe(_ denial: AccessDenial) -> String {
+        func label(_ address: IPAddress) -> String {
+            name(at: address).map { "\($0) (\(address))" } ?? "\(address)"
+        }
+        let service = denial.service?.description ?? "a fragment, ICMP error or invalid packet"
+        return "\(service) from \(label(denial.source)) to \(label(denial.destination))"
+    }
+}

@@ -1,0 +1,123 @@
+import AdminLog
+import Configuration
+import HTTPAPI
+import MeshBase
+import Operations
+import PolicyFile
+import ProcessSupport
+
+extension AdminSession {
+    package func applyPolicy(path: String, isForced: Bool, prompt: Prompt) async throws
+        -> AdminOutcome
+    {
+        let access = try await client.access()
+        let file = try PolicyFile(path: path, access: access)
+        let review = try PolicyReview(
+            file, access: access, trust: trust, ssh: SSHConnection.current)
+        prompt.show(review.text)
+        guard file.content != state.policy?.content else {
+            return AdminOutcome("the access policy is unchanged")
+        }
+        if let lockout = review.lockouts.first, !isForced {
+            throw CommandFailure.refused(
+                lockout.printable, fix: "correct the policy, or pass --force")
+        }
+        try prompt.confirm("Apply this policy to every member?", isPermanent: false)
+        let entries = try await submit { signer, _ in try signer.setPolicy(file.content) }
+        let version = (state.policy?.version ?? 0) + 1
+        var outcome = try await outcome(
+            "applied access policy version \(version)", entries: entries)
+        outcome.changes = review.changes
+        return outcome
+    }
+
+    package func removePolicy(prompt: Prompt) async throws -> AdminOutcome {
+        guard state.policy?.content.isEmpty == false else {
+            return AdminOutcome("no access policy is in force")
+        }
+        try prompt.confirm(
+            "Remove the access policy, so that every member and guest can reach every port and "
+                + "join the cluster?", isPermanent: false)
+        let entries = try await submit { signer, _ in try signer.setPolicy([]) }
+        return try await outcome(
+            "removed the access policy: all traffic is allowed", entries: entries)
+    }
+
+    /// Warns about an invitation whose groups would not have the intended effect.
+    func warnings(aboutGroups groups: Set<String>) async throws -> [String] {
+        guard !groups.isEmpty else { return [] }
+        guard let policy = try await client.access().policy else {
+            return [
+                "warning: no access policy is in force, so the machine can reach everything until "
+                    + "you run `edgevpn-swift access apply FILE`"
+            ]
+        }
+        return groups.subtracting(policy.groups.keys).subtracting(["by-token"]).sorted().map {
+            "warning: the access policy does not define the group \($0); "
+                + suggestion(
+                    for: $0, among: policy.groups.keys.sorted(), else: "add it to the file")
+        }
+    }
+}
+
+extension APIClient {
+    package func access() async throws -> AccessModel {
+        try await askAboutAccess(ShowAccess())
+    }
+
+    package func askAboutAccess<Action: Operation>(_ operation: Action) async throws
+        -> Action.Answer
+    {
+        do throws(APIClientError) {
+            return try await ask(operation)
+        } catch {
+            guard case .answered(let problem) = error, problem.kind == .notFound else {
+                throw error
+            }
+            throw CommandFailure.operating(
+                "the running node is an earlier release, which has no access policy",
+                fix: ServiceCommands.current.restartAdvice)
+        }
+    }
+}
+
+extension AccessModel {
+    /// The policy as a file that can be applied again, with each machine's groups in comments.
+    package var text: String {
+        guard let policy else { return "no access policy is in force, so all traffic is allowed" }
+        guard policy.readable else {
+            return "this node cannot read access policy version \(policy.version), so it denies "
+                + "all traffic; upgrade it"
+        }
+        let rows =
+            machines.map {
+                [$0.label, shortID($0.id), $0.enforces ? "yes" : "no", list($0.groups)]
+            }
+            + guests.map { [$0.name ?? "-", "guest", "-", list($0.groups)] }
+        let members = table(
+            ["NAME", "ID", "ENFORCES", "GROUPS"], rows.sorted { $0.lexicographicallyPrecedes($1) })
+        let lines =
+            ["# access policy version \(policy.version)"]
+            + policy.yaml.split(separator: "\n").map(String.init)
+            + [""] + members.split(separator: "\n").map { "# \($0)" }
+        return lines.map(\.printable).joined(separator: "\n")
+    }
+
+    package var denialTable: String {
+        guard !denials.isEmpty else {
+            return "this node has denied nothing under the current policy"
+        }
+        return table(
+            ["LAST SEEN", "DIRECTION", "FROM", "TO", "SERVICE"],
+            denials.map {
+                [
+                    age($0.lastSeenSeconds), $0.direction.rawValue, $0.sourceName ?? $0.source,
+                    $0.destinationName ?? $0.destination, $0.service ?? "-",
+                ]
+            })
+    }
+
+    private func list(_ groups: [String]) -> String {
+        groups.isEmpty ? "-" : groups.joined(separator: ", ")
+    }
+}

@@ -1,0 +1,156 @@
+import Administration
+import ArgumentParser
+import Operations
+import PolicyFile
+import ProcessSupport
+
+struct AccessCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "access",
+        abstract: "Restrict which machines can reach which ports, with an access policy.",
+        discussion: """
+            Without a policy, all traffic is allowed. With one, traffic must match a rule:
+
+              groups:
+                admins: [laptop]
+                servers: [alpha, beta]
+              rules:
+                - {from: admins, to: servers, allow: [tcp/22, ping]}
+
+            Examples:
+
+              edgevpn-swift access check policy.yaml
+              edgevpn-swift access apply policy.yaml
+              edgevpn-swift access explain laptop alpha tcp/22
+            """,
+        subcommands: [Show.self, Check.self, Apply.self, Explain.self, Denials.self, Remove.self],
+        defaultSubcommand: Show.self)
+
+    struct Show: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "show",
+            abstract: "Print the policy in force as a file, and each machine's groups.")
+
+        @OptionGroup var node: APIOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let access = try await node.client().access()
+            try output.show(access) { access.text }
+        }
+    }
+
+    struct Check: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "check",
+            abstract: "Validate a policy file, run its tests and show what it would change.")
+
+        @Argument(help: "The policy file, or - for standard input.")
+        var file: String
+
+        @Flag(name: .long, help: "Check without a node, and assume that the machines exist.")
+        var offline = false
+
+        @OptionGroup var node: APIOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let review =
+                offline ? PolicyReview(try PolicyFile(path: file, access: nil)) : try await review()
+            try output.show(review) { review.text }
+        }
+
+        private func review() async throws -> PolicyReview {
+            let client = try node.client()
+            let access = try await client.access()
+            return try PolicyReview(
+                try PolicyFile(path: file, access: access), access: access,
+                trust: try await client.trust(), ssh: SSHConnection.current)
+        }
+    }
+
+    struct Apply: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "apply",
+            abstract: "Check a policy file and send it to every member. Requires the admin key.",
+            discussion: "Connections that the new policy does not allow are cut at once.")
+
+        @Argument(help: "The policy file, or - for standard input.")
+        var file: String
+
+        @Flag(
+            name: .long,
+            help: "Apply a policy that cuts off a datastore member or an SSH connection.")
+        var force = false
+
+        @OptionGroup var confirmation: ConfirmationOptions
+        @OptionGroup var admin: AdminOptions
+
+        func run() async throws {
+            try await admin.run {
+                try await $0.applyPolicy(path: file, isForced: force, prompt: confirmation.prompt)
+            }
+        }
+    }
+
+    struct Explain: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "explain",
+            abstract: "Show which rule allows a request, or which rule is missing.",
+            discussion: "Exits with status 0 if the request is allowed, and 1 if it is denied.")
+
+        @Argument(help: "The client: a machine, guest, group, network or IP address.")
+        var from: String
+
+        @Argument(help: "The destination: the same kinds, or internet.")
+        var to: String
+
+        @Argument(help: "The service, such as tcp/443, udp/5000-5100 or ping.")
+        var service: String
+
+        @OptionGroup var node: APIOptions
+        @OptionGroup var output: OutputOptions
+
+        func validate() throws {
+            guard [from, to, service].contains("") else { return }
+            throw ValidationError(
+                "an argument is empty; specify a client, a destination and a service")
+        }
+
+        func run() async throws {
+            let result = try await node.client().askAboutAccess(
+                ExplainAccess(from: from, to: to, service: service))
+            try output.show(result, isProse: true) {
+                (["\(result.allowed ? "allowed" : "denied"): \(result.text)", result.fix])
+                    .compactMap { $0?.printable }.joined(separator: "\n")
+            }
+            if !result.allowed { exitProgram(.operatingFailure) }
+        }
+    }
+
+    struct Denials: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "denials", abstract: "List the traffic that this node recently denied.")
+
+        @OptionGroup var node: APIOptions
+        @OptionGroup var output: OutputOptions
+
+        func run() async throws {
+            let access = try await node.client().access()
+            try output.show(access.denials) { access.denialTable }
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "remove",
+            abstract: "Remove the policy, which allows all traffic. Requires the admin key.")
+
+        @OptionGroup var confirmation: ConfirmationOptions
+        @OptionGroup var admin: AdminOptions
+
+        func run() async throws {
+            try await admin.run { try await $0.removePolicy(prompt: confirmation.prompt) }
+        }
+    }
+}
