@@ -47,7 +47,7 @@ let arguments = Target.Dependency.product(
 
 let cores: [Target.Dependency] = [
     "WireGuard", "Kademlia", "PathDiscovery", "DNS", "Membership", "Ledger", "Consensus",
-    "ClusterPlan", "AdminLog",
+    "ClusterPlan", "AdminLog", "AccessPolicy",
 ]
 
 let package = Package(
@@ -102,6 +102,7 @@ let package = Package(
         module("Protocols/DNS", ["MeshBase", "NetAddress"]),
         module("Protocols/Membership", values),
         module("Protocols/AdminLog", ["Cryptography", "MeshBase"]),
+        module("Protocols/AccessPolicy", ["MeshBase", "NetAddress"]),
         module("Protocols/Ledger", values),
         module("Protocols/Consensus", ["Cryptography", "MeshBase"]),
         module("Protocols/ClusterPlan", values),
@@ -114,11 +115,16 @@ let package = Package(
         module("Node/Configuration", values + ["ClusterPlan", "MeshNode", logging]),
         // Yams is here for libyaml, which it contains.
         module("Node/YAML", ["Configuration", .product(name: "Yams", package: "Yams")]),
+        module(
+            "Node/PolicyFile",
+            values + ["AccessPolicy", "AdminLog", "Configuration", "MeshNode", "YAML"]),
         module("Node/Kairos", ["Configuration", "Consensus", "MeshNode", "YAML"]),
 
         // Platform: Linux
         module("Platform/LinuxIO", ["CLinux", "CNetlink", "CProcess", "MeshBase", "NetAddress"]),
-        module("Platform/DataPlane", values + ["CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
+        module(
+            "Platform/DataPlane",
+            values + ["AccessPolicy", "CChecksum", "CLinux", "LinuxIO", "WireGuard"]),
         module("Platform/Storage", ["CFileSystem", "Cryptography", "MeshBase"]),
         module("Platform/Transport", ["CLwIP", "COpenSSL", "LinuxIO", "NetAddress"]),
         module("Platform/HTTPAPI", ["Configuration", "NetAddress"] + nio),
@@ -161,7 +167,7 @@ let package = Package(
             "Daemon/Operations",
             values + cores + [
                 "ClusterHost", "Configuration", "HTTPAPI", "HostNetwork", "LinuxIO", "MeshNode",
-                "PortForwarding", "ProcessSupport", "Runtime", "WebPage", logging,
+                "PolicyFile", "PortForwarding", "ProcessSupport", "Runtime", "WebPage", logging,
             ]),
         module(
             "Daemon/Daemon",
@@ -201,7 +207,7 @@ let package = Package(
             "Tools/Administration",
             [
                 "AdminLog", "Configuration", "Consensus", "Cryptography", "HTTPAPI", "Ledger",
-                "LinuxIO",
+                "AccessPolicy", "LinuxIO", "NetAddress", "PolicyFile",
                 "Membership", "MeshBase", "MeshNode", "Operations", "ProcessSupport",
             ]),
         module(
@@ -223,7 +229,7 @@ let package = Package(
         .executableTarget(
             name: "edgevpn-swift",
             dependencies: values + cores + [
-                "Administration",
+                "Administration", "PolicyFile",
                 "ClusterHost", "Configuration", "Daemon", "DataPlane", "Demo", "Enrollment",
                 "HTTPAPI", "HostNetwork", "Installer", "LinuxIO", "MeshNode", "NodeClient",
                 "Operations", "ProcessSupport", "Runtime", "SimulationRunner", "Simulator",
@@ -319,6 +325,9 @@ let package = Package(
                 "Configuration", "Daemon", "HTTPAPI", "Operations", "ProcessSupport", "Storage",
                 logging,
             ]),
+        tests(
+            "PolicyFileTests",
+            values + ["AccessPolicy", "Configuration", "MeshNode", "PolicyFile"]),
         tests("YAMLTests", ["YAML", "Configuration"]),
         tests(
             "KairosTests",
@@ -374,7 +383,10 @@ let package = Package(
         tests("NodeClientTests", ["NodeClient", "Operations", "ProcessSupport"]),
         tests(
             "AdministrationTests",
-            ["Administration", "Cryptography", "MeshBase", "Operations", "ProcessSupport"]),
+            [
+                "Administration", "Cryptography", "MeshBase", "Operations", "PolicyFile",
+                "ProcessSupport",
+            ]),
         tests("CommandTests", []),
         tests(
             "ReleasedTests",

@@ -69,6 +69,7 @@ extension Diagnosis {
     ) async {
         self.init(status: status, details: details)
         trust = await node.result(of: ShowTrust())
+        access = await node.result(of: ShowAccess())
         hasProbes = isProbing
         guard isProbing else { return }
         names = await node.result(of: ListNames()) ?? []
